@@ -6,12 +6,15 @@ import pytest
 from msgspec.structs import replace
 from worlds.paper_loops import lending, looper  # noqa: F401
 
+from assent._client.channels.loop_out.secrets import reseal_loop_outs
 from assent._client.members.boards import known_board
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.stored_log.arrivals import note_arrival
+from assent._client.stored_log.downloading import replace_log
 from assent._device.renewal.client_records import pass_on_history
 from assent._device.renewal.log_cut import cut_log
 from assent.events import ignore
+from cluster.io.storage.store import Store
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import Head
@@ -21,9 +24,9 @@ from cluster.protocol.records.log import Head
 pytestmark = pytest.mark.slow
 
 
-def succeed(looper):
+def succeed(looper, *unseen):
     new = SimpleNamespace(identity=looper.keys.identity, transport=Seed(bytes(32)).keys("regtest").transport)
-    cut_log(looper.datadir, 0, looper.keys, known_board(looper.datadir), ignore)
+    cut_log(looper.datadir, 0, looper.keys, known_board(looper.datadir), ignore, *unseen)
     with opened(looper.datadir) as party:
         pass_on_history(party, looper.keys, new)
     looper.keys = new
@@ -41,6 +44,33 @@ def test_an_open_loop_out_is_claimed(looper, is_older, is_claimed):
     if is_claimed:
         assert looper.step().status == "claiming"
         looper.node.pool.clear()
+        looper.leave(20)  # too late for a first claim
+    succeed(looper)
+    assert (looper.step().status, looper.errors) == ("claiming", []) and looper.node.pool
+
+
+def test_a_loop_out_that_only_the_store_has_is_claimed(looper):
+    with opened(looper.datadir) as party, Store.create(older := looper.datadir.path / "older") as log:
+        height = log.append(list(party.store.read())).height
+    looper.start()
+    looper.lock()
+    with opened(looper.datadir) as party:
+        unseen = list(party.store.read(height))
+    replace_log(looper.datadir, older)
+    succeed(looper, unseen)
+    assert (looper.step().status, looper.errors) == ("claiming", []) and looper.node.pool
+
+
+def test_a_theft_that_is_older_than_the_present_key_leaves_the_secrets_readable(looper):
+    looper.start()
+    note_arrival(looper.datadir, Head(), Head())
+    present = SimpleNamespace(
+        identity=looper.keys.identity, transport=Seed(b"p" * 32).keys("regtest").transport
+    )
+    with opened(looper.datadir) as party:
+        reseal_loop_outs(party, looper.keys, present)
+    looper.keys = present
+    looper.lock()
     succeed(looper)
     assert (looper.step().status, looper.errors) == ("claiming", []) and looper.node.pool
 

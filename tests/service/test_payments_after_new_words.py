@@ -140,24 +140,10 @@ def test_after_a_theft_only_the_owner_lets_a_payment_go_on(pocket):
         pass_on_history(party, pocket.world.keys["node0"], pocket.world.keys["client"])
     assert pocket.codes(submission(2)) == ["programs-held"]
     unpaid = [word for name in ("rent", 1) for word in ("--unpaid", pocket.info(name).id)]
-    assert (
-        run(
-            [
-                "service",
-                "resume",
-                "--next-index",
-                "0",
-                "--forget-keys",
-                *unpaid,
-                "--datadir",
-                str(pocket.datadir.root),
-            ]
-        )
-        == 0
-    )
+    resume = ["service", "resume", "--next-index", "0", "--forget-keys", *unpaid]
+    assert run([*resume, "--datadir", str(pocket.datadir.root)]) == 0
     assert pocket(*PAY, fails=5)["error"]["code"] == "awaiting-approval"
     approve_until(pocket, lambda: pocket.info("rent").status == "broadcast")
     assert 1 not in pocket.payees()
-    print("QUEUED", pocket.info(1))
     pocket("cancel", pocket.info(1).id, *NOW)
     assert pocket.statuses(1) == ["withdrawn"]

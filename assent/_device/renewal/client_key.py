@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
+from typing import ClassVar
 
 from msgspec.structs import replace
 
@@ -17,7 +18,7 @@ from assent._device.locating import NEXT_KEY
 from assent._device.renewal.client_plan import KeyPlan, delete_plan, plan_seed, read_plan, write_plan
 from assent._device.renewal.client_records import pass_on_everything, pass_on_history
 from assent._device.renewal.companions import share_board, write_keys
-from assent.events import Progress
+from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError, StateError
 from cluster.features.pairing.process.carrier import Carrier
 from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
@@ -31,7 +32,42 @@ from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Offer, accept, everything
 
-__all__ = ["admitting_board", "change_client_key", "check_source", "is_key_due", "make_next_key"]
+__all__ = [
+    "admitting_board",
+    "change_client_key",
+    "check_present",
+    "check_source",
+    "is_key_due",
+    "make_next_key",
+]
+
+
+class StoreUnread(Event, frozen=True):
+    """After a theft, the old key's log could not be read to its end."""
+
+    level: ClassVar[Level] = Level.WARNING
+
+    def describe(self) -> str:
+        """Return what may be missing."""
+        return (
+            "the state store did not give all of the stolen key's log, so `assent store unsettled` may lack "
+            "payments of another writer, and its loop outs are not claimed"
+        )
+
+
+def check_present(client: DataDir) -> None:
+    """Raise StateError if another key has replaced this copy's, so that its history may be outdated."""
+    members = known_board(node_beside(client) or client).history.current.members
+    if own_identity_beside(client.database) not in members:
+        raise _outdated()
+
+
+def _outdated() -> StateError:
+    return StateError(
+        "this copy has a former key of the client, so its history may be outdated; run this on the present "
+        "writer, or add `--stolen --since now` to go on from this history with programs held",
+        code="member-removed",
+    )
 
 
 def check_source(client: DataDir, stolen_ms: int | None) -> None:
@@ -129,9 +165,16 @@ def _change(client: DataDir, plan: KeyPlan, board: Board, passphrase: bytes, pro
 
 def _choose_log(client: DataDir, plan: KeyPlan, board: Board, old: Seed, progress: Progress) -> None:
     if plan.stolen_ms is not None:
+        from assent._client.takeover.last_look import read_unseen
         from assent._device.renewal.log_cut import cut_log
 
-        cut_log(client, plan.stolen_ms, old.keys(client.network), board, progress)
+        keys = old.copy().keys(client.network)
+        unseen, is_whole = read_unseen(client, keys) if uses_store(client) else ([], True)
+        if not is_whole:
+            progress(StoreUnread())
+        cut_log(client, plan.stolen_ms, keys, board, progress, unseen)
+    elif board.history.current.members[plan.identity].replaces != own_identity_beside(client.database):
+        raise _outdated()
     elif uses_store(client):
         from assent._client.stored_log.succeeding import is_moving_to
         from assent._client.takeover.last_look import take_newest_log

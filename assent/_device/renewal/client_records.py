@@ -7,7 +7,7 @@ from assent._client.deliveries.recorded import reseal_webhooks
 from assent._client.device_access import record_default_access
 from assent._client.payments.renewing import reissue_instructions
 from assent._client.records import wallets_of_client
-from assent._client.tokens.tokens import reissue_tokens
+from assent._client.tokens.tokens import read_tokens, reissue_tokens
 from cluster.process.device_connection import now
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
@@ -20,6 +20,7 @@ from cluster.protocol.records.members import LaneRecord
 from cluster.protocol.records.own import BehindSign, ClientBehind, ClientSucceeded
 from cluster.protocol.records.payments import WebhooksRecord
 from cluster.protocol.records.table import note, read
+from cluster.protocol.records.tokens import TokenRevokedRecord
 
 __all__ = ["pass_on_everything", "pass_on_history"]
 
@@ -38,6 +39,9 @@ def pass_on_history(party: Party, old: ConnectionKeys, new: ConnectionKeys) -> N
 
     # No key opens this record, and the log outranks service.yaml after the reset.
     party.append_records(WebhooksRecord(now().wall_ms, ()), ClientBehind(now().wall_ms, BehindSign.STOLEN))
+    # An interrupted change may have signed tokens with the next key before the owner knew of the theft.
+    signed = read_tokens(party, new.identity().public)
+    party.append_records(*(TokenRevokedRecord(now().wall_ms, token.record.id) for token in signed))
     reset_derived(party)
     _pass_on(party, old, new)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import chain
 
 from msgspec.structs import replace
 
@@ -53,28 +54,35 @@ class _Paying:
 
 
 def late_loop_outs(trusted: Store, doubtful: Iterable[Record], keys: ConnectionKeys) -> list[Record]:
-    """Return the records that `trusted` needs to claim the loop outs that are open in `doubtful`."""
+    """Return the records that `trusted` needs to claim the loop outs that are open after `doubtful`."""
     known = _payments(trusted.read())
     hashes = {paying.payment.reference for paying in known.values()}
     wallets = ClientWallets.of(record for record, _ in trusted.standing()).by_id
     records: list[Record] = []
-    for payment_id, late in _payments(doubtful).items():
-        wallet = wallets.get(late.wallet_id)
-        if (
-            late.loop is None
-            or wallet is None
-            or late.request is None
-            or not _is_order(late.request, wallet, keys)
-        ):
+    for payment_id, late in _payments(chain(trusted.read(), doubtful)).items():
+        own, wallet = known.get(payment_id), wallets.get(late.wallet_id)
+        if late.loop is None or wallet is None or late == own:
             continue
-        if (own := known.get(payment_id)) is not None:
-            # The terms and the address of a known loop out stay as they are.
-            if own.loop and not own.loop.ended_ms and own.request is None and own.wallet_id == late.wallet_id:
-                records.append(note(late.request, own.wallet_id))
-        elif late.payment.reference not in hashes and (bodies := _stripped(late, wallet, keys)):
+        request = late.request if late.request and _is_order(late.request, wallet, keys) else None
+        if own is not None:
+            if own.loop and not own.loop.ended_ms:
+                news = None if own.request else request, _with_claims(own.loop, late.loop, keys)
+                records += (note(body, own.wallet_id) for body in news if body is not None)
+        elif request and late.payment.reference not in hashes and (bodies := _stripped(late, wallet, keys)):
             hashes.add(late.payment.reference)
-            records += (note(body, late.wallet_id) for body in (*bodies, late.request))
+            records += (note(body, late.wallet_id) for body in (*bodies, request))
     return records
+
+
+def _with_claims(own: LoopOutRecord, late: LoopOutRecord, keys: ConnectionKeys) -> LoopOutRecord | None:
+    """Return a known loop out with later claims or newly sealed secrets, but with its own terms and address.
+
+    Without its claims it would be given up near the timeout, although the provider has the preimage. A forged claim
+    reveals nothing that the thief does not have.
+    """
+    merged = replace(own, sealed=late.sealed, claims=late.claims, lockup=late.lockup, failure="")
+    is_needed = len(late.claims) > len(own.claims) or not _is_sound(own, keys)
+    return merged if is_needed and _is_sound(merged, keys) else None
 
 
 def _payments(records: Iterable[Record]) -> dict[bytes, _Paying]:
@@ -141,5 +149,4 @@ def _is_sound(loop: LoopOutRecord, keys: ConnectionKeys) -> bool:
         (secrets.payment_hash, secrets.claim_key) == (offer.payment_hash, offer.claim_key)
         and all(0 <= sats <= _MAX_SATS for sats in amounts)
         and offer.height < offer.timeout < _MAX_HEIGHT
-        and loop.address_index < 2**31
     )

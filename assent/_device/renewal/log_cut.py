@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from itertools import islice
+from hashlib import sha256
+from itertools import chain, islice
 
 from assent._client.stored_log.arrivals import forget_arrivals, head_before
 from assent._client.stored_log.downloading import replace_log, set_log_aside
 from assent._client.stored_log.events import LogCut
-from assent._client.stored_log.remote import has_head
+from assent._client.stored_log.remote import has_head, local_log
+from assent._device.renewal.late_acts import list_late_acts
 from assent._device.renewal.late_loop_outs import late_loop_outs
 from assent.events import Progress
 from cluster.errors import ClusterError, StateError
@@ -23,9 +25,10 @@ from cluster.protocol.keys.seed import Keys
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Offer, accept, everything
 from cluster.protocol.records.log import Body, Head, Record
-from cluster.protocol.records.table import note
+from cluster.protocol.records.payments import Origin, PaymentRecord
+from cluster.protocol.records.table import note, read
 
-__all__ = ["cut_log", "trusted_board"]
+__all__ = ["cut_log", "last_trusted_payment_ms", "trusted_board"]
 
 _STORED_AT_ONCE = 2_000
 
@@ -42,13 +45,34 @@ def trusted_board(datadir: DataDir, since_ms: int) -> Board | None:
             return Board.of(records, b"")
 
 
-def cut_log(datadir: DataDir, since_ms: int, keys: Keys, board: Board, progress: Progress) -> None:
-    """Go back to the log before the first download since a time, with the links of `board` and later loop outs.
+def last_trusted_payment_ms(datadir: DataDir, since_ms: int) -> int | None:
+    """Return when the newest payment that `cut_log` keeps was made, or None if it keeps none."""
+    if (head := head_before(datadir, since_ms)) is None:
+        with local_log(datadir) as log:
+            head = log.head
+    with datadir.lock(DEVICE_LOCK_TIMEOUT_S), _records_up_to(datadir, head) as records:
+        payments = (read(record) for record in records if record.kind == "payment")
+        own = (it for it in payments if isinstance(it, PaymentRecord) and it.origin is not Origin.CHAIN)
+        return max((payment.at_ms for payment in own), default=None)
 
-    This contacts no store, and can be repeated. Call `reset_derived` afterwards.
+
+def cut_log(
+    datadir: DataDir,
+    since_ms: int,
+    keys: Keys,
+    board: Board,
+    progress: Progress,
+    unseen: Sequence[Record] = (),
+) -> None:
+    """Go back to the log before the first download since a time, with the links of `board`.
+
+    Of the later records, and of those in `unseen`, keep the open loop outs and list the payments. This contacts no
+    store, and can be repeated. Call `reset_derived` afterwards.
     """
     with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
         if (head := head_before(datadir, since_ms)) is None:
+            with Store.open(datadir.database) as log:
+                _salvage(datadir, log, unseen, keys)
             return
         path = datadir.path / "cut.sqlite3"
         remove_with_logs(path)
@@ -57,12 +81,28 @@ def cut_log(datadir: DataDir, since_ms: int, keys: Keys, board: Board, progress:
                 while part := list(islice(records, _STORED_AT_ONCE)):
                     log.append(part)
             _add_links(log, board)
-            log.append(late_loop_outs(log, _present_records(datadir), keys))
+            log.append(list(_former_stores(_present_records(datadir))))
+            _salvage(datadir, log, chain(_present_records(datadir), unseen), keys)
         aside = set_log_aside(datadir.database)
         replace_log(datadir, path)
         Witness.beside(path).unlink(missing_ok=True)
         forget_arrivals(datadir, since_ms)
     progress(LogCut(head.height, str(aside)))
+
+
+def _salvage(datadir: DataDir, log: Store, doubtful: Iterable[Record], keys: Keys) -> None:
+    known = {(record.kind, sha256(record.body).digest()) for record in log.read()}
+    if late := [record for record in doubtful if (record.kind, sha256(record.body).digest()) not in known]:
+        list_late_acts(datadir, log, late)
+        log.append(late_loop_outs(log, late, keys))
+
+
+def _former_stores(records: Iterable[Record]) -> Iterator[Record]:
+    """A theft may be older than an earlier change of keys, whose log would then pass for another member's."""
+    for record in records:
+        if record.kind == "former-store":
+            with suppress(ValueError):
+                yield note(read(record))
 
 
 @contextmanager

@@ -51,7 +51,9 @@ def new_key_news(client: DataDir, plan: KeyPlan) -> RenewalNews:
     """Return what the owner does after a client has taken its new key."""
     steps = ["the client has its new key"]
     if plan.stolen_ms is not None:
-        steps.append("create its tokens and webhooks anew, and run `assent service resume`")
+        steps.append(
+            "create its tokens and webhooks anew, and see `assent store unsettled` before `assent service resume`"
+        )
     if client.store_role_file.exists():
         steps.append("prepare each standby anew, and change the store's password if a former one has it")
     return RenewalNews("; ".join(steps))

@@ -15,7 +15,13 @@ from assent._client.members.known import node_beside
 from assent._client.takeover.starting import begin
 from assent._device.members.client_proposal import keys_text, open_proposal, succession
 from assent._device.processes.processes import parties_of
-from assent._device.renewal.client_key import admitting_board, change_client_key, check_source, make_next_key
+from assent._device.renewal.client_key import (
+    admitting_board,
+    change_client_key,
+    check_present,
+    check_source,
+    make_next_key,
+)
 from assent._device.renewal.client_plan import KeyPlan, read_plan
 from assent._device.renewal.retiring import new_key_news
 from assent._device.system_services.installing import is_installed
@@ -25,6 +31,7 @@ from assent.cli.member.new_words import book_receipts, fingerprint_table, restar
 from assent.cli.member.voting import as_voter, propose, report_outcome
 from assent.cli.owner import confirm
 from assent.events import Level
+from cluster.admin.dates import local_date
 from cluster.admin.member_checks import spare_keys
 from cluster.errors import StateError, UsageError, Waiting
 from cluster.features.pairing.protocol.admission.messages import SeatKeys
@@ -41,13 +48,15 @@ _KEEPS = (
 )
 _KEEPS_AFTER_THEFT = (
     "The client keeps what this computer had before {time}, and what it has written itself without taking the "
-    "store's log. Its tokens and webhooks end, and its programs and open payments are held.\n"
+    "store's log: {payments}. Its tokens and webhooks end, and its programs and open payments are held.\n"
     "The thief can act until this change counts; run `assent member suspend {name}` on every node now."
 )
 
 
-def theft_time(text: str) -> int:
+def theft_time(text: str, plan: KeyPlan | None) -> int:
     """Parse --since into milliseconds. A time without a zone is local."""
+    if text == "now" and plan is not None and plan.stolen_ms is not None:
+        return plan.stolen_ms  # a repeat must not trust what the thief has written meanwhile
     now_ms = time.time_ns() // 1_000_000
     with suppress(ValueError, OverflowError, OSError):
         at_ms = now_ms if text == "now" else int(datetime.fromisoformat(text).timestamp() * 1000)
@@ -69,6 +78,8 @@ def renew_client(call: Call, client: DataDir, stolen_ms: int | None, spares: Seq
     if admitting_board(client, plan, call.passphrase.kept[0]) is not None:
         _change_over(call, client, plan)
         return
+    if plan.stolen_ms is None:
+        check_present(client)
     name, keys = read_config(client).name, SeatKeys(plan.identity, plan.transport)
     if node_beside(client) is not None:
         propose_keys(call, name, keys, spares)
@@ -108,10 +119,10 @@ def propose_keys(call: Call, name: str, keys: SeatKeys, spares: Sequence[str]) -
 def _plan(call: Call, client: DataDir, stolen_ms: int | None) -> KeyPlan:
     check_source(client, stolen_ms)
     if stolen_ms is None:
+        check_present(client)
         call.output.talk(_KEEPS)
     else:
-        since = time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(stolen_ms / 1000))
-        call.output.talk(_KEEPS_AFTER_THEFT.format(time=since, name=read_config(client).name), Level.WARNING)
+        call.output.talk(_theft_warning(client, stolen_ms), Level.WARNING)
 
     def record(name: str, words: Sequence[str]) -> None:
         if not sys.stdin.isatty():
@@ -123,6 +134,19 @@ def _plan(call: Call, client: DataDir, stolen_ms: int | None) -> KeyPlan:
     if stolen_ms is None:
         book_receipts(call, client)
     return make_next_key(client, call.passphrase.kept[0], stolen_ms, record)
+
+
+def _theft_warning(client: DataDir, stolen_ms: int) -> str:
+    from assent._device.renewal.log_cut import last_trusted_payment_ms
+
+    paid_ms = last_trusted_payment_ms(client, stolen_ms)
+    return _KEEPS_AFTER_THEFT.format(
+        time=local_date(stolen_ms, with_zone=True),
+        payments="NO payments"
+        if paid_ms is None
+        else f"the payments up to {local_date(paid_ms, with_zone=True)}",
+        name=read_config(client).name,
+    )
 
 
 def _change_over(call: Call, client: DataDir, plan: KeyPlan) -> None:

@@ -12,7 +12,7 @@ from assent._device.members.node_changes import exit_of
 from assent._device.members.node_vacancies import Offer, node_replacement, renewed_node
 from assent._device.members.vacancies import replacement
 from assent._device.members.voters import Voter
-from assent._device.renewal.client_plan import planning_client
+from assent._device.renewal.client_plan import planning_client, read_plan
 from assent.cli.call import Call
 from assent.cli.member.invitation import invite
 from assent.cli.member.new_nodes import invite_nodes, node_options
@@ -91,7 +91,7 @@ def _replace_client_key(call: Call, wish: Replacement, options: NewcomerOptions)
         propose_keys(call, wish.names[0], read_keys(wish.names[0], wish.keys), options.spares)
         return
     refuse_given({"--since": wish.since and not wish.stolen}, "needs --stolen")
-    stolen_ms = theft_time(wish.since) if wish.stolen else None
+    stolen_ms = theft_time(wish.since, read_plan(call.locate("client"))) if wish.stolen else None
     if planning_client(call.locate()) is None:
         with suppress(StateError):  # a thief may have ruined the client's log
             confirm_if_repeated(call, known_board(call.locate()), wish.names, "replace")

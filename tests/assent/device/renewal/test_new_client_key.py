@@ -7,6 +7,7 @@ from contextlib import closing
 from itertools import count
 
 import pytest
+from msgspec import structs
 from worlds.members import DAY_MS
 from worlds.renewing import PASSPHRASE, RenewingWorld, device_of, killed_at, quick_passphrase_hash  # noqa: F401
 from worlds.seeded import seed_of
@@ -21,6 +22,7 @@ from assent._client.records import wallets_of_client
 from assent._client.service_config import service_file
 from assent._client.state import KnownWallet, open_wallet
 from assent._client.stored_log.remote import Remote
+from assent._client.stored_log.unsettled import read_acts
 from assent._client.takeover import last_look, taking
 from assent._client.takeover.choosing import leave_store
 from assent._client.takeover.starting import begin
@@ -28,10 +30,12 @@ from assent._client.tokens.tokens import TokenOrder, create_token, read_tokens
 from assent._device.datadir import kdf_cost
 from assent._device.passphrase import change_passphrase
 from assent._device.renewal import renewal
-from assent._device.renewal.client_key import check_source, make_next_key
+from assent._device.renewal.client_key import StoreUnread, change_client_key, check_source, make_next_key
 from assent._device.renewal.client_plan import plan_seed, planning_client, read_plan
+from assent._device.renewal.client_records import pass_on_everything
 from assent._device.renewal.companions import due_companions, share_board
 from assent._device.renewal.retiring import advance, is_client_due
+from assent._device.stores.logins import former_store_ids
 from assent.cli.commands import run
 from assent.events import ignore
 from cluster.errors import ClusterError
@@ -48,6 +52,7 @@ from cluster.protocol.records.own import LabelRecord
 from cluster.protocol.records.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.writers import FormerStore
 
 NEXT = seed_of("new0").beside("client")
 OLD, NEW = seed_of("client").keys("regtest"), NEXT.keys("regtest")
@@ -107,6 +112,10 @@ class Site:
         take_over(self.standby, OLD)
         self.label(self.standby, text)
 
+    def run(self, *words, at=None):
+        write_private(file := self.root / "pass", PASSPHRASE)
+        return run([*words, "--datadir", str((at or self.device).root), "--passphrase-file", str(file)])
+
     def plan(self, stolen_ms=None):
         plan_seed(self.client, NEXT, PASSPHRASE, stolen_ms)
 
@@ -115,6 +124,7 @@ class Site:
         advance(events.append, self.device, PASSPHRASE)
         assert planning_client(self.device) is None, events
         restart(self.client, NEW)
+        return events
 
     def survives(self):
         """Return what a new standby has once it has taken over from the successor."""
@@ -130,7 +140,7 @@ class Site:
             assert wallets.predecessors == {OLD.identity().public}
             return {
                 "labels": labels(party),
-                "tokens": [token.record.name for token in read_tokens(party)],
+                "tokens": [token.record.name for token in read_tokens(party) if token.revoked_ms is None],
                 "webhooks": len(settle_webhooks(ignore, party, NEW).webhooks),
                 "instructed": self.authority(NEW).has_signed(BILL, payment.queued.record),
                 "hold": (hold := hold_of(wallets, self.wallet_id)) and hold.reason,
@@ -242,6 +252,61 @@ def test_after_a_theft_nothing_forged_is_taken_whatever_its_time(site, attack):
     assert site.survives() == AFTER_THEFT | {"labels": ["first", "own"]}
 
 
+@pytest.mark.parametrize("is_downloaded", [False, True])
+def test_what_another_writer_did_since_the_theft_is_listed(site, is_downloaded, capsys):
+    site.plan(now().wall_ms)
+    take_over(site.standby, OLD)
+    late = structs.replace(BILL, id=b"l" * 16, key="wages", at_ms=2**53)
+    batch = QueuedRecord(0, late.id, b"", 6, False, (BILL.id,), None)
+    with opened(site.standby) as party:
+        party.append_records(late, batch, AddressRecord(0, 12), AddressRecord(0, 9), wallet_id=site.wallet_id)
+        party.append_records(FormerStore(0, "earlier"))
+        if not is_downloaded:
+            party.append([Record(kind, site.wallet_id, b"nonsense") for kind in ("payment", "unknown")])
+    keep_all(site.standby)
+    if is_downloaded:
+        code_of(begin, site.client)
+    assert StoreUnread() not in site.change()
+    assert run(["store", "unsettled", "--datadir", str(site.device.root)]) == 0
+    wages, rent, address = capsys.readouterr().out.splitlines()
+    assert "key wages" in wages and "key rent" in rent and "index 12" in address
+    assert ("earlier" in former_store_ids(site.client)) == is_downloaded
+    assert site.survives() == AFTER_THEFT
+
+
+def test_a_theft_is_answered_while_the_store_is_down(site, faults):
+    site.plan(now().wall_ms)
+    faults.is_down = True
+    assert StoreUnread() in site.change() and not read_acts(site.client)
+    faults.is_down = False
+    assert site.survives() == AFTER_THEFT
+
+
+def test_a_theft_ends_the_tokens_that_an_interrupted_change_has_signed(site):
+    with opened(site.client) as party:
+        pass_on_everything(party, OLD, NEW)
+    site.plan(now().wall_ms)
+    site.change()
+    kept = site.survives()
+    assert (kept["tokens"], kept["webhooks"], kept["hold"]) == ([], 0, "key-stolen")
+
+
+def test_a_copy_that_has_missed_a_key_goes_on_only_held(tmp_path):
+    world = RenewingWorld()
+    world.stop("client")
+    heir, between = world._heir("client", "client", ""), seed_of("between").keys("regtest")
+    first = structs.replace(heir, identity=between.identity().public, transport=between.transport().public)
+    for member in (first, structs.replace(heir, replaces=first.identity)):
+        world.vote(world.propose_members("node0", Edits((member,), (member.replaces,))), "node1")
+        world.wait(DAY_MS)
+    site = Site(world, world.write_device(tmp_path / "device"), tmp_path)
+    site.plan()
+    assert code_of(change_client_key, site.client, PASSPHRASE, ignore) == "member-removed"
+    site.plan(now().wall_ms)
+    site.change()
+    assert site.survives() == AFTER_THEFT
+
+
 def test_a_standby_without_a_node_succeeds_a_stolen_writer_with_what_it_had_before(site):
     assert code_of(check_source, site.standby, None) == "not-writer"
     assert code_of(check_source, site.standby, 0) == "no-trusted-log"
@@ -271,6 +336,39 @@ def test_a_crash_at_any_step_loses_nothing(site, is_stolen, tmp_path_factory):
         shutil.rmtree(site.root)
         shutil.copytree(saved, site.root)
     assert step > 15
+
+
+def test_a_standby_succeeds_a_stolen_writer_from_a_backup_of_the_store(site):
+    site.label(site.client, "later")
+    restored = shutil.copytree(site.root / "log", site.root / "restored")
+    site.label(site.client, "forged")
+    site.device = site.client = site.standby
+    assert site.run("store", "use", str(restored), "--only", "client") == 0
+    with opened(site.client) as party:
+        share_board(site.world.board("node0"), party)
+    site.plan(now().wall_ms)
+    site.change()
+    assert site.survives() == AFTER_THEFT | {"labels": ["first", "later"]}
+
+
+def test_the_successor_is_recovered_beside_its_node_from_its_own_phrase(site):
+    site.plan()
+    site.change()
+    begin(site.client)
+    shutil.rmtree(site.client.root)
+    write_private(words := site.root / "words", " ".join(NEXT.words()).encode())
+    source = "--from-store", str(site.root / "log"), "--words-file", str(words), "--network", "regtest"
+    assert site.run("recover", "--role", "client", *source, "--yes", at=site.client) == 0
+    assert site.run("client", "take-over", "--yes") == 0
+    restart(site.client, NEW)
+    assert site.survives() == KEPT
+
+
+def test_the_successors_log_needs_no_file_for_its_webhooks(site):
+    site.plan()
+    site.change()
+    service_file(site.client).unlink()
+    assert site.survives() == KEPT
 
 
 def test_a_repeat_and_a_new_passphrase_keep_the_seed_and_the_theft(site):
@@ -323,13 +421,9 @@ def test_a_nodes_new_words_leave_a_client_with_a_foreign_seed_alone(tmp_path):
 
 
 def test_the_command_refuses_bad_input_and_then_finishes_the_change(site, capsys):
-    write_private(file := site.root / "pass", PASSPHRASE)
-
     def replace(*words):
-        where = "--datadir", str(site.device.root), "--passphrase-file", str(file)
-        return run(["member", "replace", "node0-client", *words, *where, "--json"]), json.loads(
-            capsys.readouterr().out
-        )
+        status = site.run("member", "replace", "node0-client", *words, "--json")
+        return status, json.loads(capsys.readouterr().out)
 
     for words, code in {
         "--new-words --stolen": "invalid-date",
@@ -339,11 +433,14 @@ def test_the_command_refuses_bad_input_and_then_finishes_the_change(site, capsys
         "--new-words --with other": "conflicting-options",
         f"--keys {'00' * 68}": "invalid-member-change",
         "--keys 00 --stolen": "conflicting-options",
-        "--new-words": "no-terminal",
+        "--new-words --stolen --since now": "no-terminal",
     }.items():
         status, result = replace(*words.split())
         assert (status, result["error"]["code"], read_plan(site.client)) == (2, code, None)
-    site.plan()
+    assert replace("--new-words")[1]["error"]["code"] == "member-removed"
+    site.plan(now().wall_ms)
+    site.other_writes("forged before the repeat")
+    code_of(begin, site.client)
     assert replace("--new-words", "--stolen", "--since", "now")[1]["changed"]
     restart(site.client, NEW)
     assert site.survives() == AFTER_THEFT
