@@ -77,6 +77,7 @@ nav:
           - guides/monitor.md
           - guides/run-an-oracle.md
           - guides/survive-a-lost-server.md
+          - guides/replace-a-clients-key.md
           - guides/keep-state-elsewhere.md
           - guides/audit-a-cluster.md
           - guides/upgrade.md
