@@ -30,7 +30,6 @@ _FOR_THE_WRITER = frozenset(
         "invoice create",
         "channel open",
         "channel setup",
-        "channel loop-out",
     }
 )
 """The commands that compare with the store first. A rescue, a stop or a revocation must never be among them."""
@@ -50,7 +49,7 @@ def using_store(
         # A typed passphrase also confirms a payment's summary, so it is neither read before that nor kept.
         if not asks:
             access.prompt = unlock
-        if context.command_path.partition(" ")[2] in _FOR_THE_WRITER:
+        if _compares_first(context.command_path.partition(" ")[2], datadir):
             prepare(datadir, progress)
         if asks and "passphrase_file" in context.params:
             access.prompt = unlock
@@ -64,3 +63,11 @@ def using_store(
         access.prompt = None
         if not had_keys:
             forget_uploader(datadir)
+
+
+def _compares_first(command: str, datadir: DataDir) -> bool:
+    if command == "channel loop-out":
+        from assent._client.channels.unsent_claims import must_follow_claims
+
+        return not must_follow_claims(datadir)  # a repeat may have to raise a claim's fee
+    return command in _FOR_THE_WRITER

@@ -6,6 +6,7 @@ import pytest
 from worlds.homely import PASS
 from worlds.paper_loops import lending, looper  # noqa: F401
 from worlds.stored_channels import Machines
+from worlds.stored_clients import take_over
 
 from assent._client.channels.loop_out.driver import LoopDriver
 from assent._client.channels.loop_out.rules import SAFE_BLOCKS
@@ -67,11 +68,14 @@ def test_a_deposed_writer_keeps_the_preimage_and_reports_no_failure(looper, mach
     follow(looper)
     looper.leave(SAFE_BLOCKS - 1)
     assert "loop_out" not in follow(looper)
+    [listed] = looper("channel", "loop-outs")["loop_outs"]
+    assert (listed["code"], listed["final"]) == ("", False)
     assert not looper.node.offered
 
 
 @pytest.mark.parametrize("is_deposed", [False, True])
-def test_later_claims_never_wait_for_the_store(looper, machines, is_deposed):
+@pytest.mark.parametrize("is_repeat", [False, True])
+def test_later_claims_never_wait_for_the_store(looper, machines, is_deposed, is_repeat):
     follow(looper)
     first = looper.node.offered[-1]
     if is_deposed:
@@ -80,7 +84,8 @@ def test_later_claims_never_wait_for_the_store(looper, machines, is_deposed):
             machines.keep()
     looper.leave(2)
     with machines.hanging() as waits:
-        assert follow(looper)["loop_out"]["status"] == "claiming"
+        result = looper.start("--key", "refill") if is_repeat else follow(looper)
+    assert result["loop_out"]["status"] == "claiming"
     assert not waits and looper.node.offered[-1].outputs[0].sats < first.outputs[0].sats
 
 
@@ -104,3 +109,13 @@ def test_the_new_writer_finishes_a_loop_out(looper, machines, stage):
     looper.confirm_claim()
     assert "received_sats" in str(looper.start("--key", "refill", fails=0))
     assert len(looper.provider.swaps) == 1
+
+
+def test_a_writer_that_returns_does_not_give_up_a_claim_that_another_may_have_broadcast(looper, machines):
+    with machines.hanging():
+        looper.step()
+    machines.keep()
+    machines.depose()
+    looper.leave(SAFE_BLOCKS - 1)
+    take_over(looper.datadir, looper.keys)
+    assert looper.step().status == "claiming" and looper.node.offered

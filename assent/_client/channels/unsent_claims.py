@@ -6,11 +6,18 @@ given up. It is no record, because a standby cannot know whether the writer went
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loop_outs import open_loops
+from assent._client.payments.all_wallets import AllWallets
+from assent._client.records import wallets_of_client
+from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, write_private
+from cluster.process.party import opened
 from cluster.protocol.records.loop_outs import LoopOutRecord
 
-__all__ = ["UnsentNote", "may_be_revealed"]
+__all__ = ["UnsentNote", "delete_unsent_notes", "has_claims_out", "may_be_revealed", "must_follow_claims"]
 
 
 class UnsentNote:
@@ -38,3 +45,21 @@ class UnsentNote:
 def may_be_revealed(ledger: Ledger, loop: LoopOutRecord) -> bool:
     """Return True if a claim of this loop out may have been broadcast."""
     return len(loop.claims) > 1 or (bool(loop.claims) and not UnsentNote(ledger, loop.payment).exists())
+
+
+def has_claims_out(ledger: Ledger) -> bool:
+    """Return True if a claim may need a higher fee, so that whoever drives it must not wait for the state store."""
+    return any(may_be_revealed(ledger, loop) and not loop.returned for loop in open_loops(ledger.book))
+
+
+def must_follow_claims(datadir: DataDir) -> bool:
+    """Return True if `has_claims_out` holds for any wallet of a client."""
+    with opened(datadir, "client") as party, closing(AllWallets(party, wallets_of_client(party))) as wallets:
+        return any(has_claims_out(ledger) for _, ledger in wallets)
+
+
+def delete_unsent_notes(datadir: DataDir) -> None:
+    """Delete all notes because the log was replaced. Another writer may have broadcast those claims."""
+    for path in datadir.path.glob("unsent-claim-*"):
+        path.unlink()
+        fsync_directory(datadir.path)

@@ -6,6 +6,7 @@ from contextlib import closing
 
 from msgspec import json
 
+from assent._client.channels.unsent_claims import delete_unsent_notes
 from assent._client.deliveries.recorded import mark_settings_stale
 from assent._client.payment_state.event_tables import lay_out_events
 from assent._client.payment_state.ledger import Ledger
@@ -38,6 +39,7 @@ def reset_derived(party: Party) -> None:
     wallets = wallets_of_client(party).by_id
     mark_settings_stale(party.datadir)
     announce_new_log(party.datadir)
+    delete_unsent_notes(party.datadir)
     for wallet_id, wallet in wallets.items():
         if (file := party.datadir.coins_file(wallet_id)).exists():
             with closing(WalletDb(file, wallet.public)) as book:

@@ -11,18 +11,18 @@ from assent._client.channels.loop_out.proving import Prover
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus, failure_of, loop_out_of
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import PaymentDriver
-from assent._client.channels.unsent_claims import may_be_revealed
+from assent._client.channels.unsent_claims import has_claims_out, may_be_revealed
 from assent._client.keeping import NotKept
 from assent._client.payment_state.by_channel import SENDING
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.loop_outs import loop_of, open_loops
+from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.waiting import LOOK_EVERY_S, has_service
 from assent.events import Event
 from cluster.errors import ClusterError, Waiting
 
-__all__ = ["WHOLE_WAIT", "LoopOutWaits", "follow_loop_out", "has_claims_out"]
+__all__ = ["WHOLE_WAIT", "LoopOutWaits", "follow_loop_out"]
 
 WHOLE_WAIT = "30d"
 """This outlasts every timeout. A provider could time its lockup so that a shorter wait ends just after the claim."""
@@ -88,11 +88,6 @@ def _keep(ledger: Ledger, shown: LoopOut) -> None:
         pending = NotKept(f"loop out {shown.id[:12]} is pending: {error}", code=error.code)
         pending.facts = {} if shown.code else {"loop_out": shown}
         raise pending from None
-
-
-def has_claims_out(ledger: Ledger) -> bool:
-    """Return True if a claim may need a higher fee, so that whoever drives it must not wait for the state store."""
-    return any(may_be_revealed(ledger, loop) and not loop.returned for loop in open_loops(ledger.book))
 
 
 class _Follower:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from enum import StrEnum
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from assent._client.channels.kept import never_confirmed
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import all_loops, open_loops
 from assent._client.payment_state.model import Payment
@@ -107,7 +109,20 @@ def loop_out_of(ledger: Ledger, loop: LoopOutRecord) -> LoopOut:
 def list_loop_outs(ledger: Ledger, most: int = 20) -> tuple[LoopOut, ...]:
     """Return the newest `most` loop outs and all open ones, newest first."""
     loops = {it.payment: it for it in (*all_loops(ledger.book, most), *open_loops(ledger.book)[::-1])}
-    return tuple(loop_out_of(ledger, loop) for loop in loops.values())
+    has_failures = any(loop.failure for loop in loops.values())
+    unkept = never_confirmed(ledger, "loop-out") if has_failures else []
+    return tuple(
+        _unconfirmed(loop_out_of(ledger, loop)) if loop in unkept else loop_out_of(ledger, loop)
+        for loop in loops.values()
+    )
+
+
+def _unconfirmed(shown: LoopOut) -> LoopOut:
+    """Another writer may still finish what has failed here."""
+    if shown.status not in (LoopOutStatus.FAILING, LoopOutStatus.FAILED):
+        return shown
+    detail = f"{shown.detail}; the state store has not confirmed that, so it may still go on"
+    return replace(shown, status=LoopOutStatus.FAILING, final=False, code="", detail=detail, ended_ms=None)
 
 
 def find_loop_out(ledger: Ledger, name: str) -> LoopOut:
