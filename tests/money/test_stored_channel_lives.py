@@ -8,6 +8,8 @@ from worlds.stored_channels import Machines
 
 from assent._client.channels.funding import Funding
 from assent._client.keeping import NotKept
+from assent.events import ignore
+from assent.service.standby import Standby
 
 pytestmark = pytest.mark.slow
 
@@ -64,3 +66,12 @@ def test_a_deposed_writer_closes_without_the_store(ours, machines, how):
     with machines.hanging() as waits:
         closed = ours.channel("close", ours.old, *how, "--yes", "--wait", "0s")
     assert "closing" in closed["phase"] and not waits
+
+
+def test_a_standby_lists_the_channels_although_its_service_runs(ours, machines, monkeypatch):
+    service = Standby(ignore, ours.datadir, ours.keys)
+    monkeypatch.setattr(
+        "assent._client.channels.showing.control_call",
+        lambda socket, request, timeout_s: service.answer(request),
+    )
+    assert [channel["id"] for channel in ours("channel", "list")["channels"]] == [ours.old]

@@ -72,7 +72,7 @@ def _with_funding(wallet: SyncedWallet, info: Channel) -> Channel:
 
 
 def list_through_service(datadir: DataDir, name: str, timeout_s: float = 30.0) -> ChannelList | None:
-    """Have the wallet service list a wallet's channels. Return None if it does not run, or is of an older release."""
+    """Have the wallet service list a wallet's channels. Return None if it is stopped, a standby or an older release."""
     try:
         answer = control_call(datadir.control_socket, {"do": "channel-list", "wallet": name}, timeout_s)[
             "answer"
@@ -80,7 +80,7 @@ def list_through_service(datadir: DataDir, name: str, timeout_s: float = 30.0) -
     except UsageError:
         return None
     except StateError as error:
-        if error.code != "not-running":
+        if error.code not in ("not-running", "not-writer"):
             raise
         return None
     return msgpack.decode(bytes.fromhex(str(answer)), type=ChannelList)
