@@ -3,26 +3,48 @@
 # ruff: noqa: F811
 
 import json
-from functools import partial
+from contextlib import suppress
+from functools import partial, partialmethod
 from itertools import count
 from types import SimpleNamespace
 
 import pytest
-from money.test_one_bill_one_payment import SATS, invoice, made, ours_sats, purse, refusal, times_paid  # noqa: F401
+from money.test_channel_money import LARGE_MSAT, books, events
+from money.test_deleted_client_history import DAY_MS, sweep
+from money.test_links_keep_their_way import TWO_TREASURERS, adopt, request_of
+from money.test_one_bill_one_payment import SATS, invoice, ours_sats, purse, refusal, times_paid  # noqa: F401
 from money.test_paying_sources import server, shop  # noqa: F401
+from worlds import channel_members, channels
+from worlds.channel_client import lay_down
 from worlds.homely import PASS
+from worlds.policed import PolicedWorld
 from worlds.stored_channels import Machines
 from worlds.unstored import sell
 
 from assent._client.channels import history
 from assent._client.channels.invoices.handing_out import create_and_keep
 from assent._client.channels.invoices.wish import InvoiceWish
-from assent._client.keeping import NotKept
+from assent._client.keeping import NotKept, keep_all
 from assent.cli.commands import run
 from cluster.features.channels.protocol.payments import AddInvoices, ConfirmBooked, PayInvoices
+from cluster.process.config_edit import store_keep_history
 
 PENDING = "store-pending", "pending"
 MOMENTS = "commit", "before-write", "after-write"
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory):
+    """A cluster whose large payments need two treasurers."""
+    root = tmp_path_factory.mktemp("stored-channels")
+    people = dict.fromkeys(("ann", "ben"), ("treasurer",))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(PolicedWorld, "__init__", partialmethod(PolicedWorld.__init__, people=people))
+        patch.setattr(channels, "made", channel_members.made.__wrapped__)
+        cluster = lay_down(root, patch)
+    ready = cluster.node("node0").policies.profiles.in_force(cluster.wallet.wallet_id).text
+    adopt(cluster, cluster.wallet, ready.replace("then: ask", TWO_TREASURERS))
+    return cluster, root
 
 
 @pytest.fixture
@@ -45,12 +67,12 @@ def serve_for(purse, ms):
 
 
 def has_ended(wallet):
-    channels = wallet.ledger.index.channels
-    return not channels.requested() and not list(channels.waiting_tokens())
+    index = wallet.ledger.index.channels
+    return not index.requested() and not list(index.waiting_tokens())
 
 
 def serve_to_the_end(machines):
-    machines.purse.serve(lambda wallet: machines.keep() or has_ended(wallet))
+    machines.purse.serve(lambda wallet: keep_all(machines.purse.datadir) or has_ended(wallet))
 
 
 def held(purse, invoice):
@@ -75,6 +97,59 @@ def test_a_key_pays_once_wherever_the_writer_dies(purse, machines, shop, server,
         if not has_died:
             break
     assert number >= 3
+
+
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_a_key_pays_once_wherever_the_service_dies(purse, machines, moment):
+    def queue_and_serve(bills):
+        with suppress(NotKept):
+            purse.queue(bills)
+            serve_to_the_end(machines)
+
+    for number in count():
+        before = ours_sats(purse.cluster)
+        text, preimage = purse.cluster.peer_invoice(100_000)
+        bills = {f"bill-{number}": text}
+        has_died = machines.dies(moment, number, partial(queue_and_serve, bills))
+        purse.cluster.run(ms=2_000)
+        machines.replace_writer()
+        queue_and_serve(bills)
+        result = purse("pay", text, "--key", *bills)
+        assert (result["outcome"], result["preimage"]) == ("already_paid", preimage.hex())
+        assert before - ours_sats(purse.cluster) == 100
+        if not has_died:
+            break
+    assert number >= 3
+
+
+@pytest.mark.parametrize("is_served", [True, False], ids=["served", "unserved"])
+def test_the_books_name_who_approved_before_and_after_a_takeover(purse, machines, is_served):
+    cluster = purse.cluster
+    cluster.be_paid(cluster.invoice(LARGE_MSAT))
+    asked = purse("pay", cluster.peer_invoice(LARGE_MSAT)[0], "--key", "big", "--wait", "0s", fails=5)
+    cluster.says("ann", request_of(asked), True)
+    serve_for(purse, 1_000)
+    machines.keep()
+    machines.replace_writer()
+    cluster.says("ben", request_of(asked), True)
+    if not is_served:
+        cluster.run(ms=5_000)
+    serve_for(purse, 5_000)
+    assert [event.type for event in events(purse) if event.payment][-1] == "payment.final"
+    machines.keep()
+    machines.replace_writer()
+    [approvers] = (row["approvers"] for row in books(purse) if row["key"] == "big")
+    assert "ann" in approvers and "ben" in approvers
+
+
+def test_a_log_with_deleted_history_is_taken_over(purse, machines, invoice):
+    store_keep_history(purse.datadir, DAY_MS)
+    preimage = purse("pay", invoice, "--key", "tea")["preimage"]
+    assert sweep(purse, 2) == ["payment-channel-request"]
+    machines.keep()
+    machines.replace_writer()
+    assert sweep(purse, 0) == ["payment-channel-request"]
+    assert purse("pay", invoice, "--key", "tea")["preimage"] == preimage
 
 
 def test_the_service_sends_no_order_until_the_store_holds_it(purse, machines, invoice):

@@ -27,7 +27,7 @@ __all__ = ["ChannelIndex", "InvoiceIndex", "Requested", "StoredInvoice"]
 _PAYMENT = "SELECT body, request, result, requests, progress, trouble, verdicts FROM channel_payment WHERE payment = ?"
 
 _REQUESTED = """
-SELECT c.payment, c.request_id, c.token, c.progress, p.stop IS NOT NULL, c.result IS NOT NULL
+SELECT c.payment, c.request_id, c.token, c.progress, p.stop IS NOT NULL, c.result IS NOT NULL, c.verdicts IS NOT NULL
 FROM channel_payment c CROSS JOIN payment_record p USING (number) WHERE c.stage > 0 AND c.stage = 1
 """
 
@@ -43,6 +43,7 @@ class Requested(NamedTuple):
     progress: str
     is_stopped: bool
     is_paid: bool
+    has_verdicts: bool = False
 
 
 class ChannelIndex:

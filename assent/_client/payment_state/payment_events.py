@@ -115,8 +115,9 @@ def _update(
     changes = [Change(kind, shown) for kind in _status_events(before, now)]
     approval = _approval(now.verdicts, is_open=shown.request_id is not None)
     given = _answers(payment, approval, shown.request_id)
+    has_ended = payment.channel is not None and before is not None and before.is_final
     # A restart forgets verdicts until the nodes repeat them, so only an answer that is new makes an event.
-    if not given <= set(msgpack.decode(answers) if answers else ()):
+    if not has_ended and not given <= set(msgpack.decode(answers) if answers else ()):
         changes.append(Change(EventType.PAYMENT_APPROVAL, replace(shown, approval=approval)))
         answers = msgpack.encode(sorted(given))
     if now.is_final and (before is None or not before.is_final or before.status is not now.status):

@@ -135,7 +135,7 @@ class PaymentDriver:
         if not channel.request.request.letter:  # it is final, and its request was deleted
             return []
         facts = channel.order.token, channel.progress, payment.stop is not None, bool(channel.preimage)
-        return [Requested(payment.id, channel.request.request_id, *facts)]
+        return [Requested(payment.id, channel.request.request_id, *facts, bool(channel.verdicts))]
 
     def _due(self) -> list[Payment]:
         """Return the payments that may get a request now."""
