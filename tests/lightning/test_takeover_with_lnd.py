@@ -8,7 +8,7 @@ import pytest
 from worlds.btcd import FAUCET, Btcd
 from worlds.channel_cluster import WALLET, channel_cluster
 from worlds.http_api import ApiClient
-from worlds.lnd import Lnd
+from worlds.lnd import Lnd, missing
 from worlds.lnurl_server import lnurl_server
 from worlds.ports import free_port
 from worlds.postgres import postgres
@@ -16,7 +16,12 @@ from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.patient]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.lnd,
+    pytest.mark.patient,
+    pytest.mark.skipif(bool(missing()), reason=missing()),
+]
 
 STANDBY = "standby"
 PUSHED_SATS, BILL_SATS, ORDER_SATS = 400_000, 1_000, 7_000
