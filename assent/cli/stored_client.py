@@ -67,7 +67,7 @@ def using_store(
 
 def _compares_first(command: str, datadir: DataDir) -> bool:
     if command == "channel loop-out":
-        from assent._client.channels.unsent_claims import must_follow_claims
+        from assent._client.payments.unsent_claims import must_follow_claims
 
         return not must_follow_claims(datadir)  # a repeat may have to raise a claim's fee
     return command in _FOR_THE_WRITER

@@ -4,18 +4,10 @@ from __future__ import annotations
 
 from assent._client.keeping import is_kept, keep, uses_store
 from assent._client.payment_state.ledger import Ledger
-from cluster.process.party import Party
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.table import read
 
-__all__ = [
-    "has_store",
-    "indexed_height",
-    "is_kept_to",
-    "keep_ledger",
-    "never_confirmed",
-    "never_confirmed_in",
-]
+__all__ = ["has_store", "indexed_height", "is_kept_to", "keep_ledger", "never_confirmed"]
 
 
 def has_store(ledger: Ledger) -> bool:
@@ -44,13 +36,9 @@ def never_confirmed(ledger: Ledger, kind: str) -> list[Body]:
     """Return the records of a kind that the store has confirmed to no process here. This needs no keys or network."""
     if ledger.party is None or not has_store(ledger):
         return []
-    with ledger.locked():
-        return never_confirmed_in(ledger.party, kind)
-
-
-def never_confirmed_in(party: Party, kind: str) -> list[Body]:
-    """Act as `never_confirmed` for a client that has a store, under its lock."""
     from cluster.io.state_store.mark_file import marked_height
 
-    records = party.store.read(min(marked_height(party.datadir.path), party.store.height))
-    return [read(record) for record in records if record.kind == kind]
+    with ledger.locked():
+        log = ledger.party.store
+        records = log.read(min(marked_height(ledger.party.datadir.path), log.height))
+        return [read(record) for record in records if record.kind == kind]

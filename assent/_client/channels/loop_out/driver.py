@@ -19,11 +19,11 @@ from assent._client.channels.loop_out import rules
 from assent._client.channels.loop_out.rules import CLAIM_VSIZE, DEPTH, SAFE_BLOCKS, Locked
 from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key
 from assent._client.channels.loop_out.watching import LockupWatch
-from assent._client.channels.unsent_claims import UnsentNote, may_be_revealed
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import is_proof_overdue, loop_of, open_loops
 from assent._client.payment_state.reporting import Reporter
+from assent._client.payments.unsent_claims import UnsentNote, may_be_revealed
 from assent._client.state import SyncedWallet, backend_unreachable
 from chain.agreeing import CrossChecked
 from chain.source import ChainFault, ChainTx, NoEvidence, Source, Tip

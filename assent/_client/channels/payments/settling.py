@@ -12,7 +12,6 @@ from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import REPEAT_S, PaymentDriver
 from assent._client.channels.payments.proofs import trouble_of
 from assent._client.channels.payments.results import refresh_books
-from assent._client.channels.unsent_claims import may_be_revealed
 from assent._client.keeping import NotKept
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED
 from assent._client.payment_state.loop_outs import loop_of
@@ -24,6 +23,7 @@ from assent._client.payments.command import PROMPT_S, PaymentCommand
 from assent._client.payments.errors import trouble_error
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import Outcome, PaymentResult, payment_result
+from assent._client.payments.unsent_claims import may_be_revealed
 from assent._client.payments.waiting import has_service
 from assent._client.payments.wording import explain_channel
 from assent._client.state import SyncedWallet
