@@ -38,13 +38,13 @@ def write_sample(out: Path) -> None:
                 facts = make(folder, port)
             (folder / "facts.json").write_text(json.dumps(facts, indent=1, sort_keys=True) + "\n")
             with tarfile.open(archive, "w:gz") as tar:
-                tar.add(folder, folder.name, filter=_packed)
+                tar.add(folder, folder.name, filter=packed)
     _write_table(commands, command_table.table_of(_assent, "assent"))
     _write_table(names, offered_names.table_of(offered_names.offered()))
     described.write_text("".join(f"{line}\n" for line in formats()))
 
 
-def _packed(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
+def packed(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
     """Leave out the logs of processes (not those of the chain's database), and who made the sample."""
     path = Path(member.name)
     if path.suffix == ".log" and "chain-for-trying" not in path.parts:

@@ -72,12 +72,16 @@ NEVER_QUICK = (
     "test_configs.py::test_the_worst_day_with_a_device_stolen",
     "test_front_pages.py::test_every_troubleshooting_code_exists",
     "test_simulator.py::test_liars_are_seen_by_name",
-    "test_state_store*::*[*postgres",
-    "test_postgres_store.py::",
-    "test_cli_store.py::*[postgres]",
     "test_stored_error_codes.py::",
 )
 """These look cheap in a run of all tests, where others have filled their caches. Alone, each takes many seconds."""
+
+POSTGRES = (
+    "test_state_store*::*[*postgres",
+    "test_postgres_store.py::",
+    "test_cli_store.py::*[postgres]",
+)
+"""These need PostgreSQL, which the quick tier must do without."""
 
 UNORDERED = "test_unattended.py::"
 """These tests share running processes, but none needs an earlier one: each makes its own wallet."""

@@ -106,7 +106,9 @@ def _earlier_steps(tests):
 
 
 def _may_be_quick(test, works):
-    is_barred = any(journeys.matches(pattern, test.name) for pattern in journeys.NEVER_QUICK)
+    is_barred = any(
+        journeys.matches(pattern, test.name) for pattern in journeys.NEVER_QUICK + journeys.POSTGRES
+    )
     return not is_barred and not any(map(_needs_more_than_a_clone, works))
 
 
