@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 
 from msgspec.structs import replace
 
@@ -15,15 +16,17 @@ from cluster.io.state_store.mark import Mark
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.process.party import Party
-from cluster.protocol.records.journal import AddressRecord
-from cluster.protocol.records.log import Record
-from cluster.protocol.records.own import BehindSign, ClientBehind, DevicesAllowed, MissedSpend
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.journal import AddressRecord, FinalRecord
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.own import BehindSign, ClientBehind, DevicesAllowed, LabelRecord, MissedSpend
 from cluster.protocol.records.payments import (
     AttemptRecord,
     InvoiceRecord,
     Origin,
     PaymentKind,
     PaymentRecord,
+    QueuedRecord,
     Role,
     StopReason,
     StopRecord,
@@ -31,6 +34,7 @@ from cluster.protocol.records.payments import (
 from cluster.protocol.records.table import note, read
 from cluster.protocol.records.tokens import TokenRevokedRecord
 from policy.profile.wording import sats, shown
+from taproot.txids import txid_of
 
 __all__ = ["apply_acts", "hold_record", "list_acts"]
 
@@ -50,6 +54,7 @@ def list_acts(datadir: DataDir, new: Store, mark: Mark) -> bool:
             if common == old.height:
                 return False
             acts.extend(_acts_after(old, common, mark))
+            acts.extend(_freezes_after(old, common))
             acts.extend(_unexplained_spends(old, new, common))
     except (ClusterError, ValueError):
         if not mark.known:  # otherwise the store had to confirm every payment
@@ -60,12 +65,15 @@ def list_acts(datadir: DataDir, new: Store, mark: Mark) -> bool:
 
 
 def apply_acts(party: Party) -> None:
-    """Repeat the listed stops and revocations in the new log. Hold the programs for all that cannot be repeated."""
+    """Repeat the listed stops, revocations and freezes in the new log. Hold the programs for all else."""
     acts = read_acts(party.datadir)
     if not (due := [act for act in acts if not act.is_applied]):
         return
     stops, has_doubt = _repeatable(party.store, [act for act in due if act.kind is ActKind.STOP])
     records = [*stops, *(act.record for act in due if act.kind is ActKind.REVOCATION and act.record)]
+    records += _frozen_again(
+        party.store, [act.record for act in due if act.kind is ActKind.FREEZE and act.record]
+    )
     if has_doubt or any(act.kind in (ActKind.PAYMENT, ActKind.HOLD) for act in due):
         records.append(hold_record(BehindSign.SET_ASIDE))
     party.append(records)
@@ -78,6 +86,30 @@ def _acts_after(old: Store, common: int, mark: Mark) -> Iterator[Act]:
     for height, record in enumerate(old.read(common), common):
         if act := _act_of(record, has_left=is_alone or height < mark.head.height):
             yield replace(act, since=common)
+
+
+def _freezes_after(old: Store, common: int) -> Iterator[Act]:
+    for (wallet_id, outpoint), label in _coin_labels(old, common).items():
+        if label.spendable is False:
+            yield Act(ActKind.FREEZE, f"froze the coin {outpoint}", label.at_ms, note(label, wallet_id))
+
+
+def _frozen_again(log: Store, freezes: Sequence[Record]) -> Iterator[Record]:
+    """Yield the freezes, each with the label that its coin has in `log`."""
+    labels = _coin_labels(log, 0) if freezes else {}
+    for record in freezes:
+        freeze = decode(record.body, LabelRecord)
+        present = labels.get((record.wallet_id, freeze.ref), freeze)
+        yield note(replace(freeze, label=present.label), record.wallet_id)
+
+
+def _coin_labels(log: Store, first: int) -> dict[tuple[bytes, str], LabelRecord]:
+    """Return each coin's last label from record number `first` on, by wallet id and outpoint."""
+    return {
+        (record.wallet_id, label.ref): label
+        for record in log.read(first)
+        if record.kind == "label" and (label := decode(record.body, LabelRecord)).kind == "output"
+    }
 
 
 def _unexplained_spends(old: Store, new: Store, common: int) -> Iterator[Act]:
@@ -109,6 +141,14 @@ def _act_of(record: Record, *, has_left: bool) -> Act | None:
             return Act(ActKind.REVOCATION, f"revoked token {entry.id.hex()[:12]}", entry.at_ms, record)
         case DevicesAllowed(is_chosen=True, may_act=False):
             return Act(ActKind.REVOCATION, "let other devices only read", entry.at_ms, record)
+    return _hold_of(entry, has_left=has_left)
+
+
+def _hold_of(entry: Body, *, has_left: bool) -> Act | None:
+    match entry:
+        case DevicesAllowed(is_chosen=True) if entry.payers is not None:
+            # Repeating this could allow more than the writer has allowed since.
+            return Act(ActKind.HOLD, f"let only these nodes pay: {', '.join(entry.payers)}", entry.at_ms)
         case ClientBehind() if entry.sign not in (BehindSign.SPEND, BehindSign.REQUEST):
             return Act(ActKind.HOLD, f"held the programs ({entry.sign})", entry.at_ms)
         case AddressRecord() if has_left:
@@ -135,21 +175,36 @@ def _repeatable(log: Store, stops: Sequence[Act]) -> tuple[list[Record], bool]:
     """
     since = {act.payment: act.since for act in reversed(stops)}
     untouched, advanced, stopped = set[bytes](), set[bytes](), set[bytes]()
-    for height, record in enumerate(log.read() if stops else ()):
-        if not record.kind.startswith("payment"):
-            continue
-        entry = read(record)
-        named = (getattr(entry, "id", b""), getattr(entry, "payment", b""))
-        grouped = (*getattr(entry, "payments", ()), *getattr(entry, "members", ()))
-        for payment in since.keys() & {*named, *grouped}:
+    for height, entry, payments in _records_about(log, set(since)) if stops else ():
+        for payment in payments:
             if height < since[payment]:
                 untouched.add(payment)
-            elif isinstance(entry, StopRecord) and not entry.txid:
+            elif isinstance(entry, StopRecord) and not entry.txid and entry.payment == payment:
                 stopped.add(payment)
             else:
                 advanced.add(payment)
     untouched -= advanced | stopped
     return [act.record for act in stops if act.record and act.payment in untouched], bool(advanced - stopped)
+
+
+def _records_about(log: Store, payments: set[bytes]) -> Iterator[tuple[int, Body, set[bytes]]]:
+    """Yield records with their heights, and those of `payments` that they name directly, by batch or by txid."""
+    meant = {payment: {payment} for payment in payments}
+    for height, record in enumerate(log.read()):
+        if not (record.kind.startswith("payment") or record.kind == "final"):
+            continue
+        entry = read(record)
+        names = [getattr(entry, "id", b""), getattr(entry, "payment", b"")]
+        names += [*getattr(entry, "payments", ()), *getattr(entry, "members", ())]
+        if isinstance(entry, FinalRecord):
+            with suppress(ValueError):  # not every signed request gives a whole transaction
+                names.append(txid_of(entry.transaction))
+        if named := {payment for name in names for payment in meant.get(name, ())}:
+            if isinstance(entry, QueuedRecord):
+                meant[entry.payment] = named
+            elif isinstance(entry, AttemptRecord):
+                meant[entry.txid] = named
+            yield height, entry, named
 
 
 def _now_ms() -> int:

@@ -26,6 +26,7 @@ class ActKind(StrEnum):
     RESCUE = "rescue"
     STOP = "stop"
     REVOCATION = "revocation"
+    FREEZE = "freeze"
     HOLD = "hold"
 
 

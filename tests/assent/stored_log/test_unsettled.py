@@ -1,18 +1,20 @@
 """What a client did without the store is listed when its log is set aside, and stays in force if it writes again."""
 
 import pytest
+from msgspec.structs import replace
 from worlds.standbys import Computers
 
 from assent._client.stored_log.unsettled import unsettled_lines
 from assent._client.tokens.tokens import read_tokens
 from cluster.process.party import opened
-from cluster.protocol.records.own import BehindSign, ClientBehind, MissedSpend
+from cluster.protocol.records.own import BehindSign, ClientBehind, DevicesAllowed, LabelRecord, MissedSpend
 from cluster.protocol.records.payments import (
     Origin,
     PaymentKind,
     PaymentOutput,
     PaymentRecord,
     QueuedRecord,
+    SettledRecord,
     StopReason,
     StopRecord,
 )
@@ -127,3 +129,52 @@ def test_a_standby_is_held_by_a_mined_payment_of_a_writer_that_could_not_tell_th
     at.pocket.node.confirm(*at.pocket.node.pool.values())
     at.faults.is_down = False
     assert at.take_over("office")["held"]
+
+
+def test_a_withdrawal_is_not_repeated_once_another_writer_has_the_signature(at):
+    at.pocket.earn(100_000)
+    at.copy("store", "old")
+    at.pay("client", "invoice-19")
+    with opened(at.client("client"), "client") as party:
+        made = {stored.kind: read(stored) for stored in party.records}
+    at.copy("old", "store")
+    at.take_over("office")
+    record(at, "office", made["payment"], made["payment-attempt"])
+    at("office", "receive")
+    at("branch", *at.hand_over("office"))
+    record(at, "branch", stop := replace(STOP, payment=made["payment"].id))
+    record(at, "office", made["request"], made["final"])
+    at("office", "receive")
+    assert at.take_over("branch")["held"]
+    with opened(at.client("branch"), "client") as party:
+        assert stop not in map(read, party.records)
+
+
+def test_a_members_withdrawal_is_not_repeated_once_its_batch_went_on(at):
+    record(at, "client", *queued(BILL), *queued(BATCH, (BILL,)))
+    at("client", "receive")
+    at.take_over("office")
+    record(at, "client", replace(STOP, payment=BATCH), STOP)
+    record(at, "office", SettledRecord(6, BATCH, b"t" * 32, 1))
+    at("office", "receive")
+    assert at.take_over("client")["held"]
+    with opened(at.client("client"), "client") as party:
+        assert STOP not in map(read, party.records)
+
+
+def test_a_frozen_coin_stays_frozen_with_the_writers_label(at):
+    frozen, freed = (LabelRecord(1, "output", f"{'a' * 64}:{index}", "", False) for index in range(2))
+    record(at, "office", frozen, freed, replace(freed, spendable=True))
+    record(at, "client", named := replace(frozen, label="salary", spendable=None))
+    at("client", "receive")
+    assert not at.take_over("office")["held"]
+    assert [act["kind"] for act in at.unsettled("office")] == ["freeze"]
+    with opened(at.client("office"), "client") as party:
+        labels = [read(stored) for stored in party.records if stored.kind == "label"]
+    assert labels == [named, replace(named, spendable=False)]
+
+
+def test_a_limit_on_the_payers_is_not_dropped_silently(at):
+    record(at, "office", DevicesAllowed(1, True, ("node0",), True))
+    assert at.take_over("office")["held"]
+    assert "node0" in at.unsettled("office")[0]["text"]
