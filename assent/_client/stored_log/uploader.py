@@ -162,7 +162,8 @@ class Uploader:
                 self._height = height
                 self._changed.notify_all()
             for listener in tuple(self.listeners):
-                listener()
+                with suppress(Exception):  # its owner may have closed, and all acts need this thread
+                    listener()
 
     def _await_request(self) -> bool:
         with self._changed:

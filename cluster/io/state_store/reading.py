@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.io.state_store.batches import Batch, Position, StoreHead
 from cluster.io.state_store.findings import Code, Empty, Seen, StoreFault
@@ -136,6 +137,7 @@ def _without_head(store: StateStore, sealer: Sealer) -> Empty:
 
 
 def _head_and_last(store: StateStore, sealer: Sealer) -> Found:
+    overtaken: Found | None = None
     for _ in range(TRIES):
         head_object = _get(store, HEAD_ROLE, sealer)
         head = _decoded(sealer.open(HEAD_ROLE, head_object), StoreHead)
@@ -154,12 +156,20 @@ def _head_and_last(store: StateStore, sealer: Sealer) -> Found:
             return Found(head, Position(head_object.version, version, last, end))
         if _get(store, HEAD_ROLE, sealer).version == head_object.version:
             break
+        earlier = replace(last, kept=last.kept[: head.height - last.first])
+        if (end := earlier.begin.after(earlier.records)) == Head(head.height, head.hash):
+            overtaken = Found(head, Position(head_object.version, head.last_version, earlier, end))
+    else:
+        if overtaken is not None:  # the writer never pauses, so return the log as it was a moment ago
+            return overtaken
     raise StoreFault(Code.MIXED, "the store's newest batch is not the one that its head object names")
 
 
 def _hash_at(store: StateStore, sealer: Sealer, stored: Found, height: int) -> bytes:
     """Return the remote backup's hash after its first `height` records, found by binary search over the batches."""
     low, high, batch = 0, stored.head.batches - 1, stored.position.last
+    if batch.first <= height:
+        low = high
     while low < high or batch.index != low:
         middle = (low + high + 1) // 2
         batch = _batch(store, sealer, middle)[0]

@@ -1,17 +1,20 @@
 """Only one copy of a client gets its records confirmed, and no confirmed record is lost."""
 
+import os
 import shutil
 import threading
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
 from worlds.stored_clients import Faults, copy_of, restart, standby_of, take_over, turn_on
 
 from assent._client.keeping import NotKept, is_kept, keep_all
 from assent._client.stored_log import uploader
-from assent._client.stored_log.remote import local_log
+from assent._client.stored_log.remote import Remote, has_head, local_log
 from assent._client.takeover.starting import begin
+from assent._client.takeover.taking import take_log
 from assent._device.datadir import make_datadir, make_part
+from assent.events import ignore
 from cluster.errors import ClusterError
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.storage.datadir import DataDir
@@ -198,3 +201,19 @@ def test_an_edit_makes_no_standby_a_writer(office, remove):
     remove(office)
     with fails("not-writer"):
         keep_all(office)
+
+
+def test_a_log_that_grows_between_all_reads_is_not_taken_for_damaged(home, office, monkeypatch):
+    with closing(Remote.open(office, KEYS)) as remote:
+        get = remote.store.get_object
+        monkeypatch.setattr(remote.store, "get_object", lambda key: (act(home, "more"), get(key))[1])
+        take_log(remote, ignore)
+    assert labels(office.database)
+    with local_log(home) as log, local_log(office) as taken:
+        assert has_head(log, taken.head)
+
+
+def test_a_listener_that_fails_does_not_end_the_uploads(home):
+    uploader.uploader_of(home).listeners.append(lambda: os.write(-1, b"wake"))
+    act(home, "first")
+    act(home, "second")
