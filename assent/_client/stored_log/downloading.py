@@ -12,6 +12,7 @@ from assent._client.stored_log.arrivals import note_arrival
 from assent._client.stored_log.events import ActsUnsettled, LogSetAside, RecordsCopied
 from assent._client.stored_log.own_acts import list_acts
 from assent._client.stored_log.remote import Remote, has_head
+from assent._client.stored_log.role import locked_unless_left
 from assent._client.stored_log.unsettled import unsettled_lines
 from assent.events import Progress
 from cluster.io.state_store.batches import Position
@@ -22,7 +23,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, move
 from cluster.io.storage.store import Store
 from cluster.io.storage.witness import Witness
-from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
 from cluster.protocol.records.log import Head, Record
 from cluster.protocol.records.table import read
 from cluster.protocol.records.writers import WriterRecord
@@ -74,7 +74,7 @@ class Download:
         """Make this copy the local log. If the earlier log has anything else, list its acts and set it aside."""
         self._write()
         datadir, aside = self._remote.datadir, None
-        with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
+        with locked_unless_left(datadir):
             note_arrival(datadir, self._log.head, self._remote.marks.read().head)
             if datadir.database.exists() and list_acts(datadir, self._log, self._remote.marks.read()):
                 aside = set_log_aside(datadir.database)

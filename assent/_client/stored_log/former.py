@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import time
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from pathlib import Path
@@ -9,8 +11,12 @@ from pathlib import Path
 from msgspec import DecodeError, Struct, json
 from msgspec.structs import replace
 
+from assent._client.stored_log.events import ActsUnsettled
+from assent._client.stored_log.own_acts import hold_record
 from assent._client.stored_log.remote import Remote, has_head, local_log, next_records
-from assent._client.stored_log.role import new_writer
+from assent._client.stored_log.role import new_writer, read_role, write_role
+from assent._client.stored_log.unsettled import Act, ActKind, read_acts, write_acts
+from assent.events import Progress, ignore
 from cluster.errors import ClusterError
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.state_store.config import StoreLocation
@@ -23,6 +29,7 @@ from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
 from cluster.process.state_mirror import where_of
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.records.log import Head
+from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.table import note
 from cluster.protocol.records.writers import NO_TERM
 
@@ -45,8 +52,11 @@ def record_leaving(datadir: DataDir, log: Store, location: StoreLocation) -> Non
     _write(datadir, [*others, _Former(config, head.height, head.hash)])
 
 
-def close_former(datadir: DataDir, keys: Keys) -> list[str]:
-    """Upload to each former store up to the record of leaving it. Return those that have not confirmed this."""
+def close_former(datadir: DataDir, keys: Keys, progress: Progress = ignore) -> list[str]:
+    """Upload to each former store up to the record of leaving it. Return those that have not confirmed this.
+
+    If another copy has written there first, both may be writers now, so this one holds its programs.
+    """
     untold = []
     for former in _read(datadir):
         try:
@@ -58,7 +68,7 @@ def close_former(datadir: DataDir, keys: Keys) -> list[str]:
         try:
             # No standby can take over a store that is empty or damaged.
             with closing(Remote.open(datadir, keys, location)) as remote, suppress(StoreFault):
-                _upload(remote, Head(former.height, former.hash))
+                _upload(remote, Head(former.height, former.hash), progress)
             with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
                 _write(datadir, [other for other in _read(datadir) if other != former])
         except (ClusterError, OSError):
@@ -66,15 +76,33 @@ def close_former(datadir: DataDir, keys: Keys) -> list[str]:
     return untold
 
 
-def _upload(remote: Remote, end: Head) -> None:
-    position, _ = remote.look(Head())
-    while position.end.height < end.height:
+def _upload(remote: Remote, end: Head, progress: Progress) -> None:
+    position, is_told = remote.look(end)
+    while not is_told:
         with local_log(remote.datadir) as log:
-            if not (has_head(log, position.end) and has_head(log, end)):
-                return  # another writer has the store
+            if not has_head(log, end):
+                return  # the log that left has been set aside
+            if not has_head(log, position.end):
+                _hold_for_rival(remote, log, progress)
+                return
             records = next_records(log, position.end.height)
         position = remote.append(position, records[: end.height - position.end.height])
+        is_told = position.end == end
     remote.store.put_objects([])  # an earlier write may be visible without being replicated
+
+
+def _hold_for_rival(remote: Remote, log: Store, progress: Progress) -> None:
+    datadir = remote.datadir
+    log.append([hold_record(BehindSign.STORE_LEFT)])
+    if datadir.store_role_file.exists():  # an act that waits for the store was decided without the hold
+        write_role(datadir, replace(read_role(datadir), generation=os.urandom(8)))
+    text = (
+        f"held the programs, since {remote.store.where} has records that this log lacks, and another computer may "
+        "be the writer there; stop that one and compare its payments before `assent service resume`"
+    )
+    act = Act(ActKind.HOLD, text, time.time_ns() // 1_000_000, is_applied=True)
+    write_acts(datadir, [*read_acts(datadir), act])
+    progress(ActsUnsettled((text,)))
 
 
 def _read(datadir: DataDir) -> list[_Former]:

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from assent._client.stored_log.events import RecordsCopied
-from assent._client.stored_log.former import record_leaving
+from assent._client.stored_log.former import close_former, record_leaving
 from assent._client.stored_log.remote import Remote, last_writer, local_log, next_records
 from assent._client.stored_log.role import LocalRole, Role, new_writer, read_role, write_role
 from assent.events import Progress
@@ -32,27 +32,36 @@ def publish(remote: Remote, inventory: Inventory, progress: Progress) -> None:
     completed the log and checked that nothing is lost.
     """
     position = empty(remote.store, remote.writer, inventory, time.time_ns() // 1_000_000)
-    _upload(remote, position, _write_hidden, progress)
+    _become_writer(remote)
+    position = _upload(remote, position, _write_hidden, progress)
+    # The former store closes before this one opens, so that each cannot have a writer. That may add a hold.
+    close_former(remote.datadir, remote.keys, progress)
+    position = _upload(remote, position, _write_hidden, progress)
+    remote.mark(remote.append(position, []))
 
 
 def extend(remote: Remote, position: Position, progress: Progress) -> None:
     """Act as `publish` on a store that has the start of the local log, up to `position`."""
-    _upload(remote, remote.append(position, []), _write, progress)
+    position = remote.append(position, [])
+    _become_writer(remote)
+    position = _upload(remote, position, _write, progress)
+    remote.mark(remote.append(position, []))
 
 
 def _upload(
     remote: Remote, position: Position, write: Callable[[Remote, Position], Position], progress: Progress
-) -> None:
-    height = _become_writer(remote)
+) -> Position:
+    with local_log(remote.datadir) as log:
+        height = log.height
     while position.end.height < height:
         position = write(remote, position)
         if position.head_version % _WRITES_PER_REPORT == 0:
             progress(RecordsCopied(position.end.height, height))
-    remote.mark(remote.append(position, []))
+    return position
 
 
-def _become_writer(remote: Remote) -> int:
-    """Return the log's height. Acts wait for the store from here on, so it will hold all that was acknowledged."""
+def _become_writer(remote: Remote) -> None:
+    """Make acts wait for the store from here on, so that it will hold all that was acknowledged."""
     datadir = remote.datadir
     with local_log(datadir) as log:
         role, former = read_role(datadir), read_config(datadir).state_store
@@ -61,16 +70,14 @@ def _become_writer(remote: Remote) -> int:
         role = LocalRole(Role.WRITER, remote.writer.cluster_id, writer.term, writer.host, role.generation)
         if former is not None and former != remote.location:
             record_leaving(datadir, log, former)
-            role = replace(
-                role, generation=os.urandom(8)
-            )  # running processes are connected to the former store
+        if former != remote.location:  # running processes may be connected to another store
+            role = replace(role, generation=os.urandom(8))
         if (last := last_writer(log)) is None or last.term != writer.term:
             log.append([note(writer)])
         write_role(datadir, role)
         if former != remote.location:
             store_state_store(datadir, remote.location)
             remote.marks.forget()
-        return log.height
 
 
 def _write(remote: Remote, position: Position) -> Position:

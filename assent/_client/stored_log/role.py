@@ -5,20 +5,25 @@ from __future__ import annotations
 import os
 import socket
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from enum import StrEnum
 from pathlib import Path
 
 from msgspec import DecodeError, Struct, json
 
+from assent._client.store_use import uses_store
+from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
+from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
 from cluster.protocol.records.writers import WriterRecord
 from curve import tagged_hash
 
 __all__ = [
     "LocalRole",
     "Role",
+    "locked_unless_left",
     "move_file",
     "new_writer",
     "place_of",
@@ -63,8 +68,20 @@ def read_role(datadir: DataDir) -> LocalRole:
 
 
 def write_role(datadir: DataDir, role: LocalRole) -> None:
-    """Store the directory's role durably. The caller holds the lock of uploads."""
+    """Store the directory's role durably. The caller holds the client's lock."""
     write_private(datadir.store_role_file, json.encode(role))
+
+
+@contextmanager
+def locked_unless_left(datadir: DataDir) -> Iterator[None]:
+    """Hold the client's lock. Raise StateError after `store leave`, which does not wait for the lock of uploads."""
+    with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
+        if not uses_store(datadir):
+            raise StateError(
+                "the client has left its state store meanwhile; `assent store use WHERE` goes back",
+                code="no-state-store",
+            )
+        yield
 
 
 def move_file(datadir: DataDir) -> Path:

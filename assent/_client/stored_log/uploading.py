@@ -103,9 +103,10 @@ class Uploads:
         with local_log(self._datadir) as log:
             if has_head(log, position.end):
                 return next_records(log, position.end.height), log.height
-        role = read_role(self._datadir)
-        # A directory that falls behind while it runs was not restored, so another copy is at work.
-        term = role.term if self._written_at is None else b""
-        write_role(self._datadir, replace(role, role=Role.BEHIND, term=term, writer=""))
+            self.check_writer()  # `store leave` does not wait for an upload
+            role = read_role(self._datadir)
+            # A directory that falls behind while it runs was not restored, so another copy is at work.
+            term = role.term if self._written_at is None else b""
+            write_role(self._datadir, replace(role, role=Role.BEHIND, term=term, writer=""))
         self.check_writer()
         raise AssertionError("only the writer passes that check")

@@ -14,7 +14,7 @@ from assent._client.stored_log.faults import explained
 from assent._client.stored_log.former import record_leaving
 from assent._client.stored_log.own_acts import apply_acts, hold_record
 from assent._client.stored_log.publishing import extend, publish
-from assent._client.stored_log.remote import Remote, last_writer, local_log, upload_lock
+from assent._client.stored_log.remote import Remote, has_head, last_writer, local_log, upload_lock
 from assent._client.stored_log.role import Role, new_writer, place_of, read_role, standby_text, write_role
 from assent._client.stored_log.uploading import Uploads
 from assent._client.takeover.completing import complete_log
@@ -26,14 +26,17 @@ from cluster.io.state_store.checking import Inventory
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.mark import Mark
 from cluster.io.state_store.mark_file import MARK_NAME, MarkFile
+from cluster.io.state_store.protocol import NoSuchKey
+from cluster.io.state_store.reading import read_chain
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_state_store
-from cluster.process.party import opened
+from cluster.process.party import DEVICE_LOCK_TIMEOUT_S, opened
 from cluster.process.state_mirror import sealer_of
 from cluster.protocol.records.own import BehindSign
-from cluster.protocol.records.table import note
+from cluster.protocol.records.table import note, read
+from cluster.protocol.records.writers import NO_TERM, WriterRecord
 
 __all__ = ["leave_store", "renew_store", "use_store"]
 
@@ -54,20 +57,24 @@ def use_store(remote: Remote, progress: Progress) -> None:
 
 def renew_store(remote: Remote, confirm: Callable[[int], bool], progress: Progress) -> None:
     """Rewrite the store from the writer's log. Raise StateError if that would lose a record."""
-    if (role := read_role(remote.datadir)).role is not Role.WRITER:
-        raise StateError(
-            f"{standby_text(role)}; if the writer and the store's log are both lost, {_START_ANEW}",
-            code="not-writer",
-        )
+    _check_may_renew(remote.datadir)
     with local_log(remote.datadir) as log:
         log.verify(0, height := log.height)
     if not confirm(height):
         raise Refused("the state store was not rewritten; nothing was changed", code="not-confirmed")
     with upload_lock(remote.datadir), explained(remote.store.where):
-        stored = compare(remote, remote.marks.read().head)
+        _check_may_renew(remote.datadir)
+        stored = compare(remote, seen := remote.marks.read().head)
+        if stored.has_more and stored.position is not None and not stored.has_seen:
+            raise _has_forked(remote)
         if stored.has_more:
             raise _has_more(remote, is_readable=stored.position is not None)
-        _upload_all(remote, stored.inventory, progress)
+        with local_log(remote.datadir) as log:
+            if not has_head(log, seen):  # both were restored
+                log.append([hold_record(BehindSign.SET_ASIDE)])
+        # During a rewrite the log exists only on this machine, so a sound store is only extended.
+        position = stored.position if stored.has_seen and _is_readable(remote) else None
+        _upload_all(remote, position or stored.inventory, progress)
 
 
 def leave_store(datadir: DataDir) -> None:
@@ -84,6 +91,28 @@ def leave_store(datadir: DataDir) -> None:
         fsync_directory(datadir.path)
 
 
+def _check_may_renew(datadir: DataDir) -> None:
+    if (role := read_role(datadir)).role is not Role.WRITER:
+        raise StateError(
+            f"{standby_text(role)}; if the writer and the store's log are both lost, {_START_ANEW}",
+            code="not-writer",
+        )
+
+
+def _is_readable(remote: Remote) -> bool:
+    with suppress(StoreFault, NoSuchKey):
+        read_chain(remote.store, remote.writer.sealer, lambda _: None)
+        return True
+    return False
+
+
+def _names_writer_after(datadir: DataDir, position: Position) -> bool:
+    """Return True if a part of the rest of the log would make a store that was left seem to be in use again."""
+    with local_log(datadir) as log:
+        writers = (read(record) for record in log.read(position.end.height) if record.kind == "writer")
+        return any(isinstance(writer, WriterRecord) and writer.term != NO_TERM for writer in writers)
+
+
 def _turn_on(remote: Remote, progress: Progress) -> None:
     with upload_lock(remote.datadir):
         stored = compare(remote, Mark().head)
@@ -95,7 +124,8 @@ def _turn_on(remote: Remote, progress: Progress) -> None:
             _upload_all(remote, stored.inventory, progress)
             return
         if not stored.has_more and writer is not None and writer.place == place_of(remote.datadir):
-            _upload_all(remote, stored.position, progress)
+            must_hide = _names_writer_after(remote.datadir, stored.position)
+            _upload_all(remote, stored.inventory if must_hide else stored.position, progress)
             return
         _switch(remote, Role.BEHIND, Mark())
     take_log(remote, progress)
@@ -123,7 +153,7 @@ def _move(remote: Remote, progress: Progress) -> None:
                 )
             _switch(remote, Role.WRITER, mark)
             raise StoreFault(Code.STALE, f"it lacks some of the {mark.head.height:,} confirmed records")
-        elif stored.position is None:
+        elif stored.position is None or not stored.has_seen:
             _upload_all(remote, stored.inventory, progress)
         else:
             _upload_all(remote, stored.position, progress)
@@ -158,10 +188,20 @@ def _switch(remote: Remote, role: Role, mark: Mark) -> None:
         with local_log(datadir) as log:
             record_leaving(datadir, log, former)
             log.append([note(replace(new_writer(datadir), term=read_role(datadir).term))])
-    store_state_store(datadir, remote.location)
-    remote.marks.write(mark)
-    local = replace(read_role(datadir), role=role, cluster_id=remote.writer.cluster_id)
-    write_role(datadir, replace(local, generation=os.urandom(8)))
+    with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
+        store_state_store(datadir, remote.location)
+        remote.marks.write(mark)
+        local = replace(read_role(datadir), role=role, cluster_id=remote.writer.cluster_id)
+        write_role(datadir, replace(local, generation=os.urandom(8)))
+
+
+def _has_forked(remote: Remote) -> StateError:
+    return StateError(
+        f"state store {remote.store.where} has lost records of this log, and another copy has written there since, "
+        f"so nothing was changed; to keep this log, stop that copy, {_START_ANEW}; to keep the store's, run "
+        "`assent client take-over --accept-loss`",
+        code="store-ahead",
+    )
 
 
 def _has_more(remote: Remote, *, is_readable: bool) -> StateError:

@@ -17,6 +17,7 @@ from assent._client.stored_log.remote import Remote, upload_lock
 from assent._client.stored_log.role import (
     LocalRole,
     Role,
+    locked_unless_left,
     new_writer,
     place_of,
     read_role,
@@ -164,13 +165,14 @@ def _install(remote: Remote, download: Download, progress: Progress, *, is_write
     datadir, writer = remote.datadir, _last_writer(download)
     term = writer.term if is_writer else b""
     role = LocalRole(Role.BEHIND, remote.writer.cluster_id, term, writer.host, os.urandom(8))
-    write_role(datadir, role)
+    with locked_unless_left(datadir):
+        write_role(datadir, role)
     download.install()
     _adopt(remote, progress, is_writer=is_writer)
     # A process that began in between may have read the old log.
-    write_role(
-        datadir, replace(role, role=Role.WRITER if is_writer else Role.STANDBY, generation=os.urandom(8))
-    )
+    role = replace(role, role=Role.WRITER if is_writer else Role.STANDBY, generation=os.urandom(8))
+    with locked_unless_left(datadir):
+        write_role(datadir, role)
 
 
 def _adopt(remote: Remote, progress: Progress, *, is_writer: bool) -> None:

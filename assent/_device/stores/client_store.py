@@ -164,7 +164,7 @@ class ClientStore:
         return StoreSummary(*_summary(remote, remote.marks.read().head))
 
     def _close_former(self, progress: Progress) -> list[str]:
-        untold = close_former(self.datadir, self.keys)
+        untold = close_former(self.datadir, self.keys, progress)
         for where in untold:
             progress(
                 Caution(

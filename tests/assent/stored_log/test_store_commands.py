@@ -57,8 +57,9 @@ def test_an_interrupted_use_can_be_repeated(at, writes, moves):
     indexes = [at.index("client", key) for key in "ab"]
     if moves:
         at("client", "store", "use", "other")
+    to_former = moves * (3 if writes == 2 else 1)  # two more close it before the last write
     at.faults.before_writes += [
-        *[lambda: None] * (writes + moves),
+        *[lambda: None] * (writes + to_former),
         lambda: setattr(at.faults, "lost_answers", 1),
     ]
     at("client", "store", "use", "store", fails=DOWN)
