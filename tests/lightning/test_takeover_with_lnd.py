@@ -5,10 +5,9 @@ import shutil
 from contextlib import suppress
 
 import pytest
-from worlds.btcd import FAUCET, Btcd
 from worlds.channel_cluster import WALLET, channel_cluster
 from worlds.http_api import ApiClient
-from worlds.lnd import Lnd, missing
+from worlds.lnd import Lnd
 from worlds.lnurl_server import lnurl_server
 from worlds.ports import free_port
 from worlds.postgres import postgres
@@ -16,12 +15,7 @@ from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.lnd,
-    pytest.mark.patient,
-    pytest.mark.skipif(bool(missing()), reason=missing()),
-]
+pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.patient]
 
 STANDBY = "standby"
 PUSHED_SATS, BILL_SATS, ORDER_SATS = 400_000, 1_000, 7_000
@@ -86,14 +80,12 @@ class Company:
 
 
 @pytest.fixture
-def company(tmp_path_factory):
+def company(btcd, tmp_path_factory):
     new = tmp_path_factory.mktemp
-    with postgres() as store, Btcd(new("btcd"), FAUCET, tls=True) as btcd:
-        btcd.mine(460)
-        with Lnd(new("lnd"), btcd) as lnd, channel_cluster(new("us"), btcd) as world:
-            lnd.fund(9_000_000)
-            world.deal(1)
-            yield Company(world, lnd, store)
+    with postgres() as store, Lnd(new("lnd"), btcd) as lnd, channel_cluster(new("us"), btcd) as world:
+        lnd.fund(9_000_000)
+        world.deal(1)
+        yield Company(world, lnd, store)
 
 
 @pytest.fixture
