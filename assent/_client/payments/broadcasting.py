@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
+from typing import TYPE_CHECKING
 
 from assent._client.events import Broadcast
 from assent._client.keeping import NotKept, is_kept, keep, uses_store
@@ -22,6 +23,9 @@ from cluster.errors import ChainError, ClusterError
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from taproot import OutPoint
+
+if TYPE_CHECKING:
+    from assent._client.payments.unkept import Resendable
 
 __all__ = ["Broadcaster", "FirstBroadcasts", "forget_evicted", "state_version"]
 
@@ -40,17 +44,24 @@ class FirstBroadcasts:
 
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
+        self._resendable: Resendable | None = None
         self._heights: dict[tuple[bytes, bytes], int] = {}
         """The height at which each attempt was first seen signed. A busy log's head is never confirmed."""
 
     def needs_store(self, payment: Payment, signed: Attempt) -> bool:
         """Return True unless an attempt is urgent or was sent before, or the client has no store."""
         party = self._ledger.party
-        # A rebuilt index takes every signed attempt for sent, also one that the writer has since let expire.
-        is_current = signed.has_evidence or signed.checked or self._ledger.now_ms() < signed.deadline_ms
-        if party is None or payment.is_urgent(signed) or (signed.was_offered and is_current):
+        was_sent = signed.was_offered and (signed.has_evidence or signed.checked)
+        if party is None or payment.is_urgent(signed) or was_sent or not uses_store(party.datadir):
             return False
-        return uses_store(party.datadir)
+        if not signed.was_offered:
+            return True
+        if self._resendable is None or self._resendable.height < self._ledger.revision:
+            from assent._client.payments.unkept import Resendable
+
+            with self._ledger.locked():
+                self._resendable = Resendable(party.datadir, party.store)
+        return not self._resendable.has(signed, self._ledger.now_ms())
 
     def allows(self, payment: Payment, signed: Attempt) -> bool:
         """Return True if an attempt may be sent now. Start the upload of its signature, without waiting."""
@@ -185,6 +196,8 @@ class Broadcaster:
             elif (
                 error := self._send(owner.id, txid, is_own=is_own)
             ) is not None and not attempt.has_evidence:
+                if isinstance(error, NotKept) and payment.is_urgent(attempt):
+                    continue  # the network probably has the parent already
                 # Sending the child would only get it rejected as an orphan.
                 raise self._uncertain(
                     attempt, "is signed, but spends the change of a payment that is in doubt", error
