@@ -6,6 +6,7 @@ import time
 from dataclasses import dataclass, replace
 
 from assent._client.airgap.payments import why_unwanted
+from assent._client.keeping import NotKept
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.plan import Plan
@@ -53,9 +54,9 @@ class CarriedPayment:
         """Ask the online nodes. Return the open request's id, or the result if no round trip is needed."""
         try:
             return self.command.settle(self.plan, until_confirmed=False)
-        except (Waiting, NoQuorum):
+        except (Waiting, NoQuorum) as error:
             info = self.command.info()
-            if info is None or info.request_id is None:
+            if info is None or info.request_id is None or isinstance(error, NotKept):
                 raise
             return bytes.fromhex(info.request_id)
 
