@@ -10,6 +10,9 @@ from pathlib import Path
 
 __all__ = ["PaymentLocks"]
 
+_PAUSED = b"\0"
+"""Added to an id, this names the lock that a process holds while it has released the payment's own."""
+
 
 class PaymentLocks:
     """The payment locks that this process holds. The operating system releases them if the process dies."""
@@ -52,10 +55,21 @@ class PaymentLocks:
     def released(self) -> Iterator[None]:
         """Let others, such as a cancellation, drive the payments during a wait. Afterwards take the free ones back."""
         held = list(self._held)
-        self.close()
-        yield
         for payment_id in held:
-            self.take(payment_id)
+            self.take(payment_id + _PAUSED)
+            self.release(payment_id)
+        try:
+            yield
+            for payment_id in held:
+                self.take(payment_id)
+        finally:
+            for payment_id in held:
+                self.release(payment_id + _PAUSED)
+
+    def is_attended_elsewhere(self, payment_id: bytes) -> bool:
+        """Return True if another process drives this payment, or has `released` it only for a wait."""
+        # The other process can change from either lock to the other between two looks.
+        return any(map(self.is_driven_elsewhere, (payment_id, payment_id + _PAUSED, payment_id)))
 
     def close(self) -> None:
         """Release all locks."""

@@ -300,7 +300,7 @@ def expects_change(wallet: SyncedWallet, *, is_patient: bool) -> bool:
         if attempt is None or attempt.has_evidence or attempt.record.change_index is None:
             continue
         needs_people = _needs_people(wallet, attempt, state.now_ms)
-        if (is_patient or not needs_people) and wallet.locks.is_driven_elsewhere(payment.id):
+        if (is_patient or not needs_people) and wallet.locks.is_attended_elsewhere(payment.id):
             return True
         # The service locks a payment only for a moment, and may work on it for days.
         if _is_fresh(attempt, state.now_ms) and not needs_people and has_service(wallet):
