@@ -41,7 +41,7 @@ from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import at_named, on_wallet, wallet_beside
-from assent._client.payments.listing import as_confirmed, find_payment, list_payments
+from assent._client.payments.listing import as_confirmed, kept_payment, list_payments
 from assent._client.payments.order import Order
 from assent._client.payments.other_half import check_address_half
 from assent._client.payments.results import PaymentInfo, PaymentResult
@@ -170,7 +170,7 @@ class Wallet(WalletAccess):
                 if sync and holder is not wallet:
                     holder.sync()
                     holder.online()
-                return as_confirmed(holder, [find_payment(holder, payment_id.hex())])[0]
+                return kept_payment(holder, payment_id.hex())
 
     def export(self, file: TextIO, *, with_unpaid: bool = False, sync: bool = True) -> None:
         """Write the CSV of `assent export` to a file opened with `encoding="utf-8", newline=""`."""

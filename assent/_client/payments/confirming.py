@@ -6,23 +6,25 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from assent._client.keeping import NotKept, keep
+from assent._client.keeping import NotKept, keep, keep_all
 from assent._client.payment_state.model import Status
 from assent._client.payments.results import Outcome, PaymentInfo
+from assent._client.payments.unkept import Unkept
+from assent._client.stored_log.remote import local_log
 from assent._client.stored_log.uploader import uploader_of
 from cluster.errors import ClusterError, UsageError, WrongPassphrase
-from cluster.io.state_store.mark import Mark, decode_mark
-from cluster.io.state_store.mark_file import MARK_NAME
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party
-from cluster.protocol.records.payments import Origin, PaymentKind, StopRecord
-from cluster.protocol.records.table import read
+from cluster.protocol.records.payments import Origin, PaymentKind
 
-__all__ = ["confirm_error", "confirmed_payments", "unconfirmed"]
+__all__ = ["await_payment", "confirm_error", "confirmed_payments", "unconfirmed"]
 
 _UNPAID = (Status.WITHDRAWN, Status.FAILED, Status.CANCELLED)
+_UNSIGNED = (Status.QUEUED, Status.AWAITING_APPROVAL)
+_URGENT = (PaymentKind.RESCUE, PaymentKind.REFUND)
 _UNCONFIRMED = "it is stopped here, but the state store has not confirmed that; do not pay another way yet"
-_OWNER_TAG_BYTES = 16
+_UNKEPT = "it waits for the state store to confirm it; repeat it with the same key until then"
 
 
 def unconfirmed(info: PaymentInfo) -> PaymentInfo:
@@ -62,7 +64,7 @@ def _must_not_wait(error: ClusterError, *, is_prompt: bool) -> bool:
     if isinstance(error, WrongPassphrase):
         return True
     info = _payment_of(error)
-    return is_prompt if info is None else info.kind in (PaymentKind.RESCUE, PaymentKind.REFUND)
+    return is_prompt if info is None else info.kind in _URGENT
 
 
 def _payment_of(error: ClusterError) -> PaymentInfo | None:
@@ -77,41 +79,57 @@ def _weaken(error: ClusterError, outcome: Outcome | None) -> None:
 
 def confirmed_payments(party: Party, payments: Sequence[PaymentInfo]) -> list[PaymentInfo]:
     """Return payments for display. A writer that has no way to ask its store shows the stops that it has confirmed."""
-    if all(info.status not in _UNPAID for info in payments):
-        return list(payments)
+    party.leave()
+    try:
+        if any(info.status in _UNPAID for info in payments) and _ask_if_possible(party):
+            return list(payments)
+    except NotKept:
+        payments = list(map(unconfirmed, payments))
+    unkept = _unkept(party.datadir)
+    return [_as_kept(info, unkept) for info in payments]
+
+
+def await_payment(party: Party, info: PaymentInfo) -> None:
+    """Wait until the store has an unsigned payment, since a program that is shown one stops repeating its key."""
+    party.leave()
+    if info.status in _UNSIGNED and _is_unkept(info, _unkept(party.datadir)):
+        try:
+            keep_all(party.datadir)
+        except NotKept as error:
+            error.facts = {"payment": info, "outcome": Outcome.PENDING}
+            raise
+
+
+def _ask_if_possible(party: Party) -> bool:
+    """Get a fresh answer, or raise NotKept. Return False for a writer that has neither its keys nor a service."""
     access = uploader_of(party.datadir).access
     prompt, access.prompt = access.prompt, None  # reading needs no passphrase
     try:
         keep(party, fresh=True)
     except NotKept as error:
-        is_locked = access.keys is None and not process_at(party.datadir.control_socket)
-        if is_locked and error.code == "store-pending":
-            return _without_new_stops(party, payments)
-        return list(map(unconfirmed, payments))
+        if (
+            access.keys is not None
+            or process_at(party.datadir.control_socket)
+            or error.code != "store-pending"
+        ):
+            raise
+        return False
     finally:
         access.prompt = prompt
-    return list(payments)
+    return True
 
 
-def _without_new_stops(party: Party, payments: Sequence[PaymentInfo]) -> list[PaymentInfo]:
-    stopped = set[str | None]()
-    has_revoked = False
-    party.enter()
-    for record in party.store.read(min(_last_mark(party).head.height, party.store.height)):
-        has_revoked |= record.kind == "token-revoked"
-        if record.kind == "payment-stop" and isinstance(stop := read(record), StopRecord):
-            stopped.add(stop.payment.hex())
-    party.leave()
-
-    def is_new(info: PaymentInfo) -> bool:
-        return info.id in stopped or info.batch in stopped or (has_revoked and info.origin is Origin.TOKEN)
-
-    return [unconfirmed(info) if is_new(info) else info for info in payments]
+def _unkept(datadir: DataDir) -> Unkept:
+    with local_log(datadir) as log:
+        return Unkept.of(datadir, log)
 
 
-def _last_mark(party: Party) -> Mark:
-    try:
-        content = (party.datadir.path / MARK_NAME).read_bytes()
-    except OSError:
-        return Mark()
-    return decode_mark(content, content[:_OWNER_TAG_BYTES])  # only the keys could check whose it is
+def _is_unkept(info: PaymentInfo, unkept: Unkept) -> bool:
+    return info.id in unkept.payments and info.kind not in _URGENT
+
+
+def _as_kept(info: PaymentInfo, unkept: Unkept) -> PaymentInfo:
+    if info.status in _UNSIGNED and _is_unkept(info, unkept):
+        return replace(info, explanation=_UNKEPT)
+    is_revoked = unkept.has_revoked and info.origin is Origin.TOKEN
+    return unconfirmed(info) if is_revoked or unkept.stopped & {info.id, info.batch} else info

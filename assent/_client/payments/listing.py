@@ -15,7 +15,14 @@ from assent._client.payments.signed_elsewhere import info_elsewhere, named_elsew
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
 
-__all__ = ["as_confirmed", "find_payment", "list_elsewhere", "list_payments", "listed_with_id"]
+__all__ = [
+    "as_confirmed",
+    "find_payment",
+    "kept_payment",
+    "list_elsewhere",
+    "list_payments",
+    "listed_with_id",
+]
 
 
 def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
@@ -65,3 +72,13 @@ def as_confirmed(wallet: SyncedWallet, payments: Sequence[PaymentInfo]) -> list[
     from assent._client.payments.confirming import confirmed_payments
 
     return confirmed_payments(party, payments)
+
+
+def kept_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
+    """Return one payment `as_confirmed`. Raise NotKept if a takeover could still lose it."""
+    info = find_payment(wallet, name)
+    if (party := wallet.ledger.party) is not None and uses_store(party.datadir):
+        from assent._client.payments.confirming import await_payment
+
+        await_payment(party, info)
+    return as_confirmed(wallet, [info])[0]
