@@ -5,6 +5,7 @@ from random import Random
 from payments.computer import Crash
 from payments.wallets.drawing import Start
 from payments.wallets.history import WalletsHistory
+from payments.wallets.machines import SAVINGS
 from payments.wallets.oracle import Oracle
 from payments.wallets.stored_machines import HOME, OFFICE, StoredClient
 
@@ -21,6 +22,7 @@ _ACTS = (
     (5, "change", {"command": ["cancel", "cancel", "bump"], "pick": _PICK}),
     (4, "serve", {"rounds": [2, 8]}),
     (1, "move", {}),
+    (2, "resend", {"is_rebuilt": [True, False]}),
 )
 _EVENTS = (
     (5, "take_over", {}),
@@ -148,6 +150,11 @@ class StoredHistory(WalletsHistory):
     def type(self, words):
         self._type(*words)
 
+    def resend(self, is_rebuilt):
+        if is_rebuilt:
+            self.lose_database()
+        self._type("balance", "--wallet", SAVINGS)
+
     def take_over(self):
         self.client.take_over()
         self.client.back_up()
@@ -181,7 +188,10 @@ class StoredStart(Start):
                 fault = random.choice(_FAULTS)
                 arguments |= {"fault": fault, "after": random.randrange(12 if fault == "killed" else 3)}
             yield rule[1], arguments
-        for step in ("take_over", "repeat_all", "answer", "serve", "reorganise"):
+        for step in ("take_over", "repeat_all", "answer", "serve"):
             yield step, {}
+        if seed % 3 == 0:
+            yield "rescue", {"fault": "hangs"}
+        yield "reorganise", {}
         yield "mine", {"blocks": 6}
         yield "look", {}

@@ -13,14 +13,17 @@ EXPECTED = {
     "batch",
 }
 
+_QUEUE, _SERVE = ("pay", {"by": "token"}), ("serve", {})
+_STOP = "change", {"fault": "down"}
+
 GATES = {
-    "assent._client.payments.requesting.keep": "a request left",
-    "assent.service.held_requests.is_kept": "a request left",
-    "assent._client.payments.broadcasting.is_kept": "a transaction left",
-    "assent._client.payments.command.keep": "not paid",
-    "assent._client.payments.confirming.keep": "not paid",
+    "assent._client.payments.requesting.keep": ("a request left", ("pay", {})),
+    "assent.service.held_requests.is_kept": ("a request left", _QUEUE, _SERVE),
+    "assent._client.payments.broadcasting.is_kept": ("a transaction left", ("pay", {})),
+    "assent._client.payments.command.keep": ("not paid", _QUEUE, _STOP),
+    "assent._client.payments.confirming.keep": ("not paid", ("pay", {"kind": "forbidden"})),
 }
-"""Each gate, with what the oracle finds without it."""
+"""Each gate, with what the oracle finds without it, and the steps that lead there."""
 
 
 @pytest.fixture(scope="module")
@@ -35,10 +38,11 @@ def test_the_promises_hold_with_a_store(start, capsys):
     assert HISTORIES < 20 or EXPECTED - reached == set()
 
 
-@pytest.mark.slow
-@pytest.mark.patient
 @pytest.mark.parametrize("gate", GATES)
-def test_the_search_finds_a_missing_gate(start, capsys, monkeypatch, gate):
+def test_the_oracle_finds_a_missing_gate(start, capsys, monkeypatch, gate):
+    breach, *steps = GATES[gate]
     monkeypatch.setattr(gate, lambda *_, **__: True)
-    with pytest.raises(AssertionError, match=f"^8: {GATES[gate]}"):
-        [start.run(capsys, seed) for seed in range(1, 100)]
+    with start.history(capsys) as history:
+        history.take("fund")
+        with pytest.raises(AssertionError, match=f"^8: {breach}"):
+            [history.take(step, **arguments) for step, arguments in steps]

@@ -7,12 +7,16 @@ import pytest
 from payments.wallets.machines import SAVINGS, SUCCESSOR
 from payments.wallets.stored_history import StoredStart
 
+import assent
 from assent._client.airgap.payments import find_wanted
+from assent._client.airgap.watching import CarriedPayment
 from assent._client.intents import make_intent
 from assent._client.keeping import NotKept
 from assent._client.paying import queue_payment
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
+from assent._client.payments.plan import following
+from assent._client.payments.waiting import expects_change
 from assent._client.psbt.sign_psbt import sign_psbt
 from assent._client.service_config import ServiceConfig
 from assent._client.stored_log.uploader import forget_uploader
@@ -21,6 +25,8 @@ from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
 from cluster.protocol.messages.signing import Request
 from cluster.protocol.records.payments import PaymentKind
+
+BALANCE = ["balance", "--wallet", SAVINGS]
 
 
 @pytest.fixture(scope="module")
@@ -104,6 +110,18 @@ def test_a_standby_goes_on_with_a_signed_payment(history, signed, act):
     assert times_paid(history) == [act != "cancel"]
 
 
+@pytest.mark.parametrize("command", ["bump", "cancel"])
+def test_a_standby_replaces_a_batch(history, command):
+    history.take("pay_batch")
+    [sent] = history.bitcoin.mempool
+    history.take("take_over")
+    batch = history.client.stored("payment")[-1].id.hex()
+    history.take("type", words=[command, batch, "--fee", "20sat/vB", "--wait", "0s"])
+    [replacement] = history.bitcoin.mempool
+    assert replacement != sent
+    assert times_paid(history) == [command == "bump"] * 2
+
+
 def test_a_deposed_writer_requests_nothing(history):
     history.take("pay", by="token")
     history.take("take_over")
@@ -178,7 +196,7 @@ def test_a_deposed_writer_with_a_rebuilt_index_sends_nothing_late(history):
     history.client.lose_database()
     history.take("take_over")
     history.take("wait", hours=25)
-    history.take("type", "elsewhere", words=["balance", "--wallet", SAVINGS])
+    history.take("type", "elsewhere", words=BALANCE)
     assert times_paid(history) == [0]
 
 
@@ -197,7 +215,7 @@ def test_an_urgent_act_does_not_wait_for_the_store(history, place, act):
         history.take("mine")
     history.client.hangs = True
     if act == "rebroadcast":
-        history.take("type", fault, words=["balance", "--wallet", SAVINGS])
+        history.take("type", fault, words=BALANCE)
     else:
         history.take(act, fault)
     assert history.bitcoin.mempool
@@ -314,3 +332,101 @@ def test_a_payment_that_is_withdrawn_while_the_store_hangs_is_never_requested(hi
         history.cluster.run(ms=1_000)
         history.client.upload()
         assert len(history.oracle.requests) == 2
+
+
+def test_a_rebuilt_index_revives_no_payment_that_the_writer_withdrew(history):
+    history.take("pay", "down", 2)
+    assert history.oracle.signed
+    history.client.lose_database()
+    history.take("take_over")
+    assert history.take("change")["outcome"] == "not_paid"
+    history.take("type", "elsewhere", words=BALANCE)
+    assert times_paid(history) == [0]
+
+
+def test_a_deposed_writer_finishes_no_payment_that_the_writer_withdrew(history):
+    history.take("take_over")
+    history.take("pay", kind="asks")
+    history.take("answer")
+    assert history.take("change")["outcome"] == "not_paid"
+    [txid] = history.oracle.signed
+    answer = history.take(
+        "type",
+        "elsewhere",
+        words=["finish", txid[::-1].hex(), "--wallet", SAVINGS, "--again", "--wait", "0s"],
+    )
+    assert answer["error"]["code"] in ("not-writer", "log-replaced")
+    assert times_paid(history) == [0]
+
+
+@pytest.mark.parametrize("place", ["writer", "standby"])
+def test_a_rescue_takes_the_change_of_an_old_payment_without_the_store(history, place):
+    history.take("pay")
+    history.take("take_over")
+    history.take("begin", "elsewhere")
+    history.take("wait", hours=25)
+    history.take("rescue", "hangs" if place == "writer" else "elsewhere")
+    assert not history.client.waits
+    assert set(history.bitcoin.mempool) == set(history.oracle.signed)
+    assert times_paid(history) == [1]
+    assert not history.oracle.coins(history.cluster.wallets[SAVINGS])
+
+
+def test_a_rescue_takes_the_coins_of_payments_that_wait_for_the_store(history):
+    history.take("pay", "down", 2)
+    history.take("pay", "down")
+    history.take("rescue", "hangs")
+    assert not history.client.waits
+    assert times_paid(history) == [0, 0]
+    assert not history.oracle.coins(history.cluster.wallets[SAVINGS])
+
+
+def test_only_the_new_writer_sends_an_old_payment_again_without_the_store(history):
+    history.take("pay")
+    history.take("take_over")
+    history.take("begin", "elsewhere")
+    history.take("wait", hours=25)
+    history.bitcoin.mempool.clear()
+    history.take("type", "elsewhere", words=BALANCE)
+    assert not history.bitcoin.mempool
+    history.take("type", "hangs", words=BALANCE)
+    assert history.bitcoin.mempool
+
+
+def test_no_round_trip_begins_for_a_request_that_waits_for_the_store(history):
+    history.take("pay", kind="asks")
+    [attempt] = history.client.stored("payment-attempt")
+    history.client.restart()
+    history.client.hangs = True
+    with history.client.opened(SAVINGS) as (client, wallet):
+        wallet.sync()
+        command = PaymentCommand(wallet, lambda: client, payment_id=attempt.payments[0])
+        with pytest.raises(NotKept):
+            CarriedPayment(command, following(wallet, command.payment_id, attempt.txid)).request()
+
+
+def test_a_second_command_expects_the_change_of_one_that_waits_for_the_store(history):
+    seen = []
+
+    def look():
+        with history.client.opened(SAVINGS) as (_, wallet):
+            seen.append(expects_change(wallet, is_patient=False))
+
+    history.client.meanwhile += [look] * 3
+    history.take("pay")
+    assert seen == [False, True, True]
+    assert not list(history.client.datadir.path.glob("payment-*.lock"))
+
+
+def test_a_program_is_not_shown_a_payment_that_the_store_lacks(history):
+    history.take("pay", by="token")
+    history.take("pay", "down", by="token")
+    history.client.hangs = True
+    wallet = assent.Wallet.open(history.client.datadir.root, name=SAVINGS)
+    assert wallet.payment("bill-1").status == "queued"
+    assert ["state store" in (info.explanation or "") for info in wallet.payments()] == [False, True]
+    with pytest.raises(NotKept) as raised:
+        wallet.payment("bill-2")
+    assert raised.value.outcome == "pending"
+    history.client.hangs = False
+    assert "state store" not in (wallet.payment("bill-2").explanation or "")
