@@ -25,6 +25,7 @@ from assent._client.channels import history
 from assent._client.channels.invoices.handing_out import create_and_keep
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.keeping import NotKept, keep_all
+from assent._client.takeover.choosing import leave_store
 from assent.cli.commands import run
 from cluster.features.channels.protocol.payments import AddInvoices, ConfirmBooked, PayInvoices
 from cluster.process.config_edit import store_keep_history
@@ -120,6 +121,25 @@ def test_a_key_pays_once_wherever_the_service_dies(purse, machines, moment):
         if not has_died:
             break
     assert number >= 3
+
+
+def test_leaving_the_store_holds_an_order_that_had_waited_for_it(purse, machines, invoice):
+    """Another writer may have paid its key meanwhile, with another invoice."""
+    held(purse, invoice)
+    machines.faults.is_down = True
+    purse.queue({"tea": purse.cluster.peer_invoice(1000 * SATS)[0]})
+    serve_for(purse, 3_000)
+    leave_store(purse.datadir)
+    purse.cluster.peer.network.is_holding = False
+    purse.cluster.peer.release()
+    purse.serve(has_ended)
+    assert times_paid(purse) == (0, 1)
+    assert purse("pay", invoice, "--key", "held")["outcome"] == "already_paid"
+    purse(
+        "service", "resume", "--wallet", "channels", "--next-index", "0", "--forget-keys", "--unpaid", "tea"
+    )
+    purse.serve(has_ended)
+    assert times_paid(purse) == (0, 2)
 
 
 @pytest.mark.parametrize("is_served", [True, False], ids=["served", "unserved"])

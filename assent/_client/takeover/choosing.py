@@ -19,6 +19,7 @@ from assent._client.stored_log.role import Role, new_writer, place_of, read_role
 from assent._client.stored_log.uploading import Uploads
 from assent._client.takeover.completing import complete_log
 from assent._client.takeover.taking import take_log
+from assent._client.takeover.unsent_orders import lapse_unsent_orders
 from assent.events import Progress
 from cluster.errors import ClusterError, Refused, StateError
 from cluster.io.state_store.batches import Position
@@ -83,6 +84,7 @@ def leave_store(datadir: DataDir) -> None:
         party.need_roster()
         apply_acts(party)
         party.append([hold_record(BehindSign.STORE_LEFT)])
+        lapse_unsent_orders(party)
         if read_role(datadir).role is Role.WRITER and party.config.state_store is not None:
             record_leaving(datadir, party.store, party.config.state_store)
         (datadir.path / MARK_NAME).unlink(missing_ok=True)
