@@ -23,11 +23,11 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, move
 from cluster.io.storage.store import Store
 from cluster.io.storage.witness import Witness
+from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.log import Head, Record
-from cluster.protocol.records.table import read
 from cluster.protocol.records.writers import WriterRecord
 
-__all__ = ["Download", "replace_log", "set_log_aside"]
+__all__ = ["Download", "replace_log", "set_log_aside", "writers_in"]
 
 _BATCHES_PER_COMMIT, _BATCHES_PER_REPORT = 32, 256
 
@@ -94,13 +94,19 @@ class Download:
 
     def _add(self, records: Sequence[Record]) -> None:
         self._unwritten += records
-        for record in records:
-            if record.kind == "writer" and isinstance(body := read(record), WriterRecord):
-                self.writers.append(body)
+        self.writers += writers_in(records)
 
     def _write(self) -> None:
         self._log.append(self._unwritten)
         self._unwritten = []
+
+
+def writers_in(records: Sequence[Record]) -> list[WriterRecord]:
+    """Return the takeovers among a store's records. Raise StoreFault if one cannot be decoded."""
+    try:
+        return [decode(record.body, WriterRecord) for record in records if record.kind == "writer"]
+    except ValueError:
+        raise StoreFault(Code.DAMAGED, "its log has an invalid record of a writer") from None
 
 
 def replace_log(datadir: DataDir, new: Path) -> None:

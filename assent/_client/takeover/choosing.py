@@ -115,6 +115,14 @@ def _names_writer_after(datadir: DataDir, position: Position) -> bool:
         return any(isinstance(writer, WriterRecord) and writer.term != NO_TERM for writer in writers)
 
 
+def _has_moved_since(datadir: DataDir, mark: Mark) -> bool:
+    """Return True if the mark is still that of the former store, because a move was interrupted."""
+    with local_log(datadir) as log:
+        later = log.read(mark.head.height) if has_head(log, mark.head) else ()
+        writers = (read(record) for record in later if record.kind == "writer")
+        return any(isinstance(writer, WriterRecord) and writer.term == NO_TERM for writer in writers)
+
+
 def _turn_on(remote: Remote, progress: Progress) -> None:
     with upload_lock(remote.datadir):
         stored = compare(remote, Mark().head)
@@ -146,6 +154,8 @@ def _move(remote: Remote, progress: Progress) -> None:
             if stored.position is None or is_proven:
                 raise _has_more(remote, is_readable=False)
             _switch(remote, Role.BEHIND, mark)
+        elif is_same and stored.position is None and _has_moved_since(remote.datadir, mark):
+            _upload_all(remote, stored.inventory, progress)
         elif not (stored.has_seen or is_proven):
             if stored.position is None and not is_same:
                 raise StateError(

@@ -9,6 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._client.keeping import uses_store
+from assent._client.stored_log.downloading import writers_in
 from assent._client.stored_log.faults import explained
 from assent._client.stored_log.former import close_former
 from assent._client.stored_log.remote import Remote, has_head, last_writer, local_log
@@ -31,9 +32,8 @@ from cluster.process.config import read_config
 from cluster.process.party import DEVICE_LOCK_TIMEOUT_S, opened, read_own_part
 from cluster.process.state_mirror import where_of
 from cluster.protocol.keys.seed import Seed
-from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.log import Head
-from cluster.protocol.records.writers import NO_TERM, WriterRecord
+from cluster.protocol.records.writers import NO_TERM
 
 __all__ = ["ClientStore", "Unsettled", "need_client", "unsettled_acts", "warn_if_left"]
 
@@ -186,12 +186,7 @@ def _verified(remote: Remote) -> Position:
         raise StoreFault(Code.STALE, f"it lacks some of the {seen.height:,} records that it had")
 
     def take(batch: Batch) -> None:
-        try:
-            terms.extend(
-                decode(record.body, WriterRecord).term for record in batch.records if record.kind == "writer"
-            )
-        except ValueError:
-            raise StoreFault(Code.DAMAGED, "its log has an invalid record of a writer") from None
+        terms.extend(writer.term for writer in writers_in(batch.records))
 
     position = read_chain(remote.store, remote.writer.sealer, take, is_live=True).position
     if terms[-1:] == [NO_TERM]:

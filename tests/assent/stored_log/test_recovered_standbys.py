@@ -71,3 +71,4 @@ def test_a_ruined_log_of_the_client_is_named_and_stops_no_recovery(at):
     at("new", *RECOVER)
     assert "could not be read" in at.said
     at("new", "store", "check", "--only", "client", fails="store-damaged")
+    at.take_over("new", fails="store-damaged")
