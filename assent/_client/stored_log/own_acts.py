@@ -17,7 +17,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.process.party import Party
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.journal import AddressRecord, FinalRecord
+from cluster.protocol.records.journal import AddressRecord, FinalRecord, WalletRecord
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.own import BehindSign, ClientBehind, DevicesAllowed, LabelRecord, MissedSpend
 from cluster.protocol.records.payments import (
@@ -151,6 +151,8 @@ def _hold_of(entry: Body, *, has_left: bool) -> Act | None:
             return Act(ActKind.HOLD, f"let only these nodes pay: {', '.join(entry.payers)}", entry.at_ms)
         case ClientBehind() if entry.sign not in (BehindSign.SPEND, BehindSign.REQUEST):
             return Act(ActKind.HOLD, f"held the programs ({entry.sign})", entry.at_ms)
+        case WalletRecord() if has_left:
+            return Act(ActKind.HOLD, "added a wallet, which the writer may lack", entry.at_ms)
         case AddressRecord() if has_left:
             return Act(ActKind.HOLD, f"handed out the address with index {entry.index}", entry.at_ms)
         case InvoiceRecord() if has_left:

@@ -178,3 +178,11 @@ def test_a_limit_on_the_payers_is_not_dropped_silently(at):
     record(at, "office", DevicesAllowed(1, True, ("node0",), True))
     assert at.take_over("office")["held"]
     assert "node0" in at.unsettled("office")[0]["text"]
+
+
+def test_a_wallet_that_was_added_alone_is_listed(at):
+    at("office", "store", "leave", "--yes")
+    with opened(at.client("office"), "client") as party:
+        party.append([stored for stored in party.records if stored.kind == "wallet"])
+    at("office", "store", "use", "store")
+    assert "added a wallet" in at.said
