@@ -10,20 +10,17 @@ import base64
 import os
 import signal
 import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass, field
 
 import pytest
-from payments.follower import read_books
 from standardwebhooks import Webhook
-from worlds.btcd import Btcd
 from worlds.http_api import ApiClient, new_token
 from worlds.ports import free_port
 from worlds.receiver import Receiver, receiving
 from worlds.served import PASSPHRASE, ServedCluster, ServedWallet
 from worlds.waiting import eventually
-from worlds.withdrawals import Exchange, sats_of, script_of
+from worlds.withdrawals import Chain, Exchange, check_chain, check_export, generous_cluster, sats_of
 
 from assent._client.service_config import service_file
 from assent.demo.local_cluster import COORDINATOR
@@ -42,11 +39,7 @@ _BLOCK_EVERY_S = 4
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServedCluster]:
-    """A 2-of-3 with the ready policy `solo`, but with higher daily budgets, and so without its own tests."""
-    with ServedCluster.at(tmp_path_factory.mktemp("withdrawals"), "solo") as made:
-        policy = made.profiles["home"].partition("\ntests:")[0].replace("sum: 1_000_000sat", "sum: 1btc")
-        policy = policy.replace("fees: 100_000sat", "fees: 1btc")
-        made.profiles = dict.fromkeys(made.nodes, policy)
+    with generous_cluster(tmp_path_factory.mktemp("withdrawals")) as made:
         made.create()
         made.accept_roster()
         made.start(COORDINATOR, *made.nodes)
@@ -54,40 +47,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServedCluster]
             yield made
         finally:
             made.stop_service()
-
-
-@dataclass
-class Chain:
-    """What btcd's blocks say about the coins that descend from one deposit. It asks the wallet nothing."""
-
-    coins: dict[tuple[str, int], int] = field(default_factory=dict)
-    paid: dict[str, list[tuple[str, int]]] = field(default_factory=lambda: defaultdict(list))
-    fees_sats: dict[str, int] = field(default_factory=dict)
-
-    @classmethod
-    def read(cls, node: Btcd, deposit: str) -> Chain:
-        chain = cls()
-        for height in range(1, node("getblockcount") + 1):
-            block = node("getblock", node("getblockhash", height), 2)
-            for tx in block.get("rawtx") or block["tx"]:
-                chain._add(tx, is_deposit=tx["txid"] == deposit)
-        return chain
-
-    def _add(self, tx: dict, *, is_deposit: bool) -> None:
-        outputs = [
-            (bytes.fromhex(out["scriptPubKey"]["hex"]), round(out["value"] * 1e8)) for out in tx["vout"]
-        ]
-        spent_sats = sum(self.coins.pop((coin.get("txid"), coin.get("vout")), 0) for coin in tx["vin"])
-        if spent_sats:
-            self.fees_sats[tx["txid"]] = spent_sats - sum(sats for _, sats in outputs)
-        for vout, (script, sats) in enumerate(outputs if spent_sats or is_deposit else ()):
-            if script.startswith(b"\x51\x20"):  # only the wallet has Taproot scripts
-                self.coins[tx["txid"], vout] = sats
-            elif spent_sats:
-                self.paid[script.hex()].append((tx["txid"], sats))
-
-    def txid_of(self, key: str) -> str:
-        return self.paid[script_of(key).hex()][0][0]
 
 
 def start_service(wallet: ServedWallet, receiver: Receiver) -> ApiClient:
@@ -143,17 +102,6 @@ def withdraw_all(cluster: ServedCluster, exchange: Exchange) -> None:
     exchange.wait("the confirmations", lambda: len(exchange.reached["confirmed"]) == COUNT)
 
 
-def check_chain(chain: Chain, exchange: Exchange) -> None:
-    amounts = {script: [sats for _, sats in outputs] for script, outputs in chain.paid.items()}
-    assert amounts == {script_of(key).hex(): [sats_of(key)] for key in KEYS}
-    payees = Counter(map(chain.txid_of, KEYS))
-    assert {payees[chain.txid_of(key)] for key in KEYS if key not in exchange.batched} == {1}
-    assert max(payees.values()) > 1
-    for key in KEYS:
-        statuses, ids = zip(*exchange.replies[key], strict=True)
-        assert len(set(ids)) == 1 and statuses.count(201) <= 1, key
-
-
 def check_events(chain: Chain, exchange: Exchange, client: ApiClient) -> None:
     logged, page = [], client.get("events", limit=1_000)
     while page["events"]:
@@ -191,16 +139,6 @@ def check_webhooks(exchange: Exchange, receiver: Receiver) -> None:
         )
 
 
-def check_export(chain: Chain, client: ApiClient) -> None:
-    rows = read_books(client.get("export.csv").body.decode().splitlines(keepends=True))
-    paid = [row for row in rows if row["kind"] != "deposit"]
-    told = [(row["key"], row["txid"].lstrip("'"), -int(row["sats"]), row["status"]) for row in paid]
-    assert sorted(told) == sorted((key, chain.txid_of(key), sats_of(key), "confirmed") for key in KEYS)
-    fees = [(row["txid"].lstrip("'"), int(row["fee"])) for row in paid if row["fee"]]
-    assert sorted(fees) == sorted(chain.fees_sats.items())
-    assert int(rows[-1]["balance"]) == sum(chain.coins.values()) == client.get("balance")["available_sats"]
-
-
 @pytest.mark.slow
 @pytest.mark.patient
 def test_each_key_is_paid_exactly_once(wallet: ServedWallet) -> None:
@@ -219,11 +157,11 @@ def test_each_key_is_paid_exactly_once(wallet: ServedWallet) -> None:
         node.mine(5)
         exchange.wait("the final results", lambda: len(exchange.reached["final"]) == COUNT)
         chain = Chain.read(node, deposit)
-        check_chain(chain, exchange)
+        check_chain(chain, exchange, KEYS)
         assert not wallet.pool()
         check_events(chain, exchange, client)
         check_webhooks(exchange, receiver)
-        check_export(chain, client)
+        check_export(chain, client, KEYS)
     assert exchange.setbacks and "(bug)" not in cluster.service_log()
     print(
         f"{len(chain.fees_sats):,} transactions, {sum(map(len, exchange.replies.values())):,} replies, "
