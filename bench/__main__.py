@@ -31,6 +31,8 @@ PARTS = (
     "electrum",
     "service",
     "withdrawals",
+    "store",
+    "takeover",
     "wallet",
     "swaps",
     "routes",

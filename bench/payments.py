@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -206,15 +206,19 @@ def _tell_used_addresses(cluster: TreeCluster, history: History, wallet_id: byte
     cluster.start(*names)
 
 
+def cost_of(cluster: TreeCluster, command: Sequence[str]) -> tuple[float, float, int]:
+    """Run a command, and return its CPU seconds, its peak MiB and its number of lines of progress."""
+    measured = [sys.executable, "-c", _MEASURED, *command]
+    done = subprocess.run(measured, env=cluster.tree.environment, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise RuntimeError(f"the measured command failed: {done.stderr}")
+    cpu_s, peak_kib = map(float, done.stdout.splitlines()[-1].split())
+    return cpu_s, peak_kib / 1024, len(done.stderr.splitlines()) - 1
+
+
 def _rebuild(payer: Payer) -> Row:
     """Have `assent balance` build the wallet database from the record log and the chain. Return what that took."""
-    command = [sys.executable, "-c", _MEASURED, *payer.cluster.words(CLIENT, "balance")]
-    environment = payer.cluster.tree.environment
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise RuntimeError(f"the wallet database was not rebuilt: {done.stderr}")
-    cpu_s, peak_kib = map(float, done.stdout.splitlines()[-1].split())
-    return f"{payer.count:,}", cpu_s, peak_kib / 1024, len(done.stderr.splitlines()) - 1
+    return f"{payer.count:,}", *cost_of(payer.cluster, payer.cluster.words(CLIENT, "balance"))
 
 
 def _complete_database(payer: Payer, history: History, evidence: tuple[bytes, str]) -> None:
@@ -234,15 +238,20 @@ def _complete_database(payer: Payer, history: History, evidence: tuple[bytes, st
 
 @contextmanager
 def with_histories(
-    folder: Path, counts: tuple[int, int] = (FEW, MANY)
+    folder: Path, counts: tuple[int, int] = (FEW, MANY), prepare: Callable[[Payer], None] = lambda _: None
 ) -> Iterator[tuple[btcd.Btcd, list[Payer], list[Row]]]:
-    """Yield btcd, the payers with few and with many payments, and the cost of rebuilding their databases."""
+    """Yield btcd, the payers with few and with many payments, and the cost of rebuilding their databases.
+
+    `prepare` is called for each payer while it has no history yet.
+    """
     with ExitStack() as stack:
         clusters = [stack.enter_context(TreeCluster(Tree(ROOT), folder / name)) for name in ("few", "many")]
         payers = [Payer(cluster, count) for cluster, count in zip(clusters, counts, strict=True)]
         for payer in payers:
             payer.start()
         evidence, blocks = _pay_once(payers, folder), Blocks(int(time.time()) - 86_400)
+        for payer in payers:
+            prepare(payer)
         print(f"  writing {counts[1]:,} payments", file=sys.stderr, flush=True)
         histories = _write_histories(payers, blocks)
         node = stack.enter_context(btcd.Btcd(folder / "btcd", btcd.FAUCET, more=[blocks.checkpoint]))

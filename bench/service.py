@@ -160,11 +160,15 @@ def start_with_wallet(cluster: TreeCluster) -> None:
 
 
 @contextmanager
-def exchange(cluster: TreeCluster, node: btcd.Btcd, coins: int = COINS) -> Iterator[Exchange]:
+def exchange(
+    cluster: TreeCluster, node: btcd.Btcd, coins: int = COINS, store: str = ""
+) -> Iterator[Exchange]:
     """Start a cluster with a funded wallet, and its wallet service with the default limits."""
     start_with_wallet(cluster)
     node.give(str(cluster.run(CLIENT, "receive").need()["address"]), 2_000_000, coins)
     node.mine(1)
+    if store:
+        cluster.run(CLIENT, "store", "use", store, passphrase=True).need()
     with served(cluster, node.where, [node.process.pid]) as program:
         yield program
 
