@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from assent._client.stamps import log_stamp
 from assent._client.store_use import NotKept
+from assent._client.stored_log.own_commits import OwnCommits
 from assent._client.stored_log.remote import Remote, has_head, local_log, next_records, upload_lock
 from assent._client.stored_log.role import Role, move_file, read_role, standby_text, write_role
 from cluster.io.state_store.batches import Position
@@ -34,6 +35,7 @@ class Uploads:
         self._generation = read_role(datadir).generation
         self._position: Position | None = None
         self._written_at: float | None = None
+        self._own: OwnCommits | None = None
 
     def is_outdated(self) -> bool:
         """Return True if the local log has been replaced since this object was made."""
@@ -80,6 +82,7 @@ class Uploads:
                 break
             records, _ = self._records_after(position)
         self._position = position
+        self._own = self._own or OwnCommits(self._datadir.database)
         self._written_at = time.time()  # the monotonic clock stops while a machine sleeps
         return position.end.height
 
@@ -98,8 +101,9 @@ class Uploads:
 
     def _records_after(self, position: Position) -> tuple[list[Record], int]:
         """Return the next records to write, and the log's height. Give up the role if the store has other records."""
-        if self._written_at is not None and Witness.head_in(log_stamp(self._datadir)) == position.end:
-            return [], position.end.height
+        head = Witness.head_in(log_stamp(self._datadir))
+        if self._own is not None and (records := self._own.between(position.end, head)) is not None:
+            return records, head.height
         with local_log(self._datadir) as log:
             if has_head(log, position.end):
                 return next_records(log, position.end.height), log.height

@@ -9,10 +9,11 @@ to catch attacks.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from types import TracebackType
+from weakref import WeakValueDictionary
 
 from cluster.errors import StateError, StorageFault
 from cluster.io.storage.database import create_database, open_database, unreadable
@@ -41,7 +42,10 @@ from cluster.io.storage.witness import Witness
 from cluster.protocol.records.log import Head, Record, record_hash
 from cluster.protocol.records.snapshots import DELETION
 
-__all__ = ["Store"]
+__all__ = ["COMMIT_LISTENERS", "Store"]
+
+COMMIT_LISTENERS = WeakValueDictionary[Path, Callable[[Head, Sequence[Record], Head], None]]()
+"""By database, who gets the old head, the records and the new head of each durable commit. A node has none."""
 
 
 class Store:
@@ -139,6 +143,8 @@ class Store:
                 add_side_layout(self._connection)
                 side_table.write(self._connection, records, self.height)
             self._connection.execute("COMMIT")
+            if (listener := COMMIT_LISTENERS.get(self.path)) is not None:
+                listener(self._head, records, head)
             self._witness.write(head)
         except BaseException as error:
             self._poison(error)

@@ -217,3 +217,26 @@ def test_a_listener_that_fails_does_not_end_the_uploads(home):
     uploader.uploader_of(home).listeners.append(lambda: os.write(-1, b"wake"))
     act(home, "first")
     act(home, "second")
+
+
+def test_an_upload_of_its_own_records_does_not_wait_for_the_clients_lock(home, office):
+    act(home, "first")
+    record(home, "second")
+    record(home, "third")
+    with home.lock():
+        keep_all(home)
+    take_over(office, KEYS)
+    assert labels(office.database) == ["first", "second", "third"]
+
+
+@pytest.mark.parametrize("foreign", "abc")
+def test_an_upload_includes_what_another_process_has_recorded(home, office, monkeypatch, foreign):
+    act(home, "first")
+    for text in "abc":
+        with monkeypatch.context() as patch:
+            if text == foreign:
+                patch.setattr("cluster.io.storage.store.COMMIT_LISTENERS", {})
+            record(home, text)
+    keep_all(home)
+    take_over(office, KEYS)
+    assert labels(office.database) == ["first", *"abc"]
