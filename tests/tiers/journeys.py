@@ -50,6 +50,7 @@ CI = (
     "test_demo.py::",
     "test_crashes.py::test_signing_goes_on_after_a_kill",
     "test_losses.py::*[any-two-disk home]",
+    "test_withdrawals_through_losses.py::",
     # A real Prometheus. The search for secrets needs the logs of the whole story.
     "test_monitored.py::",
     # What releases stored and offered. `stored_devices` adds the oldest and the newest devices.

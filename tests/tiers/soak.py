@@ -36,7 +36,7 @@ LONG = {
     "ASSENT_UPGRADE": "1",  # of the policies of every release's devices
     "ASSENT_WAITING": "500",  # payments that wait for approval through a restart, and through a freeze
     "ASSENT_WALLETS": "1000",  # for coin selection
-    "ASSENT_WITHDRAWALS": "1000",  # over HTTP, while each process is killed twice
+    "ASSENT_WITHDRAWALS": "1000",  # over HTTP, while each process is killed twice, and through a takeover
 }
 
 
