@@ -3,6 +3,8 @@
 import os
 import shutil
 import signal
+import sqlite3
+from contextlib import closing, contextmanager
 
 import pytest
 from e2e.test_people_processes import POLICY
@@ -12,6 +14,8 @@ from worlds.waiting import eventually
 from assent._client.relayed.connection import RelayError, ServiceConnection
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.errors import Refused
+from cluster.io.storage.datadir import DataDir
+from cluster.process.control_socket import process_at
 from cluster.protocol.requests.wallet_payloads import GetToken, Token
 
 pytestmark = pytest.mark.slow
@@ -58,6 +62,11 @@ def token_for_branch(cluster):
     return "granted"
 
 
+def name_client(cluster, client, *devices):
+    for device in devices:
+        cluster.run(device, "client", "use", client, "--yes").need()
+
+
 def check_ann_is_answered(cluster):
     error = cluster.run("ann", "payments", "rent", passphrase=True).facts["error"]
     assert error["code"] == "unknown-payment", error
@@ -86,6 +95,19 @@ def test_devices_follow_the_service_to_another_machine_and_outlive_the_first_coo
         eventually(lambda: token_for_branch(cluster) == "reads-only")
 
 
+@contextmanager
+def hung_writer(cluster, store):
+    """Stop the service itself, which is a child of `service run`, at a moment when it does not lock the store."""
+    pid = process_at(DataDir(cluster.datadir(CLIENT), "regtest").control_socket)
+    with closing(sqlite3.connect(store / "state-store.sqlite3", timeout=60)) as database:
+        database.execute("BEGIN EXCLUSIVE")
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
 def test_devices_follow_a_takeover_while_the_old_writer_hangs_beside_its_coordinator(tmp_path):
     with Cluster(tmp_path / "c", NODES, approves_by_command=False, **PARTIES) as cluster:
         set_up(cluster)
@@ -101,11 +123,38 @@ def test_devices_follow_a_takeover_while_the_old_writer_hangs_beside_its_coordin
         cluster.run("standby", "client", "standby", str(file), *options, passphrase=True).need()
         serve(cluster, "standby")
         eventually(lambda: token_for_branch(cluster) == "granted")
-        cluster.run("standby", "client", "take-over", "--yes", passphrase=True).need()
-        cluster.running[CLIENT].send_signal(signal.SIGSTOP)
+        with hung_writer(cluster, tmp_path / "store"):
+            cluster.run("standby", "client", "take-over", "--yes", passphrase=True).need()
+            eventually(lambda: token_for_branch(cluster) == "granted")
+            check_ann_is_answered(cluster)
+        cluster.run("standby", "client", "allow", "reads", passphrase=True).need()
+        cluster.stop("relay")
+        eventually(lambda: token_for_branch(cluster) == "reads-only")
+
+
+def test_devices_keep_their_client_without_its_coordinator_until_their_owners_name_another(tmp_path):
+    with Cluster(tmp_path / "c", NODES, approves_by_command=False, clients=("office",), **PARTIES) as cluster:
+        set_up(cluster)
+        cluster.run("office", "wallet", "take", "--yes", passphrase=True).need()
+        serve(cluster, "office")
+        assert token_for_branch(cluster) == "no-serving-client"
+        name_client(cluster, CLIENT, "branch", "ann")
+
+        change = cluster.run("home", "member", "remove", COORDINATOR, "--yes", passphrase=True).need()["id"]
+        eventually(lambda: cluster.node("branch").members().changes)
+        cluster.run("branch", "member", "approve", change, passphrase=True).need()
+        eventually(lambda: all(cluster.node(name).members().epoch == 2 for name in NODES))
+        cluster.stop(COORDINATOR)
         eventually(lambda: token_for_branch(cluster) == "granted")
         check_ann_is_answered(cluster)
-        cluster.stop(CLIENT, kill=True)
+
+        cluster.stop(CLIENT)
+        assert token_for_branch(cluster) == "service-not-running"
+        name_client(cluster, "office", "branch", "ann")
+        eventually(lambda: token_for_branch(cluster) == "reads-only")
+        check_ann_is_answered(cluster)
+        cluster.run("office", "client", "allow", "payments", passphrase=True).need()
+        assert token_for_branch(cluster) == "granted"
 
 
 class MixedCluster(FirstDevice, LocalCluster):
@@ -123,14 +172,22 @@ class MixedCluster(FirstDevice, LocalCluster):
 
 @pytest.mark.skipif(not RELEASE_14, reason="runs with ASSENT_RELEASE_14=PATH, the `assent` of release 14")
 @pytest.mark.parametrize(
-    "order",
-    [(CLIENT, "branch", "ann", "relay", COORDINATOR), (COORDINATOR, "relay", "ann", "branch", CLIENT)],
+    ("order", "clients"),
+    [
+        ((CLIENT, "branch", "ann", "relay", COORDINATOR), ()),
+        ((COORDINATOR, "relay", "ann", "branch", CLIENT), ()),
+        (("branch", COORDINATOR, CLIENT, "relay", "ann"), ("web",)),
+    ],
 )
-def test_calls_are_answered_while_one_machine_after_another_is_upgraded(tmp_path, order):
-    with MixedCluster(tmp_path / "c", NODES, approves_by_command=False, **PARTIES) as cluster:
+def test_calls_are_answered_while_one_machine_after_another_is_upgraded(tmp_path, order, clients):
+    with MixedCluster(
+        tmp_path / "c", NODES, approves_by_command=False, clients=clients, **PARTIES
+    ) as cluster:
         set_up(cluster)
         for name in order:
             cluster.upgrade(name)
+            if clients and name in {"branch", "ann"}:
+                name_client(cluster, CLIENT, name)
             eventually(lambda: token_for_branch(cluster) == "granted")
             check_ann_is_answered(cluster)
         cluster.stop(COORDINATOR)
