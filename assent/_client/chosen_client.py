@@ -86,8 +86,8 @@ def relay_failure(state: str, client: str, roster: Roster) -> RelayError:
             spare = "`assent client enable` on another computer and " if paired_client(roster) else ""
             return RelayError(
                 f"no coordinator reaches the wallet service on {host}; run `assent run` there, or if that computer is "
-                f"lost, `assent client take-over` on its standby; without a standby, run {spare}"
-                "`assent client use NAME` on the other devices",
+                f"lost, `assent client take-over` on its standby, or else `assent recover`; the last resort, with "
+                f"which a key can pay twice, is {spare}`assent client use NAME` on the other devices",
                 code="service-not-running",
             )
         case "answered":
