@@ -11,7 +11,7 @@ from cluster.io.storage.files import read_file, write_private
 from cluster.protocol.members.device_members import client_name
 from cluster.protocol.requests.phone_requests import PhoneRequest, Wish, addressed_to
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.roster.serving_client import clients_called, default_client, paired_client
+from cluster.protocol.roster.serving_client import clients_called, default_client
 from policy.profile.wording import shown
 
 __all__ = [
@@ -83,11 +83,10 @@ def relay_failure(state: str, client: str, roster: Roster) -> RelayError:
                 code="upgrade-needed",
             )
         case "no-service":
-            spare = "`assent client enable` on another computer and " if paired_client(roster) else ""
             return RelayError(
                 f"no coordinator reaches the wallet service on {host}; run `assent run` there, or if that computer is "
-                f"lost, `assent client take-over` on its standby, or else `assent recover`; the last resort, with "
-                f"which a key can pay twice, is {spare}`assent client use NAME` on the other devices",
+                "lost, `assent client take-over` on its standby, or else `assent recover`; the last resort, with "
+                "which a key can pay twice, is `assent client use NAME` on the other devices",
                 code="service-not-running",
             )
         case "answered":

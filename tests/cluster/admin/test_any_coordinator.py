@@ -322,7 +322,8 @@ def test_removing_the_first_coordinator_changes_no_devices_client(world):
     assert first_client(roster).identity == world.key(HOME)
     text = str(relay_failure("no-service", HOME, roster))
     assert "on node0;" in text
-    assert text.index("client take-over") < text.index("assent recover") < text.index("client enable")
+    assert text.index("client take-over") < text.index("assent recover") < text.index("client use")
+    assert "client enable" not in text
     assert "node1" not in text and WEB not in text
     assert str(relay_failure("sent", HOME, roster)).startswith("cannot reach relay;")
 
