@@ -8,7 +8,7 @@ from cluster.errors import Waiting
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 
-__all__ = ["NotKept", "former_stores_file", "uses_store"]
+__all__ = ["NotKept", "former_stores_file", "unsettled_file", "uses_store"]
 
 
 class NotKept(Waiting):
@@ -31,3 +31,8 @@ def uses_store(datadir: DataDir) -> bool:
 def former_stores_file(datadir: DataDir) -> Path:
     """Return the file that exists while a store does not know that the client has left it."""
     return datadir.path / "state-store.former"
+
+
+def unsettled_file(datadir: DataDir) -> Path:
+    """Return the file of what the client did and a store's log lacked. It stays when the client leaves the store."""
+    return datadir.path / "state-store.unsettled"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from assent._client.store_use import former_stores_file
+from assent._client.store_use import former_stores_file, unsettled_file
 from assent._client.tokens.tokens import has_expired, read_tokens
 from assent._device.monitoring.client_store import ClientStore
 from assent._device.monitoring.readings import client_store_of
@@ -32,6 +32,8 @@ def client_store_problems(client: DataDir, progress: Progress) -> Iterator[Probl
     """Yield the findings about the client in `client`, if there is one."""
     if not client.config_file.exists():
         return
+    if unsettled_file(client).exists():
+        yield from _check_unsettled(client)
     if (store := client_store_of(client)) is not None:
         yield from _check_store(store, progress)
     if (former := former_stores_file(client)).exists():
@@ -46,11 +48,16 @@ def client_store_problems(client: DataDir, progress: Progress) -> Iterator[Probl
             yield from _reminders(client, has_store=store is not None)
 
 
-def _check_store(store: ClientStore, progress: Progress) -> Iterator[Problem]:
-    if store.unsettled:
+def _check_unsettled(client: DataDir) -> Iterator[Problem]:
+    from assent._client.stored_log.unsettled import unsettled_lines
+
+    if unsettled_lines(client):
         text = "the store's log lacks something that this computer did, such as a stop or a revocation"
         fix = "list it with `assent store unsettled`, and settle it at the writer"
         yield Problem(ProblemCode.STORE_UNSETTLED, text, fix)
+
+
+def _check_store(store: ClientStore, progress: Progress) -> Iterator[Problem]:
     if store.is_failing:
         fix = "repair the store, and test it with `assent store check`; the wallet service keeps trying"
         yield Problem(ProblemCode.STORE_FAILING, store.describe(), fix)

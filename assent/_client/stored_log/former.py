@@ -6,11 +6,11 @@ import os
 import time
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from pathlib import Path
 
 from msgspec import DecodeError, Struct, json
 from msgspec.structs import replace
 
+from assent._client.store_use import former_stores_file
 from assent._client.stored_log.events import ActsUnsettled
 from assent._client.stored_log.own_acts import hold_record
 from assent._client.stored_log.remote import Remote, has_head, local_log, next_records
@@ -60,7 +60,7 @@ def close_former(datadir: DataDir, keys: Keys, progress: Progress = ignore) -> l
     untold = []
     for former in _read(datadir):
         try:
-            location = parse_config(former.config, str(_file(datadir))).state_store
+            location = parse_config(former.config, str(former_stores_file(datadir))).state_store
         except SettingsError:
             continue
         if location is None:
@@ -107,16 +107,12 @@ def _hold_for_rival(remote: Remote, log: Store, progress: Progress) -> None:
 
 def _read(datadir: DataDir) -> list[_Former]:
     with suppress(ClusterError, DecodeError, UnicodeError):
-        return json.decode(read_private(_file(datadir)), type=list[_Former])
+        return json.decode(read_private(former_stores_file(datadir)), type=list[_Former])
     return []
 
 
 def _write(datadir: DataDir, formers: Sequence[_Former]) -> None:
     if formers:
-        write_private(_file(datadir), json.encode(formers))
+        write_private(former_stores_file(datadir), json.encode(formers))
     else:
-        _file(datadir).unlink(missing_ok=True)
-
-
-def _file(datadir: DataDir) -> Path:
-    return datadir.path / "state-store.former"
+        former_stores_file(datadir).unlink(missing_ok=True)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from enum import StrEnum
-from pathlib import Path
 
 from msgspec import DecodeError, Struct, json
 
+from assent._client.store_use import unsettled_file
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
@@ -53,7 +53,7 @@ class Act(Struct, frozen=True):
 
 def read_acts(datadir: DataDir) -> list[Act]:
     """Return the list, oldest first. A file that cannot be read counts as a hold."""
-    if not (file := _file(datadir)).exists():
+    if not (file := unsettled_file(datadir)).exists():
         return []
     try:
         return json.decode(read_private(file, max_bytes=_MAX_BYTES), type=list[Act])
@@ -64,9 +64,9 @@ def read_acts(datadir: DataDir) -> list[Act]:
 def write_acts(datadir: DataDir, acts: Sequence[Act]) -> None:
     """Replace the list. The caller holds the client's lock."""
     if needed := [act for act in acts if not (act.is_applied and act.is_settled)]:
-        write_private(_file(datadir), json.encode(needed))
+        write_private(unsettled_file(datadir), json.encode(needed))
     else:
-        _file(datadir).unlink(missing_ok=True)
+        unsettled_file(datadir).unlink(missing_ok=True)
 
 
 def unsettled_lines(datadir: DataDir) -> list[str]:
@@ -78,7 +78,3 @@ def unsettled_lines(datadir: DataDir) -> list[str]:
         *(f"  {act.text}" for act in acts[:_SHOWN]),
         *([f"  and {len(acts) - _SHOWN:,} more"] if len(acts) > _SHOWN else []),
     ]
-
-
-def _file(datadir: DataDir) -> Path:
-    return datadir.path / "state-store.unsettled"

@@ -183,6 +183,8 @@ def test_a_revocation_that_was_set_aside_is_shown(client, keys, tmp_path, capsys
     assert findings(client) == [("state-store-unsettled", False)]
     assert status(client, capsys)["unsettled"]
     assert b'assent_state_store_unsettled{name="client",role="service"} 1' in metrics_text([client])
+    leave_store(client)
+    assert ("state-store-unsettled", False) in findings(client)
 
 
 def test_doctor_on_a_standby_does_not_report_the_hold_of_its_old_log(client, keys, tmp_path, capsys):
