@@ -90,6 +90,7 @@ class Computer:
         if self._setting.is_real:
             shutil.rmtree(self._datadir.root, ignore_errors=True)
         self._datadir.path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._datadir.lock_file.touch()  # a ledger reads it after a second of real time under the lock
         self.lose_database()
         self.lose_log()
 

@@ -220,6 +220,9 @@ class MemoryStore:
     def at(self, height: int) -> tuple[Record, Head]:
         return self.records[height], self.heads[height + 1]
 
+    def backwards(self, kind: str, wallet_id: bytes) -> Iterator[Record]:
+        return (r for r in reversed(self.records) if (r.kind, r.wallet_id) == (kind, wallet_id))
+
     def hash_at(self, height: int) -> bytes:
         return self.heads[height].hash
 

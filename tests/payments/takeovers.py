@@ -5,12 +5,14 @@ from __future__ import annotations
 from contextlib import suppress
 from copy import deepcopy
 
-from payments.history import GOOD, Env
+from payments.history import GOOD
 from payments.program_oracle import ProgramOracle
 from payments.programs import ProgramHistory
+from payments.service import Service
 from payments.stand_ins import MemoryStore, Setting
 
 from assent._client.keeping import NotKept
+from cluster.io.state_store.mark import Mark
 
 
 class TakeoverOracle(ProgramOracle):
@@ -34,6 +36,7 @@ class TakeoverHistory(ProgramHistory):
 
     oracle_type = TakeoverOracle
     is_restarted = False
+    _mark = Mark()
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
@@ -41,8 +44,9 @@ class TakeoverHistory(ProgramHistory):
         self._fault = "none"
         self._confirmed = -1
         self._stored = self._backup = self._copy()
-        self.computers[0]._datadir.store_role_file.touch()
+        self.computers[0]._datadir.store_role_file.touch(0o600)
         setting.patch.setattr("assent._client.stored_log.uploader.uploader_of", lambda _: self)
+        setting.patch.setattr("assent._client.payments.unkept._last_mark", lambda _: self._mark)
 
     def keep(self, height: int, *, fresh: bool = False) -> None:
         if height <= self._confirmed and not fresh:
@@ -53,6 +57,7 @@ class TakeoverHistory(ProgramHistory):
         if self._fault != "none":
             raise NotKept("the store does not answer", code="store-pending")
         self._confirmed = len(self._stored[0])
+        self._mark = Mark(1, self.computers[0]._store.head)
 
     def is_kept(self, height: int) -> bool:
         with suppress(NotKept):
@@ -84,7 +89,12 @@ class TakeoverHistory(ProgramHistory):
         self._install(self._backup)
         self.store("down")
         before = set(self.coordinator.seen_ms)
-        self.work(Env(peer="unreachable"))  # the oracle cannot judge the statuses of a held client
+        self.who = 0
+        self.coordinator.nodes, self.bitcoin.peer = GOOD.nodes, GOOD.peer
+        computer = self.computers[0]
+        computer.start()
+        computer.session.party.on_append = lambda *_: None  # the oracle cannot judge a held client
+        Service(computer, lambda txid: None).work()
         assert set(self.coordinator.seen_ms) == before, "I10 an old copy made a request"
         self.reached.add("restored")
         self.take_over()
@@ -115,6 +125,7 @@ class TakeoverHistory(ProgramHistory):
         computer.lose_database()
         computer._store = MemoryStore()
         computer._store.append(records)
+        self._mark = Mark(1, computer._store.head) if copy is self._stored else Mark()
         self.oracles[0] = self._copied(oracle)
         self._books.has_raced = False
         self._books.command_ended(has_crashed=True)

@@ -28,9 +28,13 @@ def test_the_invariants_hold_with_takeovers(tmp_path, monkeypatch):
     assert {"taken over", "restored", "store: down", "store: lost answers", "batch"} <= totals.keys()
 
 
-@pytest.mark.slow
-@pytest.mark.patient
-def test_the_search_fails_without_the_gate_of_requests(tmp_path, monkeypatch):
+def test_the_oracle_finds_a_missing_gate_of_requests(tmp_path, monkeypatch):
+    history = TakeoverHistory(Setting(tmp_path, monkeypatch))
+    history.fund(coins=2)
+    history.queue()
+    history.store("down")
+    history.work(rounds=3)
+    history.back_up()
     monkeypatch.setattr("assent.service.held_requests.is_kept", lambda *_: True)
-    with pytest.raises(AssertionError, match=r"^I\d"):
-        search(Setting(tmp_path, monkeypatch), 100, Takeovers)
+    with pytest.raises(AssertionError, match=r"^I10 an old copy"):
+        history.restore()
