@@ -23,6 +23,7 @@ def made(tmp_path_factory):
         patch.setattr(test_one_bill_one_payment, "POLICY", SWAPS)
         for name in cluster.node_names:
             adopt(cluster, name)
+    cluster.run(ms=60_000)  # nodes that have just started do not trust their clocks
     return cluster, root
 
 
