@@ -16,6 +16,7 @@ from assent._device.locating import find_datadir
 from assent._device.processes.program import handed_seed, replace_process
 from assent.errors import ClusterError, ConfigError, StateError
 from assent.service.event_logging import EventLog
+from assent.service.service_socket import ServiceSocket
 from assent.service.serving import serve
 from cluster.process.hardening import conceal_process
 from cluster.process.ownership import ownership_fault
@@ -64,7 +65,7 @@ def _parser() -> ArgumentParser:
         "--seed-fd", type=int, required=True, help="Read the client's seed from this descriptor."
     )
     parser.add_argument("--parent", type=int, help="Stop when the parent process, which has this id, ends.")
-    parser.add_argument("--again", action="store_true", help="Do not report readiness a second time.")
+    parser.add_argument("--control-fd", type=int, help="Go on with this control socket, after a restart.")
     return parser
 
 
@@ -76,26 +77,27 @@ def _serve(options: Namespace) -> None:
         prctl(_PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)  # on Linux, the main loop can sleep for minutes
     seed, datadir = handed_seed(options.seed_fd), find_datadir(options.datadir, options.network, "client")
 
-    is_reported = options.again
-
     def on_ready() -> None:
-        nonlocal is_reported
         gc.freeze()
         gc.set_threshold(_GC_THRESHOLD)
-        if not is_reported:
+        if options.control_fd is None:  # otherwise it was reported before the restart
             print(json.dumps({"ready": True}), flush=True)
-        is_reported = True
 
     def is_stopped() -> bool:
         return bool(received) or options.parent not in {None, os.getppid()}
 
-    serve(EventLog(), datadir, seed, on_ready, is_stopped)
+    control = ServiceSocket(datadir.control_socket, options.control_fd)
+    serve(EventLog(), datadir, seed, control, on_ready, is_stopped)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)  # the next program would not know of a signal noted here
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
     if not is_stopped():
         # Only this ends every thread that has read the old log, and a supervisor sees no exit.
         where = ["--datadir", str(datadir.root), "--network", datadir.network]
         parent = ["--parent", str(options.parent)] if options.parent else []
-        again = ["--again"] if is_reported else []
+        again = []
+        if control.descriptor is not None:
+            os.set_inheritable(control.descriptor, True)
+            again = ["--control-fd", str(control.descriptor)]
         replace_process(["serve-wallets", *where, *parent, *again], seed)
+    control.remove()
     os._exit(0)  # a normal exit would free libraries that threads waiting for the network still use

@@ -34,6 +34,7 @@ from assent.service.optional_parts import OptionalParts
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
 from assent.service.scanning import Scanners
+from assent.service.service_socket import ServiceSocket
 from assent.service.status import StatusBoard
 from assent.service.store_watch import StoreWatch
 from cluster.errors import StateError
@@ -60,6 +61,7 @@ def serve(
     progress: Progress,
     datadir: DataDir,
     seed: Seed,
+    control: ServiceSocket,
     on_ready: Callable[[], None],
     is_stopped: Callable[[], bool],
 ) -> None:
@@ -76,7 +78,7 @@ def serve(
         datadir.open()
         watch = StoreWatch(datadir)
         if not may_drive(datadir):
-            _stand_by(progress, datadir, seed.keys(datadir.network), on_ready, is_stopped)
+            _stand_by(progress, datadir, seed.keys(datadir.network), control, on_ready, is_stopped)
             return
         with opened(datadir, "client") as party:
             keys = party.keys(seed)
@@ -85,7 +87,15 @@ def serve(
         _start_telling_former_stores(progress, datadir, keys)
         contact = _start_keeper(progress, datadir, keys) if watch.has_store else lambda: None
         if not watch.has_changed():
-            _drive(progress, datadir, keys, contact, on_ready, lambda: is_stopped() or watch.has_changed())
+            _drive(
+                progress,
+                datadir,
+                keys,
+                contact,
+                control,
+                on_ready,
+                lambda: is_stopped() or watch.has_changed(),
+            )
 
 
 def _start_telling_former_stores(progress: Progress, datadir: DataDir, keys: Keys) -> None:
@@ -108,6 +118,7 @@ def _stand_by(
     progress: Progress,
     datadir: DataDir,
     keys: Keys,
+    control: ServiceSocket,
     on_ready: Callable[[], None],
     is_stopped: Callable[[], bool],
 ) -> None:
@@ -117,7 +128,7 @@ def _stand_by(
     _start_telling_former_stores(progress, datadir, keys)
     with (
         closing(Standby(progress, datadir, keys)) as standby,
-        closing(ControlServer(datadir.control_socket, standby.answer)) as server,
+        control.serving(standby.answer) as server,
         closing(_Sleeper(datadir, server)) as sleeper,
     ):
         standby.listen()
@@ -132,6 +143,7 @@ def _drive(
     datadir: DataDir,
     keys: Keys,
     contact: Callable[[], StoreContact | None],
+    control: ServiceSocket,
     on_ready: Callable[[], None],
     is_over: Callable[[], bool],
 ) -> None:
@@ -146,7 +158,7 @@ def _drive(
     devices = DeviceRequests(progress, datadir, keys, wallets.roster)
     answer = _control_handler(progress, datadir, devices, lambda: replace(wallets.status(), store=contact()))
     with (
-        closing(ControlServer(datadir.control_socket, answer)) as server,
+        control.serving(answer) as server,
         closing(parts),
         closing(CallListener(progress, datadir, keys, wallets.roster, devices.submit)),
         closing(_Sleeper(datadir, server)) as sleeper,

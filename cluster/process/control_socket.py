@@ -27,6 +27,7 @@ __all__ = [
     "MAX_REQUEST_BYTES",
     "ControlServer",
     "Deferred",
+    "Handler",
     "Reply",
     "Request",
     "control_call",
@@ -101,8 +102,15 @@ class _Client:
 class ControlServer:
     """The server side of the control socket. It handles one request for each connection."""
 
-    def __init__(self, path: Path, handler: Handler, *, clock: Callable[[], float] = time.monotonic) -> None:
-        """Listen at `path`, replacing a stale socket file that a killed process left.
+    def __init__(
+        self,
+        path: Path,
+        handler: Handler,
+        *,
+        clock: Callable[[], float] = time.monotonic,
+        inherited: int | None = None,
+    ) -> None:
+        """Listen at `path`, replacing a stale socket file that a killed process left, or go on with `inherited`.
 
         Raises StateError if a live process listens there or the socket cannot be created, and ConfigError if
         this system cannot report a peer's user id.
@@ -112,8 +120,13 @@ class ControlServer:
         self._clock = clock
         self._clients: list[_Client] = []
         check_peer_known()
-        clear_stale(path)
-        self._listener = listen(path, MAX_CLIENTS)
+        if inherited is None:
+            clear_stale(path)
+            self._listener = listen(path, MAX_CLIENTS)
+        else:
+            self._listener = socket.socket(fileno=inherited)
+            self._listener.setblocking(False)
+            self._listener.set_inheritable(False)
 
     def pollables(self) -> tuple[tuple[int, int], ...]:
         """Return the file descriptors to poll, with their flags. They change, so call this before each poll."""
@@ -136,6 +149,10 @@ class ControlServer:
                 self._handle(client, line)
             self._send_deferred(client)
             self._safely(client, self._write)
+
+    def detach(self) -> int:
+        """Return the listening socket's descriptor for another server to inherit. `close` then leaves it open."""
+        return self._listener.detach()
 
     def close(self) -> None:
         """Close all connections and remove the socket file. Calling it again does nothing."""

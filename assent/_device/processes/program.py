@@ -55,7 +55,7 @@ def started(
 
 
 def replace_process(arguments: Sequence[str], seed: Seed) -> NoReturn:
-    """Turn this process into an `assent` command that takes `--seed-fd`. It keeps its id, but no thread or socket."""
+    """Turn this process into an `assent` command that takes `--seed-fd`. It keeps its id, but no thread."""
     reader, writer = os.pipe()
     os.write(writer, seed.expose())
     os.close(writer)

@@ -48,7 +48,6 @@ class TookOver(Struct, frozen=True):
 def take_over_client(client: ClientStore, progress: Progress, *, accepts_loss: bool = False) -> TookOver:
     """Make this directory the writer, with the store's log. This can be repeated."""
     datadir, previous = client.datadir, None
-    was_served = bool(process_at(datadir.control_socket))  # a service restarts itself when its role changes
     with client.connected() as remote:
         if not _is_sound_writer(remote):
             progress(Step(f"taking the client's log from {remote.store.where}"))
@@ -68,7 +67,7 @@ def take_over_client(client: ClientStore, progress: Progress, *, accepts_loss: b
             previous=previous,
             records=party.store.height,
             has_node=node_beside(datadir) is not None,
-            service_running=was_served or bool(process_at(datadir.control_socket)),
+            service_running=bool(process_at(datadir.control_socket)),
             held=tuple(hold for wallet_id in wallets.by_id if (hold := hold_of(wallets, wallet_id))),
         )
 

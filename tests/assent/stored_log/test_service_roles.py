@@ -21,7 +21,7 @@ from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_state_store
-from cluster.process.control_socket import control_call
+from cluster.process.control_socket import control_call, process_at
 from cluster.process.party import unseal_seed
 
 
@@ -32,11 +32,16 @@ def running(datadir):
     with started(words, unseal_seed(datadir, passphrase).expose(), option="--seed-fd") as process:
         try:
             assert is_ready(process)
+            listening = datadir.control_socket.stat().st_ctime_ns
             yield
+            # `assent stop` finds the service by this socket, also during a restart.
+            assert datadir.control_socket.stat().st_ctime_ns == listening
+            assert process_at(datadir.control_socket) == process.pid
             assert process.poll() is None
         finally:
             process.terminate()
         assert (process.wait(), process.stdout.read()) == (0, b"")
+        assert not datadir.control_socket.exists()
 
 
 def contact(datadir):

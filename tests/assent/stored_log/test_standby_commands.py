@@ -143,10 +143,3 @@ def test_a_writer_keeps_its_log_if_the_store_fails_during_a_needless_takeover(at
     at.faults.lost_answers = 1
     at.take_over("client", fails=StoreUnavailable.code)
     assert at.take_over("client")["previous"] is None
-
-
-def test_a_service_that_restarts_for_the_takeover_counts_as_running(at, monkeypatch):
-    service = [1234]
-    monkeypatch.setattr("assent._device.stores.takeover.process_at", lambda _: sum(service))
-    at.with_standby().faults.before_writes.append(service.clear)
-    assert at.take_over("office")["service_running"]

@@ -29,6 +29,7 @@ from assent.cli.commands import run
 from assent.events import ignore
 from assent.http.public.server import _issue_as_writer
 from assent.service.retrying import Retry
+from assent.service.service_socket import ServiceSocket
 from assent.service.serving import serve
 from assent.service.standby import Standby
 from assent.service.store_keeper import StoreKeeper, tell_former_stores
@@ -218,7 +219,14 @@ def test_a_writer_that_has_become_a_standby_still_tells_its_former_store(home, c
     take_over(standby_of(client, keys, tmp_path / "office"), keys)
     with pytest.raises(StateError):
         begin(client)
-    serve(ignore, client, SimpleNamespace(keys=lambda _: keys), lambda: None, lambda: True)
+    serve(
+        ignore,
+        client,
+        SimpleNamespace(keys=lambda _: keys),
+        ServiceSocket(client.control_socket),
+        lambda: None,
+        lambda: True,
+    )
     eventually(lambda: not findings(client))
     with pytest.raises(StateError) as raised:
         take_over(outdated, keys)
