@@ -1,5 +1,5 @@
 // For an approver: the rules that each node has signed as its own, and the payees in them.
-import { card, el, folded, notice } from "../dom.mjs";
+import { card, el, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { ruleParts } from "../views/policy.mjs";
 import { technical } from "../views/technical.mjs";
@@ -24,7 +24,10 @@ const gaps = ({ found, fault }) => found && [
 ];
 
 const waiting = (fault) => el("p", { class: "empty" }, fault || t("desk.rules.loading"));
-const written = (title, text) => Boolean(text) && folded(title, el("pre", {}, el("code", {}, text)));
+
+// A policy file is text for a terminal, so it is folded away like a command.
+const written = (title, text) => Boolean(text) &&
+  el("details", { class: "command" }, el("summary", {}, title), el("div", { class: "stack" }, el("pre", {}, el("code", {}, text))));
 
 const groupCard = (group) => card(
   el("div", { class: "line" }, el("h2", {}, t("desk.rules.of", { names: names(group.nodes) })), group.digest && el("code", {}, short(group.digest))),
