@@ -3,7 +3,7 @@
 # ruff: noqa: F811
 
 import json
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial, partialmethod
 from itertools import count
 from types import SimpleNamespace
@@ -25,9 +25,14 @@ from assent._client.channels import history
 from assent._client.channels.invoices.handing_out import create_and_keep
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.keeping import NotKept, keep_all
-from assent._client.takeover.choosing import leave_store
+from assent._client.stored_log.remote import Remote
+from assent._client.takeover.choosing import leave_store, use_store
 from assent.cli.commands import run
+from assent.events import ignore
 from cluster.features.channels.protocol.payments import AddInvoices, ConfirmBooked, PayInvoices
+from cluster.io.state_store import StoreUnavailable
+from cluster.io.state_store.config import DirectoryLocation
+from cluster.io.state_store.mark_file import marked_height
 from cluster.process.config_edit import store_keep_history
 
 PENDING = "store-pending", "pending"
@@ -292,3 +297,19 @@ def test_the_new_writer_books_an_unstored_invoice_that_was_paid_without_the_stor
     machines.replace_writer()
     serve_for(purse, 8_000)
     assert [it["preimage"] for it in purse("invoice", "list")["invoices"]] == [receipt["preimage"]]
+
+
+def test_leaving_a_half_filled_store_forgets_no_order_that_was_sent(purse, machines, invoice, tmp_path):
+    held(purse, invoice)
+    machines.replace_writer()
+    (tmp_path / "next").mkdir()
+    faults = machines.faults
+    faults.before_writes += [lambda: setattr(faults, "is_down", not marked_height(purse.datadir.path))] * 9
+    remote = Remote.open(purse.datadir, purse.keys, DirectoryLocation(tmp_path / "next"))
+    with closing(remote), pytest.raises(StoreUnavailable):
+        use_store(remote, ignore)
+    leave_store(purse.datadir)
+    purse.cluster.peer.network.is_holding = False
+    purse.cluster.peer.release()
+    purse.serve(has_ended)
+    assert purse("payments", "held")["payment"]["status"] == "confirmed"

@@ -19,9 +19,15 @@ def lapse_unsent_orders(party: Party) -> None:
 
     A hold stops only a payment without an order, and another writer may have paid the same key with another invoice.
     """
-    records = party.store.read(min(marked_height(party.datadir.path), party.store.height))
-    entries = (read(record) for record in records if record.kind == "payment-channel-request")
-    unsent = {entry.request_id for entry in entries if isinstance(entry, ChannelRequestRecord)}
+    marked = marked_height(party.datadir.path)
+    unsent = set[bytes]()
+    for record in party.store.read(min(marked, party.store.height)):
+        if record.kind == "writer" and not marked:
+            unsent.clear()  # a new store has no mark until it is filled, but earlier orders may have left
+        elif record.kind == "payment-channel-request" and isinstance(
+            entry := read(record), ChannelRequestRecord
+        ):
+            unsent.add(entry.request_id)
     if not unsent:
         return
     with closing(AllWallets(party, wallets_of_client(party))) as wallets:
