@@ -39,13 +39,21 @@ from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
+from cluster.io.storage.store import Store
 from cluster.process.party import Party
 from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payments import WebhooksRecord
 
-__all__ = ["WebhooksRestored", "mark_settings_stale", "reseal_webhooks", "settle_webhooks"]
+__all__ = [
+    "WebhooksRestored",
+    "mark_settings_stale",
+    "removed_webhooks",
+    "reseal_webhooks",
+    "settle_webhooks",
+]
 
 _CONTEXT = b"assent/webhooks"
 
@@ -112,6 +120,21 @@ def reseal_webhooks(party: Party, old: ConnectionKeys, new: ConnectionKeys) -> N
     history = _history(party, old)
     if history and (webhooks := history[-1]) is not None:
         party.append_records(_sealed(webhooks, old, new))
+
+
+def removed_webhooks(old: Store, new: Store, common: int, keys: ConnectionKeys) -> list[tuple[str, int]]:
+    """Return the host and the time for each webhook of `new` that `old` removed or edited after `common` records."""
+    if all(record.kind != "webhooks" for record in old.read(common)):
+        return []
+    (at_ms, last), *earlier = _newest_first(old, keys)
+    removed = {webhook for _, webhooks in earlier for webhook in webhooks} - last
+    present = {webhook for _, webhooks in _newest_first(new, keys)[:1] for webhook in webhooks}
+    return sorted((webhook.url.host, at_ms) for webhook in removed & present)
+
+
+def _newest_first(log: Store, keys: ConnectionKeys) -> list[tuple[int, set[WebhookConfig]]]:
+    records = [decode(it.body, WebhooksRecord) for it in log.backwards("webhooks", NO_WALLET)]
+    return [(record.at_ms, {it.config for it in _unsealed(record, keys) or ()}) for record in records]
 
 
 def _history(party: Party, keys: ConnectionKeys) -> list[tuple[_Webhook, ...] | None]:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from assent._client.stored_log.arrivals import note_arrival
 from assent._client.stored_log.events import ActsUnsettled, LogSetAside, RecordsCopied
-from assent._client.stored_log.own_acts import list_acts
+from assent._client.stored_log.own_acts import SealedActs, list_acts
 from assent._client.stored_log.remote import Remote, has_head
 from assent._client.stored_log.role import locked_unless_left
 from assent._client.stored_log.unsettled import unsettled_lines
@@ -70,13 +70,14 @@ class Download:
         self._write()
         return has_head(self._log, head)
 
-    def install(self) -> None:
+    def install(self, sealed_acts: SealedActs) -> None:
         """Make this copy the local log. If the earlier log has anything else, list its acts and set it aside."""
         self._write()
         datadir, aside = self._remote.datadir, None
         with locked_unless_left(datadir):
-            note_arrival(datadir, self._log.head, self._remote.marks.read().head)
-            if datadir.database.exists() and list_acts(datadir, self._log, self._remote.marks.read()):
+            mark = self._remote.marks.read()
+            note_arrival(datadir, self._log.head, mark.head)
+            if datadir.database.exists() and list_acts(datadir, self._log, mark, sealed_acts):
                 aside = set_log_aside(datadir.database)
             self._log.close()
             replace_log(datadir, self._path)

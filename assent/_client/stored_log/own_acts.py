@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -36,7 +36,10 @@ from cluster.protocol.records.tokens import TokenRevokedRecord
 from policy.profile.wording import sats, shown
 from taproot.txids import txid_of
 
-__all__ = ["apply_acts", "hold_record", "list_acts"]
+__all__ = ["SealedActs", "apply_acts", "hold_record", "list_acts"]
+
+SealedActs = Callable[[Store, Store, int], Iterator[Act]]
+"""Finds the acts that only the client's keys can read, from the old log, the new one and their common height."""
 
 
 def hold_record(sign: BehindSign) -> Record:
@@ -44,7 +47,7 @@ def hold_record(sign: BehindSign) -> Record:
     return note(ClientBehind(time.time_ns() // 1_000_000, sign))
 
 
-def list_acts(datadir: DataDir, new: Store, mark: Mark) -> bool:
+def list_acts(datadir: DataDir, new: Store, mark: Mark, sealed_acts: SealedActs) -> bool:
     """Add to the list what only the local log has. Return False if `new` has all of it. Hold the client's lock."""
     acts: list[Act] = []
     try:
@@ -56,6 +59,7 @@ def list_acts(datadir: DataDir, new: Store, mark: Mark) -> bool:
             acts.extend(_acts_after(old, common, mark))
             acts.extend(_freezes_after(old, common))
             acts.extend(_unexplained_spends(old, new, common))
+            acts.extend(sealed_acts(old, new, common))
     except (ClusterError, ValueError):
         if not mark.known:  # otherwise the store had to confirm every payment
             acts.append(Act(ActKind.HOLD, "something unknown, since its own log was damaged", _now_ms()))

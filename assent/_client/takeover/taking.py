@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing
+from functools import partial
 
 from msgspec.structs import replace
 
+from assent._client.deliveries.recorded import removed_webhooks
 from assent._client.keeping import NotKept
 from assent._client.stored_log.downloading import Download
 from assent._client.stored_log.events import WebhooksUnsettled
@@ -24,6 +26,7 @@ from assent._client.stored_log.role import (
     standby_text,
     write_role,
 )
+from assent._client.stored_log.unsettled import Act, ActKind
 from assent._client.stored_log.uploader import Uploader, forget_uploader, restart_uploader
 from assent._client.takeover.completing import complete_log
 from assent._client.takeover.derived import reset_derived
@@ -31,11 +34,13 @@ from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.protocol import StoreUnavailable, VersionConflict
+from cluster.io.storage.store import Store
 from cluster.process.party import opened
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.table import note
 from cluster.protocol.records.writers import NO_TERM, WriterRecord
+from policy.profile.wording import shown
 
 __all__ = ["begin_as_writer", "take_log", "take_over"]
 
@@ -167,12 +172,18 @@ def _install(remote: Remote, download: Download, progress: Progress, *, is_write
     role = LocalRole(Role.BEHIND, remote.writer.cluster_id, term, writer.host, os.urandom(8))
     with locked_unless_left(datadir):
         write_role(datadir, role)
-    download.install()
+    download.install(partial(_webhook_acts, remote))
     _adopt(remote, progress, is_writer=is_writer)
     # A process that began in between may have read the old log.
     role = replace(role, role=Role.WRITER if is_writer else Role.STANDBY, generation=os.urandom(8))
     with locked_unless_left(datadir):
         write_role(datadir, role)
+
+
+def _webhook_acts(remote: Remote, old: Store, new: Store, common: int) -> Iterator[Act]:
+    for host, at_ms in removed_webhooks(old, new, common, remote.keys):
+        text = f"removed or edited a webhook to {shown(host, 128)}; repeat that in the writer's service.yaml"
+        yield Act(ActKind.REVOCATION, text, at_ms)
 
 
 def _adopt(remote: Remote, progress: Progress, *, is_writer: bool) -> None:

@@ -4,8 +4,12 @@ import pytest
 from msgspec.structs import replace
 from worlds.standbys import Computers
 
+from assent._client.deliveries.recorded import settle_webhooks
+from assent._client.service_config import service_file
 from assent._client.stored_log.unsettled import unsettled_lines
 from assent._client.tokens.tokens import read_tokens
+from assent.events import ignore
+from cluster.io.storage.files import write_private
 from cluster.process.party import opened
 from cluster.protocol.records.own import BehindSign, ClientBehind, DevicesAllowed, LabelRecord, MissedSpend
 from cluster.protocol.records.payments import (
@@ -186,3 +190,22 @@ def test_a_wallet_that_was_added_alone_is_listed(at):
         party.append([stored for stored in party.records if stored.kind == "wallet"])
     at("office", "store", "use", "store")
     assert "added a wallet" in at.said
+
+
+def test_a_webhook_that_only_the_deposed_writer_removed_is_listed(at):
+    def keep_only(*hosts):
+        entries = ", ".join(
+            f'{{url: "https://{host}.example/HIDDEN", secret: whsec_{"A" * 44}}}' for host in hosts
+        )
+        write_private(service_file(at.client("client")), f"webhooks: [{entries}]".encode())
+        with opened(at.client("client"), "client") as party:
+            settle_webhooks(ignore, party, at.home.world.keys["client"])
+
+    keep_only("kept", "removed", "long-gone")
+    keep_only("kept", "removed")
+    at("client", "receive")
+    at.take_over("office")
+    keep_only("kept")
+    at("client", "receive", fails="not-writer")
+    [act] = at.unsettled("client")
+    assert "removed.example" in act["text"] and "HIDDEN" not in act["text"]
