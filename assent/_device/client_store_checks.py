@@ -36,12 +36,12 @@ def client_store_problems(client: DataDir, progress: Progress) -> Iterator[Probl
         yield from _check_unsettled(client)
     if (store := client_store_of(client)) is not None:
         yield from _check_store(store, progress)
-    if (former := former_stores_file(client)).exists():
+    if former_stores_file(client).exists():
         yield Reminder(
             ProblemCode.FORMER_STORE_OPEN,
             "a state store does not know that this client has left it, so a standby could take over its old log "
             "and pay keys again",
-            f"let the wallet service reach that store; if it is gone for good, delete {former}",
+            "let the wallet service reach that store; if it is gone for good, run `assent store forget`",
         )
     if store is None or store.role == "writer":
         with suppress(ClusterError):  # reminders must not change the exit code

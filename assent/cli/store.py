@@ -112,6 +112,25 @@ def leave(call: Call, *, yes: bool) -> None:
     call.output.give({"left": has_store, "untold": untold}, "this client uses no state store")
 
 
+@store.command("forget")
+@common
+@passphrase_options
+@_yes
+def forget(call: Call, *, yes: bool) -> None:
+    """Stop trying to tell a former state store that this client has left it, because that store is gone for good."""
+
+    def confirm(where: str) -> bool:
+        call.output.talk(
+            f"If {where} ever answers again, a standby that still names it can take over there and pay keys again.",
+            Level.WARNING,
+        )
+        return yes or confirmed_by_user("Is it gone for good? Type yes")
+
+    gone = ClientStore(call.locate("client"), call.unlock).forget(confirm, call.output.report)
+    lines = [f"forgot {where}" for where in gone]
+    call.output.give({"forgotten": gone}, "\n".join(lines) or "no former store waits to be told")
+
+
 @store.command("unsettled")
 @common
 @click.option("--clear", is_flag=True, help="Empty the list, once you have settled everything at the writer.")

@@ -80,7 +80,10 @@ def tell_former_stores(progress: Progress, datadir: DataDir, keys: Keys) -> None
     """Keep trying until every store that the client has left knows that."""
     retry = Retry(_TELL_FORMER_S)
     while untold := close_former(datadir, keys, progress):
-        text = "it does not know yet that this client has left, so a standby could take over its old log"
+        text = (
+            "it does not know yet that this client has left, so a standby could take over its old log; "
+            "if it is gone for good, run `assent store forget`"
+        )
         retry.report(progress, ServiceTrouble(f"state store {untold[0]}", "store-pending", text))
         retry.postpone()
         retry.wait()

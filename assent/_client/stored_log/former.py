@@ -33,7 +33,7 @@ from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.table import note
 from cluster.protocol.records.writers import NO_TERM
 
-__all__ = ["close_former", "record_leaving"]
+__all__ = ["close_former", "forget_former", "record_leaving"]
 
 
 class _Former(Struct, frozen=True):
@@ -59,11 +59,7 @@ def close_former(datadir: DataDir, keys: Keys, progress: Progress = ignore) -> l
     """
     untold = []
     for former in _read(datadir):
-        try:
-            location = parse_config(former.config, str(former_stores_file(datadir))).state_store
-        except SettingsError:
-            continue
-        if location is None:
+        if (location := _location(datadir, former)) is None:
             continue
         try:
             # No standby can take over a store that is empty or damaged.
@@ -74,6 +70,19 @@ def close_former(datadir: DataDir, keys: Keys, progress: Progress = ignore) -> l
         except (ClusterError, OSError):
             untold.append(where_of(location))
     return untold
+
+
+def forget_former(datadir: DataDir, gone: Sequence[str]) -> None:
+    """Stop trying to tell these stores, as `close_former` names them. Also drop the entries that cannot be read."""
+    with datadir.lock(DEVICE_LOCK_TIMEOUT_S):
+        located = ((former, _location(datadir, former)) for former in _read(datadir))
+        _write(datadir, [former for former, at in located if at is not None and where_of(at) not in gone])
+
+
+def _location(datadir: DataDir, former: _Former) -> StoreLocation | None:
+    with suppress(SettingsError):
+        return parse_config(former.config, str(former_stores_file(datadir))).state_store
+    return None
 
 
 def _upload(remote: Remote, end: Head, progress: Progress) -> None:

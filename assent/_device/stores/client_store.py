@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from assent._client.keeping import uses_store
 from assent._client.stored_log.downloading import writers_in
 from assent._client.stored_log.faults import explained
-from assent._client.stored_log.former import close_former
+from assent._client.stored_log.former import close_former, forget_former
 from assent._client.stored_log.remote import Remote, has_head, last_writer, local_log
 from assent._client.stored_log.role import Role, read_role
 from assent._client.stored_log.unsettled import ActKind, read_acts, write_acts
@@ -20,7 +20,7 @@ from assent._device.state_store import StoreCheck, StoreContents, StoreFinding, 
 from assent._device.stores.events import Caution
 from assent._device.stores.logins import check_client_login
 from assent.events import Progress
-from cluster.errors import ConfigError, StateError
+from cluster.errors import ConfigError, Refused, StateError
 from cluster.io.state_store.batches import Batch, Position
 from cluster.io.state_store.checking import take_inventory
 from cluster.io.state_store.config import StoreLocation
@@ -116,6 +116,15 @@ class ClientStore:
             leave_store(self.datadir)
         return self._close_former(progress)
 
+    def forget(self, confirm: Callable[[str], bool], progress: Progress) -> list[str]:
+        """Try the former stores once more. Give up and return the silent ones that the owner confirms."""
+        untold = close_former(self.datadir, self.keys, progress)
+        gone = list(filter(confirm, untold))
+        if untold and not gone:
+            raise Refused("not confirmed, so no store was forgotten", code="not-confirmed")
+        forget_former(self.datadir, gone)
+        return gone
+
     def contents(self) -> StoreContents:
         """Summarize the store, without comparing it with the local log."""
         with self.connected() as remote:
@@ -169,7 +178,8 @@ class ClientStore:
             progress(
                 Caution(
                     f"{where} could not be told that the writer has left it. The wallet service keeps trying; "
-                    "until then, take over on no standby that still names it"
+                    "until then, take over on no standby that still names it. "
+                    "If it is gone for good, run `assent store forget`"
                 )
             )
         return untold

@@ -7,6 +7,7 @@ from worlds.standbys import Computers
 from worlds.stored_clients import take_over
 
 from assent._client.keeping import uses_store
+from assent._client.store_use import former_stores_file
 from assent._client.stored_log import remote as remotes
 from assent._client.stored_log.remote import Remote, local_log
 from assent._client.stored_log.uploading import Uploads
@@ -158,3 +159,15 @@ def test_a_process_does_not_go_on_with_a_store_that_was_left(at):
     at("client", "store", "leave", "--yes")
     at("client", "store", "use", "other")
     assert uploads.is_outdated()
+
+
+@pytest.mark.parametrize("is_gone", [True, False])
+def test_the_owner_can_forget_only_a_former_store_that_is_silent(at, monkeypatch, is_gone):
+    monkeypatch.setattr("assent.cli.store.confirmed_by_user", lambda _: False)
+    at.faults.is_down = True
+    untold = at("client", "store", "leave", "--yes")["untold"]
+    at("client", "store", "forget", fails="not-confirmed")
+    at.faults.is_down = is_gone
+    assert at("client", "store", "forget", "--yes")["forgotten"] == (untold if is_gone else [])
+    assert not former_stores_file(at.client("client")).exists()
+    at.take_over("office", fails=DOWN if is_gone else "store-left")
