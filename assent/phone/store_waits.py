@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from assent._client.keeping import NotKept
 from assent._client.store_gate import NOT_PAID, StoreGate
+from cluster.protocol.messages.tails import BOOKS_PAGED, BOOKS_UNCONFIRMED, marked
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
 from cluster.protocol.requests.channel_payloads import GetAbilities, GetChannelFunds, GetChannels
@@ -57,11 +58,20 @@ def held_answer(gate: StoreGate, wish: Wish, result: Result) -> tuple[Result, Fu
         return result, None  # nothing is stored yet, and a dashboard may get the store's keys only to confirm
     if isinstance(result, payloads.Overview | payloads.PaymentList):
         # People pick the payment to cancel from these lists, so those cannot depend on the store.
-        if gate.is_kept_soon(fresh=True):
+        if _is_confirmed_soon(gate):
             return result, None
-        gate.check_writer()
         return replace(result, payments=tuple(map(_unconfirmed, result.payments))), None
+    if isinstance(result, payloads.BooksPart) and BOOKS_PAGED.get(result):
+        return marked(result, BOOKS_UNCONFIRMED, is_set=not _is_confirmed_soon(gate)), None
     return result, gate.kept(fresh=_needs_fresh_answer(result))
+
+
+def _is_confirmed_soon(gate: StoreGate) -> bool:
+    """Return False if the store is silent. Raise NotKept if it has another writer."""
+    if gate.is_kept_soon(fresh=True):
+        return True
+    gate.check_writer()
+    return False
 
 
 def _advances_cancellation(wish: Wish, result: Result) -> bool:

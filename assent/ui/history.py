@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from assent._client.books.cells import csv_line, escape, is_inert
 from assent._client.books.export import Period
+from assent._client.store_gate import NOT_PAID
 from assent.ui.entries import MAX_BOOKS_BYTES, Direction, Entry, entries_of, malformed
 from assent.ui.kept_export import export_rows
 from assent.ui.kept_rows import KeptRows
@@ -26,7 +27,7 @@ from assent.ui.services import Service, ask
 from assent.ui.timeline import Timeline
 from cluster.errors import ClusterError, PeerError
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.tails import BOOKS_CURSOR, BOOKS_PAGED, TAIL_REVISION
+from cluster.protocol.messages.tails import BOOKS_CURSOR, BOOKS_PAGED, BOOKS_UNCONFIRMED, TAIL_REVISION
 from cluster.protocol.requests.books_pages import BooksPage
 from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
@@ -63,8 +64,11 @@ class _Loaded:
     reasons: dict[str, str]
     stamp: object
     until_s: float
+    is_unconfirmed: bool
 
     def shown(self, entry: Entry) -> Entry:
+        if self.is_unconfirmed and entry.unpaid_sats is not None and entry.status in NOT_PAID:
+            return replace(entry, status="cancelling")
         reason = self.reasons.get(entry.payment_id, "") if entry.status == "failed" else ""
         return replace(entry, reason=reason)
 
@@ -79,6 +83,7 @@ class _Reader:
         self._rows = KeptRows()
         self._reasons: dict[str, str] = {}
         self._lacks_reasons = False
+        self._is_unconfirmed = False
         self._last_page: BooksPage | None = None
 
     def read(self, stamp: object) -> _Loaded:
@@ -87,11 +92,10 @@ class _Reader:
         while timeline is None:
             file, is_paged = self._fetch(GetBooks(None, None, with_unpaid=True), deadline_s)
             timeline = self._take_page(file) if is_paged else self._take_whole(file)
-        if self._lacks_reasons:
+        if self._lacks_reasons and not self._is_unconfirmed:
             self._fetch_reasons()
-        return _Loaded(
-            timeline, self._reasons, stamp, time.monotonic() + (_KEEP_S if is_paged else _KEEP_WHOLE_S)
-        )
+        until_s = time.monotonic() + (_KEEP_S if is_paged else _KEEP_WHOLE_S)
+        return _Loaded(timeline, self._reasons, stamp, until_s, self._is_unconfirmed)
 
     def books(self, period: Period, *, with_unpaid: bool) -> BooksPage | bytes:
         """Return all current groups as one page, or the export itself from a first device that has no pages."""
@@ -102,13 +106,15 @@ class _Reader:
             if not is_paged:
                 return file
             if self._take_page(file) is not None and self._last_page is not None:
+                if with_unpaid and self._is_unconfirmed:  # the whole export waits for the state store
+                    return _fetch(self._service, self._name, export, deadline_s)[0]
                 return replace(self._last_page, groups=self._rows.groups())
 
     def _fetch(self, request: GetBooks, deadline_s: float) -> tuple[bytes, bool]:
         started_s = time.monotonic()
         try:
             wish = BOOKS_CURSOR.put(request, self._cursor, [TAIL_REVISION])
-            return _fetch(self._service, self._name, wish, deadline_s)
+            file, last = _fetch(self._service, self._name, wish, deadline_s)
         except PeerError as error:
             is_unanswered = error.code in ("service-busy", "first-device-unreachable")
             if self._last_page is None and is_unanswered and time.monotonic() - started_s > _SLOW_S:
@@ -118,6 +124,8 @@ class _Reader:
                     code="service-busy",
                 ) from None
             raise
+        self._is_unconfirmed = bool(BOOKS_UNCONFIRMED.get(last))
+        return file, bool(BOOKS_PAGED.get(last))
 
     def _take_page(self, file: bytes) -> Timeline | None:
         try:
@@ -224,8 +232,8 @@ def _inert_csv(rows: Iterable[list[str]]) -> str:
         raise malformed() from None
 
 
-def _fetch(service: Service, name: str, wish: GetBooks, deadline_s: float) -> tuple[bytes, bool]:
-    """Return a file, and whether it is a page. Raise PeerError if its parts do not match, or come too slowly."""
+def _fetch(service: Service, name: str, wish: GetBooks, deadline_s: float) -> tuple[bytes, BooksPart]:
+    """Return a file and its last part. Raise PeerError if its parts do not match, or come too slowly."""
     file = bytearray()
     while True:
         if time.monotonic() > deadline_s:
@@ -236,4 +244,4 @@ def _fetch(service: Service, name: str, wish: GetBooks, deadline_s: float) -> tu
             break
     if hashlib.sha256(file).digest() != part.digest:
         raise PeerError("the history changed while it was fetched; try again", code="malformed-reply")
-    return bytes(file), bool(BOOKS_PAGED.get(part))
+    return bytes(file), part

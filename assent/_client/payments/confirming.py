@@ -10,6 +10,7 @@ from assent._client.keeping import NotKept, keep, keep_all
 from assent._client.payment_state.model import Status
 from assent._client.payments.results import Outcome, PaymentInfo
 from assent._client.payments.unkept import Unkept
+from assent._client.payments.wording import NOT_KEPT
 from assent._client.stored_log.remote import local_log
 from assent._client.stored_log.uploader import uploader_of
 from cluster.errors import ClusterError, UsageError, WrongPassphrase
@@ -24,7 +25,6 @@ _UNPAID = (Status.WITHDRAWN, Status.FAILED, Status.CANCELLED)
 _UNSIGNED = (Status.QUEUED, Status.AWAITING_APPROVAL)
 _URGENT = (PaymentKind.RESCUE, PaymentKind.REFUND)
 _UNCONFIRMED = "it is stopped here, but the state store has not confirmed that; do not pay another way yet"
-_UNKEPT = "it waits for the state store to confirm it; repeat it with the same key until then"
 
 
 def unconfirmed(info: PaymentInfo) -> PaymentInfo:
@@ -130,6 +130,6 @@ def _is_unkept(info: PaymentInfo, unkept: Unkept) -> bool:
 
 def _as_kept(info: PaymentInfo, unkept: Unkept) -> PaymentInfo:
     if info.status in _UNSIGNED and _is_unkept(info, unkept):
-        return replace(info, explanation=_UNKEPT)
+        return replace(info, explanation=NOT_KEPT)
     is_revoked = unkept.has_revoked and info.origin is Origin.TOKEN
     return unconfirmed(info) if is_revoked or unkept.stopped & {info.id, info.batch} else info

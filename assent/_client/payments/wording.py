@@ -17,6 +17,7 @@ from taproot.spend import offer_of
 
 __all__ = [
     "IN_DOUBT",
+    "NOT_KEPT",
     "NEEDS_INTENT",
     "PERHAPS_PAID",
     "RULED_OUT",
@@ -58,6 +59,8 @@ _STAGES = {
     InvoiceStage.REFUNDED: "the provider did not claim the coins, and they are back in the wallet",
 }
 
+
+NOT_KEPT = "it waits for the state store to confirm it; repeat it with the same key until then"
 
 IN_DOUBT = (
     "it is held, because this client has missed payments and may have paid it already; do not pay another way, "

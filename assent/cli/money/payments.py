@@ -10,9 +10,9 @@ from assent._client import holdings
 from assent._client.client_device import reject_viewer
 from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
-from assent._client.payments.listing import as_confirmed, find_payment, list_payments
+from assent._client.payments.listing import as_confirmed, kept_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
-from assent._client.payments.wording import IN_DOUBT, RULED_OUT, msats
+from assent._client.payments.wording import IN_DOUBT, NOT_KEPT, RULED_OUT, msats
 from assent._client.session import ClientSession
 from assent._client.signing.awaited_words import awaited_line, is_only_delay
 from assent._client.signing.events import with_codes
@@ -138,7 +138,7 @@ def _read_payments(
             call.output.talk(
                 "other clients' unconfirmed payments may be missing; --ask-coordinators fetches them"
             )
-        listed = as_confirmed(synced, [find_payment(synced, name)] if name else list_payments(synced, most))
+        listed = [kept_payment(synced, name)] if name else as_confirmed(synced, list_payments(synced, most))
         if synced.ledger.index.channels.requested():
             warn_of_stale_channels(call, synced)
         for other in () if name or wallet else wallets_with_payments(synced):
@@ -245,6 +245,8 @@ def _is_held(payment: PaymentInfo) -> bool:
 
 
 def _status(payment: PaymentInfo) -> str:
+    if payment.explanation == NOT_KEPT:
+        return "pending (not in the state store)"
     return "held (may be paid)" if _is_held(payment) and payment.status in OPEN else _progress(payment)
 
 

@@ -129,6 +129,9 @@ BOOKS_CURSOR = Field(241, "GetBooks", "cursor", bytes)
 BOOKS_PAGED = Field(243, "BooksPart", "is_paged", bool)
 """A cursor, which is empty at first, asks for a `BooksPage` in place of the CSV. The flag says that the file is one."""
 
+BOOKS_UNCONFIRMED = Field(245, "BooksPart", "is_unconfirmed", bool)
+"""Marks a page that the client's state store has not confirmed, so that its stopped payments may still be paid."""
+
 QUERY_OWN = Field(251, "ActivityQuery", "own", bool)
 OWN_SEEN: Field[tuple[int, ...]] = Field(253, "Activity", "seen_ms", tuple[int, ...])
 """The flag asks for the sender's own requests, newest first. The reply says when each entry was stored."""
@@ -170,6 +173,7 @@ FIELDS: tuple[Field[Any], ...] = (
     PAYMENT_LENT,
     BOOKS_CURSOR,
     BOOKS_PAGED,
+    BOOKS_UNCONFIRMED,
     QUERY_OWN,
     OWN_SEEN,
     PENDING_CHANGES,

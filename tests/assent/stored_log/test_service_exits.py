@@ -4,6 +4,7 @@ import io
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
+from types import SimpleNamespace
 
 import pytest
 from worlds.counter import Counter
@@ -14,6 +15,7 @@ from worlds.stored_clients import Faults, copy_of, restart, standby_of, take_ove
 from worlds.waiting import eventually
 
 import assent
+from assent._client.books.export import Period
 from assent._client.keeping import keep_all
 from assent._client.payments.waiting import has_service
 from assent._client.service_config import HttpConfig
@@ -23,6 +25,7 @@ from assent._client.watch import follow_events
 from assent.events import ignore
 from assent.http.server import serving_http
 from assent.service.devices import DeviceRequests
+from assent.ui.history import History
 from assent.ui.own_service import OwnService
 from assent.ui.passphrase import Owner
 from cluster.errors import ClusterError
@@ -273,3 +276,33 @@ def test_a_command_leaves_no_work_to_the_service_of_a_deposed_writer(writer):
         with fails("not-writer"):
             keep_all(writer.datadir, fresh=True)
         assert not has_service(wallet)
+
+
+def test_the_history_needs_no_store_but_then_calls_no_payment_stopped(writer, api):
+    def unpaid():
+        pages = [it.page(writer.name, object(), "", "unpaid", always, 0) for it in (own, relayed)]
+        return [entry["status"] for page in pages for entry in page["entries"]]
+
+    always, own = Period(None, None), History(writer.dashboard)
+    relayed = History(SimpleNamespace(call=lambda _, wish: (b"", writer.ask_phone(wish))))
+    payment = api.pay("bill")["payment"]["id"]
+    writer.faults.is_down = True
+    api.post(f"payments/{payment}/cancel", {})
+    assert unpaid() == ["cancelling"] * 2
+    assert "deposit" in own.export(writer.name, always, with_unpaid=False)
+    with fails("store-pending"):
+        own.export(writer.name, always, with_unpaid=True)
+    writer.faults.is_down = False
+    assert unpaid() == ["withdrawn"] * 2
+    writer.depose()
+    with fails("not-writer"):
+        unpaid()
+
+
+def test_a_lookup_acknowledges_no_payment_that_the_store_lacks(writer, api):
+    writer.faults.is_down = True
+    api.pay("bill")
+    assert writer.pocket("payments", "bill", fails=5)["error"]["code"] == "store-pending"
+    assert "state store" in writer.pocket("payments")["payments"][0]["explanation"]
+    writer.faults.is_down = False
+    assert writer.pocket("payments", "bill")["payment"]["status"] == "queued"
