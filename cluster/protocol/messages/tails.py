@@ -75,6 +75,10 @@ class Field(Generic[T]):
             raise ValueError(f"this {self.name} does not fit into a {type(value).__name__}")
         return grown
 
+    def drop(self, value: E) -> E:
+        """Return `value` without this field."""
+        return replace(value, ext=tuple(it for it in value.ext if it[0] != self.number))
+
 
 SIGNED_ASKED = Field(1, "SignedRecord", "asked", bool)
 PAYMENT_ASKED = Field(3, "PaymentBooked", "asked", bool)

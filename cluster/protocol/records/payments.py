@@ -254,7 +254,7 @@ class InvoiceRecord(Body, frozen=True):
 
     def remains(self) -> InvoiceRecord:
         """Return the record with an empty text, and without its lock."""
-        return replace(self, invoice="", ext=tuple(it for it in self.ext if it[0] != INVOICE_LOCK.number))
+        return INVOICE_LOCK.drop(replace(self, invoice=""))
 
 
 class InvoicePaidRecord(Body, frozen=True):
