@@ -31,7 +31,8 @@ from cluster.protocol.records.payments import (
     PaymentRecord,
 )
 from cluster.protocol.records.table import note, read
-from cluster.protocol.requests.subject import BadRequest, parse_request
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.wallets.wallet import Wallet
 from curve import Point
 
