@@ -127,6 +127,7 @@ class ControlServer:
             self._listener = socket.socket(fileno=inherited)
             self._listener.setblocking(False)
             self._listener.set_inheritable(False)
+            os.utime(path)  # others read the time of the start from it
 
     def pollables(self) -> tuple[tuple[int, int], ...]:
         """Return the file descriptors to poll, with their flags. They change, so call this before each poll."""

@@ -32,10 +32,12 @@ def running(datadir):
     with started(words, unseal_seed(datadir, passphrase).expose(), option="--seed-fd") as process:
         try:
             assert is_ready(process)
-            listening = datadir.control_socket.stat().st_ctime_ns
+            first = datadir.root.with_suffix(".socket")
+            first.hardlink_to(datadir.control_socket)
+            started_ns = first.stat().st_mtime_ns
             yield
             # `assent stop` finds the service by this socket, also during a restart.
-            assert datadir.control_socket.stat().st_ctime_ns == listening
+            assert datadir.control_socket.samefile(first) and first.stat().st_mtime_ns > started_ns
             assert process_at(datadir.control_socket) == process.pid
             assert process.poll() is None
         finally:
