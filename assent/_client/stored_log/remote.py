@@ -75,9 +75,9 @@ class Remote:
         self.store.put_objects(attempt.items)
         return attempt.position
 
-    def mark(self, position: Position) -> None:
+    def mark(self, position: Position, *, durable: bool = True) -> None:
         """Note locally that the store has held the log up to `position`."""
-        self.marks.write(Mark(position.head_version, position.end))
+        self.marks.write(Mark(position.head_version, position.end), durable=durable)
 
     def close(self) -> None:
         """Close the connection."""

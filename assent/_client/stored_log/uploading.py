@@ -72,12 +72,16 @@ class Uploads:
             self.check_writer()
 
     def _upload(self, remote: Remote) -> int:
-        position = self._start(remote)
+        mark = remote.marks.read()
+        position = self._start(remote, mark)
+        has_unmarked = position.end != mark.head
         records, height = self._records_after(position)
         while True:
             # Records that a read has shown are not confirmed: the store's replica may lack them.
             position = remote.append(position, records)
-            remote.mark(position)
+            # `store leave` takes back the channel orders beyond the mark, so it must cover those that have left.
+            has_order = any(record.kind == "payment-channel-request" for record in records)
+            remote.mark(position, durable=has_order or has_unmarked)
             if position.end.height >= height:
                 break
             records, _ = self._records_after(position)
@@ -86,9 +90,8 @@ class Uploads:
         self._written_at = time.time()  # the monotonic clock stops while a machine sleeps
         return position.end.height
 
-    def _start(self, remote: Remote) -> Position:
+    def _start(self, remote: Remote, mark: Mark) -> Position:
         last, self._position = self._position, None
-        mark = remote.marks.read()
         is_recent = abs(time.time() - (self._written_at or 0)) < _POSITION_LIFE_S
         if last is not None and is_recent and mark == Mark(last.head_version, last.end):
             return last

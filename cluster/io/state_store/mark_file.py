@@ -40,12 +40,14 @@ class MarkFile:
         except OSError as error:
             raise StateError(f"{self.path}: {(error.strerror or '').lower()}") from None
 
-    def write(self, mark: Mark) -> None:
+    def write(self, mark: Mark, *, durable: bool = False) -> None:
         """Save the record count and hash that the remote state store just acknowledged. Raise OSError on failure."""
         flags = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW
         descriptor = os.open(self.path, flags, 0o600)
         try:
             os.pwrite(descriptor, encode_mark(mark, self._tag), 0)
+            if durable:
+                os.fsync(descriptor)
         finally:
             os.close(descriptor)
 

@@ -3,7 +3,7 @@
 import os
 import shutil
 import threading
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 
 import pytest
 from worlds.stored_clients import Faults, copy_of, restart, standby_of, take_over, turn_on
@@ -17,12 +17,14 @@ from assent._device.datadir import make_datadir, make_part
 from assent.events import ignore
 from cluster.errors import ClusterError
 from cluster.io.state_store import StoreUnavailable
+from cluster.io.state_store.mark_file import marked_height
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.process.config import Config
 from cluster.process.config_edit import store_state_store
 from cluster.protocol.keys.sealed import MINIMUM_COST
 from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.log import Record
 from cluster.protocol.records.own import LabelRecord
 from cluster.protocol.records.table import note, read
 
@@ -240,3 +242,19 @@ def test_an_upload_includes_what_another_process_has_recorded(home, office, monk
     keep_all(home)
     take_over(office, KEYS)
     assert labels(office.database) == ["first", *"abc"]
+
+
+@pytest.mark.parametrize("lost_answers", [0, 1])
+def test_the_mark_survives_a_power_cut_once_a_channel_order_may_leave(
+    home, faults, monkeypatch, lost_answers
+):
+    act(home, "first")
+    with local_log(home) as log:
+        height = log.append([Record("payment-channel-request", bytes(32), b"order")]).height
+    durable = []
+    monkeypatch.setattr(os, "fsync", lambda _: durable.append(marked_height(home.path)))
+    faults.lost_answers = lost_answers
+    with suppress(NotKept):
+        keep_all(home)
+    keep_all(home)
+    assert height in durable
