@@ -5,7 +5,6 @@ from __future__ import annotations
 from msgspec import Struct, msgpack
 from msgspec.structs import replace
 
-from assent._client.books.channel_rows import ChannelRows
 from assent._client.books.channels import ChannelFunds, channel_funds
 from assent._client.payment_state.channel_history import LightningEntry, lightning_history
 from assent._client.payment_state.labels import transaction_label, transaction_labels
@@ -277,6 +276,8 @@ def history(wallet: SyncedWallet, newest: int | None = None) -> History:
 
 
 def _with_channels(wallet: SyncedWallet, result: History, *, is_whole: bool) -> History:
+    from assent._client.books.channel_rows import ChannelRows
+
     with wallet.book.reading():
         channels = ChannelRows(wallet.ledger)
         lightning = lightning_history(wallet.ledger) if is_whole else ()
