@@ -1,6 +1,7 @@
 """Each withdrawal is mined exactly once, although the writer's machine and then PostgreSQL's primary are lost.
 
-The writer shares its machine with the node `home` and the first coordinator, and the standby with the node `phone`.
+The writer shares its machine with the node `home`, and the standby with the node `phone`. The first coordinator is
+killed with the writer. It returns briefly after the takeover, or the queue would wait five minutes for its answer.
 `ASSENT_WITHDRAWALS` and `ASSENT_WITHDRAWAL_SEED` work as in test_withdrawals.py. With `-s`, the test prints what
 was in flight at each fault.
 """
@@ -46,8 +47,7 @@ class Company(ServedCluster):
     """Keeps the output of every command in a file beside the logs."""
 
     def datadir(self, name: str) -> Path:
-        beside = {COORDINATOR: "home/coordinator", STANDBY: "phone/client"}
-        return self.root / beside[name] if name in beside else super().datadir(name)
+        return self.root / "phone" / "client" if name == STANDBY else super().datadir(name)
 
     def run(self, name: str, *words: str, **options) -> Done:
         done = super().run(name, *words, **options)
@@ -200,7 +200,8 @@ class Day:
 
     def take_over(self) -> None:
         self.api.writer = STANDBY
-        assert self.company.as_owner("phone", "client", "take-over")["held"] == []
+        result = self.company.as_owner("phone", "client", "take-over")
+        assert result["service_running"] and not result["held"]
 
     def start_old_copy(self) -> None:
         """Start it with the writer's host name, path and port, so that only the store can tell it apart."""
@@ -223,9 +224,12 @@ class Day:
         company.run(node, "status")
         company.run(node, "backup", "show", "--out", str(company.root / f"{node}.backup")).need()
         self._check_secret(self.api.machines[client].get("/healthz").body, "/healthz")
-        arguments = Path(f"/proc/{company.service_pid(client)}/cmdline").read_bytes()
-        assert bytes(company.datadir(client)) in arguments
-        self._check_secret(arguments, "the arguments")
+        service = company.service_pid(client)
+        supervisor = Path(f"/proc/{service}/stat").read_text().rpartition(")")[2].split()[1]
+        for pid in (service, supervisor):
+            arguments = Path(f"/proc/{pid}/cmdline").read_bytes()
+            assert bytes(company.datadir(client)) in arguments
+            self._check_secret(arguments, "the arguments")
 
     def check_files(self) -> None:
         """Look for the passwords in every file of every machine, and for internal errors in the logs."""
@@ -259,7 +263,9 @@ def pay_through_faults(day: Day) -> None:
         day.destroy_writer()
         day.node.mine(6)  # what becomes final now gets no event
     day.take_over()
+    day.company.start(COORDINATOR)
     with day.in_flight(next(stages), "the old copy's start"):
+        day.company.stop(COORDINATOR, kill=True)
         day.start_old_copy()
     program.withdraw(unknown_to_copy)
     with day.in_flight(next(stages), "the loss of the primary"):
