@@ -123,15 +123,16 @@ class Payer:
 
 
 def _pay_once(payers: Sequence[Payer], folder: Path) -> tuple[bytes, str]:
-    """Give each payer the template of a real payment on another chain, which its client then forgets.
+    """Give each payer the template of a real payment on another chain, which its cluster then forgets.
 
     Return what such a payment leaves only in the wallet database: its verdicts, and where it was broadcast.
     """
     with btcd.Btcd(folder / "first-btcd", btcd.FAUCET) as node:
         node.mine(_MATURITY + 4)
         for payer in payers:
-            client, saved = payer.cluster.datadir(CLIENT), payer.cluster.datadir("saved")
-            shutil.copytree(client, saved)
+            root, saved = payer.cluster.root, folder / "saved"
+            with _stopped(payer.cluster):
+                shutil.copytree(root, saved, ignore=shutil.ignore_patterns("*.sock"))
             node.give(str(payer.cluster.run(CLIENT, "receive").need()["address"]), 100_000_000)
             node.mine(1)
             payer.use(node)
@@ -139,9 +140,17 @@ def _pay_once(payers: Sequence[Payer], folder: Path) -> tuple[bytes, str]:
             payer.template = _template(payer)
             with _wallet_database(payer) as db:
                 [evidence] = db.execute("SELECT verdicts, checked FROM payment_attempt")
-            shutil.rmtree(client)
-            saved.rename(client)
+            with _stopped(payer.cluster):  # a client that alone forgot a request would be held
+                shutil.rmtree(root)
+                saved.rename(root)
     return evidence
+
+
+@contextmanager
+def _stopped(cluster: TreeCluster) -> Iterator[None]:
+    cluster.stop(COORDINATOR, *cluster.nodes)
+    yield
+    cluster.start(COORDINATOR, *cluster.nodes)
 
 
 def _template(payer: Payer) -> Template:
@@ -197,13 +206,11 @@ def _append(store: Store, steps: Sequence[Sequence[Body]], wallet_id: bytes) -> 
 
 def _tell_used_addresses(cluster: TreeCluster, history: History, wallet_id: bytes) -> None:
     """Let the nodes and the coordinator know the addresses that signing the history would have shown them."""
-    names = (COORDINATOR, *cluster.nodes)
     used = UsedRecord(time.time_ns() // 1_000_000, history.next_receive, history.next_change)
-    cluster.stop(*names)
-    for name in names:
-        with Store.open(DataDir(cluster.datadir(name), "regtest").database) as store:
-            store.append([note(used, wallet_id)])
-    cluster.start(*names)
+    with _stopped(cluster):
+        for name in (COORDINATOR, *cluster.nodes):
+            with Store.open(DataDir(cluster.datadir(name), "regtest").database) as store:
+                store.append([note(used, wallet_id)])
 
 
 def cost_of(cluster: TreeCluster, command: Sequence[str]) -> tuple[float, float, int]:
