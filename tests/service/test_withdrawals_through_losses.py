@@ -1,7 +1,7 @@
 """Each withdrawal is mined exactly once, although the writer's machine and then PostgreSQL's primary are lost.
 
 The writer shares its machine with the node `home`, and the standby with the node `phone`. The first coordinator is
-killed with the writer. It returns briefly after the takeover, or the queue would wait five minutes for its answer.
+killed with the writer, so the queue waits five minutes for it. To save that time, short runs bring it back briefly.
 `ASSENT_WITHDRAWALS` and `ASSENT_WITHDRAWAL_SEED` work as in test_withdrawals.py. With `-s`, the test prints what
 was in flight at each fault.
 """
@@ -30,6 +30,7 @@ from worlds.waiting import eventually
 from worlds.withdrawals import Chain, Exchange, check_chain, check_export, generous_cluster
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
+from assent.service.holding import _ALL_WAIT_S
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.control_socket import process_at
@@ -39,6 +40,8 @@ SEED = int(os.environ.get("ASSENT_WITHDRAWAL_SEED", "1"))
 KEYS = [f"w{number}" for number in range(COUNT)]
 COINS = max(10, COUNT // 20)
 STANDBY, WALLET = "standby", "payouts"
+
+IS_SHORT = COUNT < 1000
 
 _BLOCK_EVERY_S = 2
 
@@ -263,9 +266,13 @@ def pay_through_faults(day: Day) -> None:
         day.destroy_writer()
         day.node.mine(6)  # what becomes final now gets no event
     day.take_over()
-    day.company.start(COORDINATOR)
+    if IS_SHORT:
+        day.company.start(COORDINATOR)
+    else:
+        program.wait("the queue", lambda: unknown_to_copy[-1] in program.reached["confirmed"], _ALL_WAIT_S)
     with day.in_flight(next(stages), "the old copy's start"):
-        day.company.stop(COORDINATOR, kill=True)
+        if IS_SHORT:
+            day.company.stop(COORDINATOR, kill=True)
         day.start_old_copy()
     program.withdraw(unknown_to_copy)
     with day.in_flight(next(stages), "the loss of the primary"):

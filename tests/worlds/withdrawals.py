@@ -95,7 +95,7 @@ class Exchange:
 
         self._start(self._others, loop)
 
-    def wait(self, what: str, condition: Callable[[], object]) -> None:
+    def wait(self, what: str, condition: Callable[[], object], more_s: float = 0) -> None:
         """Wait for `condition`, as long as there is news. Raise the error of any thread."""
         with self._changed:
             while not condition():
@@ -104,7 +104,9 @@ class Exchange:
                         task.result()
                 self._tasks = [task for task in self._tasks if not task.done()]
                 counts = {kind: len(keys) for kind, keys in self.reached.items()}
-                assert self._changed.wait(_PATIENCE_S), f"stuck before {what}: {counts}, {self.setbacks}"
+                assert self._changed.wait(_PATIENCE_S + more_s), (
+                    f"stuck before {what}: {counts}, {self.setbacks}"
+                )
 
     def wait_for_callers(self) -> None:
         self._callers.shutdown()
