@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.errors import StateError, UsageError
-from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.datadir import NEXT_KEY, DataDir
 from cluster.io.storage.files import fsync_directory
 
 __all__ = [
@@ -25,9 +25,6 @@ NETWORKS = ("regtest", "signet", "testnet4", "mainnet")
 
 SUCCESSOR, RETIRED = "successor", "retired"
 """The subdirectories of a node's new seed phrase before it counts, and of its old one afterwards."""
-
-NEXT_KEY = "next-key"
-"""The subdirectory of a client's new seed before it counts."""
 
 
 def find_datadir(root: Path | None, network: str | None, role: str = "") -> DataDir:

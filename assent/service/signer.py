@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payments.drafting import as_usage_error
 from assent._client.payments.requesting import (
+    awaits_next_key,
     needs_a_week,
     request_life_s,
     request_to_resume,
@@ -32,6 +33,8 @@ class ServiceSigner:
     wallet: SyncedWallet
     requests: OpenRequests
     _gathered: list[RequestToSend] | None = None
+    _for_next_key: set[bytes] = field(default_factory=set)
+    """The txids that are requested again only after a restart, which a change of the client's key includes."""
 
     @contextmanager
     def gathering(self) -> Iterator[None]:
@@ -69,6 +72,8 @@ class ServiceSigner:
         ledger.record_facts()
         if news.error is not None:
             self.requests.forget([request_id])
+            if awaits_next_key(ledger, payment, news.error):
+                self._for_next_key.add(attempt.txid)
             raise without_unproven_refusal(news.error)
 
     def store_news(self, attempts: Sequence[tuple[Payment, Attempt]]) -> set[bytes]:
@@ -106,7 +111,10 @@ class ServiceSigner:
             self.wallet.ledger.record_facts()
             self.requests.forget(unwanted)
         return [
-            (p, attempt) for p, attempt in unsigned if _is_new(news.get(self._request_id(attempt)), attempt)
+            (p, attempt)
+            for p, attempt in unsigned
+            if attempt.txid not in self._for_next_key
+            and _is_new(news.get(self._request_id(attempt)), attempt)
         ]
 
     def _request_id(self, attempt: Attempt) -> bytes:

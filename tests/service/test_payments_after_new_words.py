@@ -13,10 +13,12 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.batches import form_batches
 from assent._client.payments.renewing import reissue_instructions
 from assent._client.tokens.tokens import reissue_tokens, revoke_token
-from assent._device.renewal.client_records import pass_on_history
+from assent._device.locating import NEXT_KEY
+from assent._device.renewal.client_records import pass_on_everything, pass_on_history
 from assent.cli.commands import run
 from cluster.process.party import opened
 from cluster.protocol.records.payments import RenewedRecord
+from cluster.signer.node.owner_commands import Suspend
 
 NOW = ("--wait", "0s")
 PAY = ("pay", MINER, "30_000sat", "--fee", "2sat/vB", "--key", "rent", *NOW)
@@ -147,3 +149,38 @@ def test_after_a_theft_only_the_owner_lets_a_payment_go_on(pocket):
     assert 1 not in pocket.payees()
     pocket("cancel", pocket.info(1).id, *NOW)
     assert pocket.statuses(1) == ["withdrawn"]
+
+
+def suspend_client(pocket):
+    for name in ("node0", "node1"):
+        pocket.world.answer(name, Suspend(pocket.world.seats["client"].identity.public))
+
+
+def plan_next_key(pocket):
+    (place := pocket.datadir.beside(NEXT_KEY)).create()
+    place.seed_file.touch()
+
+
+def test_a_payment_outlasts_the_suspension_of_a_key_that_is_being_replaced(pocket):
+    pocket(*PAY, fails=5)
+    plan_next_key(pocket)
+    suspend_client(pocket)
+    assert pocket(*PAY, fails=5)["error"]["code"] == "member-pending"
+    with pocket.serving():
+        pocket.serve(20, lambda: False)
+    with opened(pocket.datadir) as party:
+        assert sum(record.kind == "request" for record in party.records) <= 2
+        pass_on_everything(party, pocket.world.keys["client"], pocket.world.keys["client"])
+    for name in ("node0", "node1"):
+        pocket.world.node(name).judge.suspensions.keys.clear()
+    approve_until(pocket, lambda: pocket.info("rent").status == "broadcast")
+
+
+@pytest.mark.parametrize("is_rejected", [False, True])
+def test_a_rejection_or_a_suspension_without_a_next_key_ends_a_payment(pocket, is_rejected):
+    pocket(*PAY, fails=5)
+    if is_rejected:
+        plan_next_key(pocket)
+        pocket.answer(pocket.questions()[0], yes=False)
+    suspend_client(pocket)
+    assert pocket(*PAY, fails=4)["error"]["code"] == "refused-by-nodes"

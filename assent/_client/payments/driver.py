@@ -25,9 +25,10 @@ from assent._client.payments.intending import verified_intent
 from assent._client.payments.plan import superseding
 from assent._client.payments.queued import draft_one
 from assent._client.payments.replacing import draft_cancel
+from assent._client.payments.requesting import awaits_next_key
 from assent._client.signing.forbidden import forbidden_scripts
 from assent._client.state import SyncedWallet
-from cluster.errors import Refused
+from cluster.errors import Refused, Waiting
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from cluster.protocol.requests.notes import write_note
@@ -145,6 +146,10 @@ class Driver:
                 )
             self.signer.request(payment, attempt, subject)
         except Refused as refusal:
+            if awaits_next_key(self.wallet.ledger, payment, refusal):
+                raise Waiting(
+                    "the payment waits for the client's new key (`assent member list`)", code="member-pending"
+                ) from None
             if not self._record_refusal(payment, attempt, refusal):
                 raise
 

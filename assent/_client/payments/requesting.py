@@ -17,6 +17,7 @@ from assent._client.records import reading_records
 from assent._client.session import ClientSession
 from assent._client.signing import signing
 from assent._client.signing.closing import close_requests
+from assent._client.signing.errors import SENDER_REFUSED
 from assent._client.signing.events import RemedyKnown
 from assent._client.signing.verdicts import NodeVerdict, Verdicts, has_judged, last_answers
 from assent._client.state import SyncedWallet
@@ -24,6 +25,7 @@ from assent.events import Event
 from cluster.devices.asked import ClientRequest, stored_request
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
+from cluster.io.storage.datadir import NEXT_KEY
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.payments import PaymentKind
@@ -33,6 +35,7 @@ from policy.judging.tags import HOURS
 
 __all__ = [
     "CommandSigner",
+    "awaits_next_key",
     "collect_signatures",
     "needs_a_week",
     "open_request",
@@ -182,6 +185,13 @@ def without_unproven_refusal(error: ClusterError) -> ClusterError:
     if isinstance(error, Refused) and error.code in ("refusal-unproven", "request-withdrawn"):
         return NoQuorum(str(error), code=error.code)
     return error
+
+
+def awaits_next_key(ledger: Ledger, payment: Payment, error: ClusterError) -> bool:
+    """Return True if a refused payment stays open, since approving the client's next key suspends its present one."""
+    if SENDER_REFUSED not in error.facts or payment.record.kind is PaymentKind.RESCUE:
+        return False
+    return ledger.party is not None and ledger.party.datadir.beside(NEXT_KEY).seed_file.exists()
 
 
 def store_verdicts(

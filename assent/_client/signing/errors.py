@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from assent._client.signing.forbidden import forbidden_error, forbidden_outputs
+from assent._client.signing.forbidden import forbidden_error, forbidden_outputs, is_about_the_sender
 from assent._client.signing.remedies import REMEDIES, busy_advice, remedy_for
 from assent._client.signing.verdicts import Verdicts, short_request_id
 from cluster.devices.client_views import SigningView
@@ -16,9 +16,13 @@ from cluster.protocol.messages.states import StatusState
 from policy.profile.wording import place
 from taproot import SpendOutput
 
-__all__ = ["RESUME", "outcome_error"]
+__all__ = ["RESUME", "SENDER_REFUSED", "outcome_error"]
 
 RESUME = "run the same command again to resume"
+
+
+SENDER_REFUSED = "sender_refused"
+"""The fact of a refusal whose only cause is that the client's key is suspended or removed."""
 
 
 def outcome_error(
@@ -83,10 +87,11 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
                 refusing += f", as {' and '.join(people)} rejected it"
             if outputs := forbidden_outputs(view):
                 return forbidden_error(refusing, outputs, _policy_advice(view, outputs))
-            return Refused(
-                f"refused by {refusing}{_policy_advice(view, view.subject.spend.outputs_to_others)}",
-                code="refused-by-nodes",
-            )
+            text = f"refused by {refusing}{_policy_advice(view, view.subject.spend.outputs_to_others)}"
+            refusal = Refused(text, code="refused-by-nodes")
+            if is_about_the_sender(view):
+                refusal.facts[SENDER_REFUSED] = True
+            return refusal
         case StatusState.REJECTED:
             known = (remedy_for(REMEDIES[code], ["a node"]) for code in view.codes if code in REMEDIES)
             remedies = "".join(f"; {remedy}" for remedy in known)

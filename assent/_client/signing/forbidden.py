@@ -12,11 +12,19 @@ from cluster.errors import Refused, one_line
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.report_codes import outputs_in
 from cluster.protocol.requests.subject import Subject
+from cluster.signer.judge.suspensions import VOID_REQUESTS
 from policy.judging.tags import DENY, OWNER_NO, PERSON_NO, TIER, UNLESS, WAIT_CANCELLED
 from policy.profile.wording import place, sats
 from taproot import SpendOutput
 
-__all__ = ["check_not_forbidden", "forbidden_error", "forbidden_outputs", "forbidden_scripts", "name_row"]
+__all__ = [
+    "check_not_forbidden",
+    "forbidden_error",
+    "forbidden_outputs",
+    "forbidden_scripts",
+    "is_about_the_sender",
+    "name_row",
+]
 
 _FACT = "forbidden_scripts"
 _SATS_FACT = "forbidden_sats"
@@ -67,9 +75,20 @@ def forbidden_outputs(view: SigningView) -> list[SpendOutput]:
     Return none if somebody has rejected the request, since that was about all of its payees.
     """
     codes = {key: node.verdict.codes for key, node in view.nodes.items() if node.verdict and node.refuses}
-    if False in view.votes.replies().values() or any(_REJECTIONS.intersection(c) for c in codes.values()):
+    if _was_rejected(view, codes):
         return []
     return _named_by_enough(view.subject, codes)
+
+
+def is_about_the_sender(view: SigningView) -> bool:
+    """Return True if nobody rejected a refused request, and it failed only for a suspended or removed client."""
+    codes = {key: node.verdict.codes for key, node in view.nodes.items() if node.verdict and node.refuses}
+    others = [key for key, each in codes.items() if VOID_REQUESTS.keys().isdisjoint(each)]
+    return not _was_rejected(view, codes) and not _leaves_no_quorum(view.subject, others)
+
+
+def _was_rejected(view: SigningView, codes: Mapping[bytes, Sequence[str]]) -> bool:
+    return False in view.votes.replies().values() or any(_REJECTIONS.intersection(c) for c in codes.values())
 
 
 def check_not_forbidden(

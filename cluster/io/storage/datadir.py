@@ -13,7 +13,10 @@ from types import TracebackType
 from cluster.errors import StateError
 from cluster.io.storage.files import check_private_directory, environment_path, fsync_directory
 
-__all__ = ["DataDir", "DataDirLock"]
+__all__ = ["NEXT_KEY", "DataDir", "DataDirLock"]
+
+NEXT_KEY = "next-key"
+"""The subdirectory of a client's new seed before it counts."""
 
 _FIRST_RETRY_S, _RETRY_S = 0.005, 0.05
 """The interval between attempts to take a lock that another process holds."""
