@@ -24,7 +24,7 @@ from assent._client.client_device import reject_node
 from assent._client.dry_run import Preview
 from assent._client.held_programs import check_not_held
 from assent._client.holdings import Balance, HistoryEntry, Utxo
-from assent._client.keeping import uses_store
+from assent._client.keeping import finish_uploads, uses_store
 from assent._client.labels import set_label
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
@@ -118,7 +118,10 @@ class Wallet(WalletAccess):
     def close(self) -> None:
         """Forget the keys and end every `watch`. Payments go on. The end of a `with` block does this too."""
         self._closed.set()
-        self._keys = None
+        try:
+            finish_uploads(self._datadir)
+        finally:
+            self._keys = None
 
     def __enter__(self) -> Self:
         return self

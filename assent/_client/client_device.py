@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
+from assent._client.keeping import may_drive
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError
 from cluster.io.storage.datadir import DataDir
@@ -21,6 +22,7 @@ __all__ = [
 ]
 
 _UNNAMED = "the device that has the wallet's client"
+_OR_STANDBY = " (or on a standby that has taken over)"
 
 
 def reject_node(datadir: DataDir) -> None:
@@ -71,6 +73,8 @@ def client_device(datadir: DataDir) -> str:
     from assent._client.chosen_client import chosen_client  # imported late: only an error needs it
 
     try:
+        if not may_drive(datadir.beside("client")):
+            return "the writer, since the client here is a standby"
         roster = roster_of_node(datadir)
         chosen = chosen_client(datadir)
     except ClusterError:
@@ -79,9 +83,10 @@ def client_device(datadir: DataDir) -> str:
     devices = {f"{node.name[:24]}-client": node.name for node in roster.nodes}
     paired = paired_client(roster)  # the other computers' clients are unused until their owners enable them
     if chosen:
-        return devices.get(chosen, chosen)
+        return devices.get(chosen, chosen) + _OR_STANDBY
     clients = [c for c in roster.clients if paired is None or c.name == paired.name or c.name not in devices]
-    return " or ".join(devices.get(client.name, client.name) for client in clients) or _UNNAMED
+    names = " or ".join(devices.get(client.name, client.name) for client in clients)
+    return names + _OR_STANDBY if names else _UNNAMED
 
 
 def first_client(roster: Roster) -> ClientEntry | None:

@@ -17,9 +17,11 @@ if TYPE_CHECKING:
 
 __all__ = [
     "NotKept",
+    "finish_uploads",
     "is_kept",
     "keep",
     "keep_all",
+    "keep_change",
     "kept_client",
     "may_drive",
     "unlock_store",
@@ -56,6 +58,14 @@ def keep(party: Party, *, fresh: bool = False) -> None:
             _check_not_set_aside(party)
 
 
+def keep_change(party: Party, done: str, *, fresh: bool = False) -> None:
+    """Act as `keep` after a change that is in force here already. The error begins with `done`, which says so."""
+    try:
+        keep(party, fresh=fresh)
+    except NotKept as error:
+        raise NotKept(f"{done}: {error}", code=error.code) from error.__cause__
+
+
 @contextmanager
 def kept_client(datadir: DataDir) -> Iterator[Party]:
     """Open a client for a `with` block, whose result leaves only after `keep`."""
@@ -73,6 +83,12 @@ def keep_all(datadir: DataDir, *, fresh: bool = False) -> None:
 def is_kept(datadir: DataDir, height: int) -> bool:
     """Return True if the store holds the first `height` records. Otherwise start their upload, without waiting."""
     return not uses_store(datadir) or _uploader(datadir).is_kept(height)
+
+
+def finish_uploads(datadir: DataDir) -> None:
+    """Give the uploads that `is_kept` has started a moment before the process ends. A failure is no error."""
+    if datadir.store_role_file.exists():
+        _uploader(datadir).finish()
 
 
 def _check_not_set_aside(party: Party) -> None:

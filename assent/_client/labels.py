@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from assent._client.keeping import keep
+from assent._client.keeping import keep_change
 from assent._client.payment_state.labels import attempt_txids, standing_labels
 from assent._client.payment_state.refused_coins import Objection, RefusedCoins
 from assent._client.payments.repeats import find_named
@@ -85,7 +85,7 @@ def _changing(datadir: DataDir, wallet: Wallet) -> Iterator[SyncedWallet]:
     with _opened(datadir, wallet) as opened:
         yield opened
         if opened.ledger.party is not None:
-            keep(opened.ledger.party)
+            keep_change(opened.ledger.party, "only this machine has the change so far")
 
 
 def _newest_txid(datadir: DataDir, wallet: Wallet, name: str) -> str | None:

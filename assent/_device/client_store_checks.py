@@ -5,17 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
+from assent._client.service_config import read_service_config
 from assent._client.store_use import former_stores_file, unsettled_file
 from assent._client.tokens.tokens import has_expired, read_tokens
 from assent._device.monitoring.client_store import ClientStore
 from assent._device.monitoring.readings import client_store_of
 from assent._device.problems import Problem, ProblemCode, Reminder
+from assent._device.service_settings import settings_fault
 from assent.events import Event, Progress
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.party import opened
+from cluster.process.party import Party, opened
 
-__all__ = ["client_store_problems"]
+__all__ = ["api_reminder", "client_store_problems"]
 
 
 class StoreChecked(Event, frozen=True):
@@ -53,12 +55,15 @@ def _check_unsettled(client: DataDir) -> Iterator[Problem]:
 
     if unsettled_lines(client):
         text = "the store's log lacks something that this computer did, such as a stop or a revocation"
-        fix = "list it with `assent store unsettled`, and settle it at the writer"
+        fix = "list it with `assent store unsettled`, see that the writer has it, and then give --clear"
         yield Problem(ProblemCode.STORE_UNSETTLED, text, fix)
 
 
 def _check_store(store: ClientStore, progress: Progress) -> Iterator[Problem]:
-    if store.is_failing:
+    if store.is_replaced:
+        fix = "stop it, move the client's folder away, and use `assent client standby` again"
+        yield Problem(ProblemCode.STANDBY_OUTDATED, store.describe(), fix)
+    elif store.is_failing:
         fix = "repair the store, and test it with `assent store check`; the wallet service keeps trying"
         yield Problem(ProblemCode.STORE_FAILING, store.describe(), fix)
     elif store.role == "behind" or (store.lag_records and not store.is_confirmed):
@@ -68,13 +73,34 @@ def _check_store(store: ClientStore, progress: Progress) -> Iterator[Problem]:
         progress(StoreChecked(store))
 
 
+def api_reminder(party: Party) -> Reminder | None:
+    """Return a reminder if programs have tokens but nothing listens, since a store does not hold the listeners."""
+    if settings_fault(party.datadir) or not _has_tokens(party):
+        return None
+    config = read_service_config(party.datadir)
+    if config.http is not None or config.public is not None:
+        return None
+    return Reminder(
+        ProblemCode.HTTP_OFF,
+        "this client has tokens, but its HTTP API is off on this computer",
+        "turn it on with `assent service configure --http PORT`",
+    )
+
+
+def _has_tokens(party: Party) -> bool:
+    return any(token.revoked_ms is None and not has_expired(token.record) for token in read_tokens(party))
+
+
 def _reminders(client: DataDir, *, has_store: bool) -> Iterator[Problem]:
     with opened(client, "client") as party:
         if party.is_viewer or party.roster is None:
             return
         others = [entry.name for entry in party.roster.clients if entry.identity != party.part.identity]
-        tokens = [] if has_store else read_tokens(party)
-    if any(token.revoked_ms is None and not has_expired(token.record) for token in tokens):
+        has_tokens = _has_tokens(party)
+        api = api_reminder(party) if has_store else None
+    if api is not None:
+        yield api
+    if has_tokens and not has_store:
         yield Reminder(
             ProblemCode.NO_CLIENT_STORE,
             "this client has tokens but no state store, so its tokens, idempotency keys and open payments "

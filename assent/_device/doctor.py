@@ -150,9 +150,10 @@ def _check_hold(client: DataDir) -> Iterator[Problem]:
 def _check_service(datadir: DataDir, client: DataDir, progress: Progress) -> Iterator[Problem]:
     """Report if the wallet service runs. It is needed for a public listener, and beside a running node."""
     is_running = is_service_running(datadir)
-    if is_running is False and is_public_stopped(client):
+    is_missed = is_running is False and may_drive(client)
+    if is_missed and is_public_stopped(client):
         yield Problem(ProblemCode.SERVICE_STOPPED, PUBLIC_STOPPED, START_ADVICE)
-    elif is_running is False and process_at(datadir.control_socket):
+    elif is_missed and process_at(datadir.control_socket):
         members = members_if_known(client)
         if members is not None and members.removed:
             return

@@ -93,6 +93,8 @@ class ProblemCode(StrEnum):
     NO_CLIENT_STORE = "no-client-store"
     FURTHER_CLIENTS = "further-clients"
     FORMER_STORE_OPEN = "former-store-open"
+    STANDBY_OUTDATED = "standby-outdated"
+    HTTP_OFF = "http-off"
     STORE_FAILING = "state-store-failing"
     STORE_NOT_CURRENT = "state-store-not-current"
     STORE_UNSETTLED = "state-store-unsettled"

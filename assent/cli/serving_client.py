@@ -7,8 +7,9 @@ import click
 from assent._client.chosen_client import choose_client, serving_client
 from assent._client.client_device import reject_node, reject_viewer
 from assent._client.device_access import DeviceAccess, allow_devices, device_access
-from assent._client.keeping import keep, unlock_store
+from assent._client.keeping import keep_change, may_drive, unlock_store
 from assent._client.members.boards import known_board
+from assent._client.takeover.starting import begin
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
@@ -79,6 +80,8 @@ def allow(call: Call, access: str | None, payers: tuple[str, ...]) -> None:
     if payers and access != "payments":
         raise UsageError("--payer is only for `assent client allow payments`", code="conflicting-options")
     seed = None if access is None else call.unlock(datadir)
+    if access is not None and not may_drive(datadir):
+        begin(datadir, call.output.report)  # a standby refuses before anything is recorded
     with opened(datadir, "client") as party:
         reject_viewer(party, "answer other devices")
         if seed is None:
@@ -86,7 +89,7 @@ def allow(call: Call, access: str | None, payers: tuple[str, ...]) -> None:
         else:
             unlock_store(datadir, party.keys(seed))
             allowed = allow_devices(party, payers, may_act=access == "payments")
-            keep(party)
+            keep_change(party, "only this machine has the new setting so far")
     call.output.give(
         {"access": "payments" if allowed.may_act else "reads", "payers": allowed.payers}, _text(allowed)
     )

@@ -24,7 +24,8 @@ __all__ = ["location_options", "store"]
 
 _LEAVING = (
     "Without its store this client cannot tell whether a standby has taken over, and no standby learns what it\n"
-    "pays. Make sure that no other copy of it runs. Programs and queued payments will be held."
+    "pays. Make sure that no other copy of it runs. Programs and queued payments will be held.\n"
+    "A running wallet service restarts itself, so its HTTP API is away for some seconds."
 )
 
 _only = click.option(
@@ -135,7 +136,7 @@ def forget(call: Call, *, yes: bool) -> None:
 @common
 @click.option("--clear", is_flag=True, help="Empty the list, once you have settled everything at the writer.")
 def unsettled(call: Call, *, clear: bool) -> None:
-    """List what this computer's client did that was missing from the log which it then took from the store."""
+    """List what this computer's client did that the store's log lacked."""
     acts = unsettled_acts(call.locate("client"), clears=clear)
     lines = [f"{local_date(act.at_ms, with_zone=True)}  {act.text}" for act in acts]
     call.output.give(

@@ -7,11 +7,15 @@ from contextlib import contextmanager, suppress
 
 import click
 
+from assent._client.keeping import finish_uploads
+from assent._client.stamps import log_stamp
+from assent._client.stored_log.role import Role, read_role
 from assent._client.stored_log.uploader import forget_uploader, uploader_of
 from assent._client.takeover.starting import prepare
 from assent.events import Progress
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.witness import Witness
 
 __all__ = ["using_store"]
 
@@ -53,7 +57,8 @@ def using_store(
             prepare(datadir, progress)
         if asks and "passphrase_file" in context.params:
             access.prompt = unlock
-        yield
+        with _listing_at_standby(datadir):
+            yield
     except ClusterError as error:
         if error.code == "log-replaced":
             with suppress(ClusterError):
@@ -61,8 +66,23 @@ def using_store(
         raise
     finally:
         access.prompt = None
+        finish_uploads(datadir)
         if not had_keys:
             forget_uploader(datadir)
+
+
+@contextmanager
+def _listing_at_standby(datadir: DataDir) -> Iterator[None]:
+    """List as unsettled what the command records on a standby, since that never reaches the writer."""
+    role, before = read_role(datadir), log_stamp(datadir)
+    try:
+        yield
+    finally:
+        if role.role is Role.STANDBY and read_role(datadir) == role and log_stamp(datadir) != before:
+            from assent._client.stored_log.own_acts import list_standby_acts
+
+            with suppress(ClusterError):  # a takeover lists them in any case
+                list_standby_acts(datadir, Witness.head_in(before).height)
 
 
 def _compares_first(command: str, datadir: DataDir) -> bool:

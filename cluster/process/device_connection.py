@@ -92,7 +92,8 @@ def _unreachable(entries: Collection[CoordinatorEntry]) -> PeerError:
     places = " and ".join(f"coordinator {entry.name} at {entry.endpoint}" for entry in entries)
     which = "it" if len(entries) == 1 else "one"
     return PeerError(
-        f"{places} cannot be reached; is {which} running, and is the address right?",
+        f"{places} cannot be reached; is {which} running, and is the address right? "
+        "If this device has missed a new coordinator, see `assent member connect --help`",
         code="coordinator-unreachable",
     )
 

@@ -30,7 +30,9 @@ def test_refusing_an_interrupted_payment_frees_its_coins(three_devices: Devices)
 
     three_devices.all_the_way()
     three_devices.begin("home", "regtest", "--port", str(free_port())).see("ADDRESS 0.001 BTC")
-    assert three_devices.run("phone", "consolidate").stderr.endswith("run this command on home\n")
+    assert three_devices.run("phone", "consolidate").stderr.endswith(
+        "run this command on home (or on a standby that has taken over)\n"
+    )
 
     waiting = pay("0.005")
     request_id = waiting.see(r"(?s)assent approve (\w+)`.*the owners of .* must approve")[1]

@@ -96,7 +96,10 @@ def test_a_node_names_the_client_to_use(pocket, last_error, command, is_running)
     with pocket.home.running() if is_running else nullcontext():
         assert (run([*command, "--datadir", "node0"]), last_error()) == (3, "wrong-role")
     error = pocket.capsys.readouterr().err
-    assert error.endswith("run this command on client\n") and "`assent client use" in error
+    assert (
+        error.endswith("run this command on client (or on a standby that has taken over)\n")
+        and "`assent client use" in error
+    )
 
 
 def test_a_node_without_a_backend_says_that_its_balance_is_unknown(pocket, monkeypatch):
@@ -105,7 +108,14 @@ def test_a_node_without_a_backend_says_that_its_balance_is_unknown(pocket, monke
         assert run(["balance", "--datadir", "node0"]) == 9
     out, err = pocket.capsys.readouterr()
     assert (out, "assent regtest" in err) == ("", False)
-    assert all(part in err for part in ("balance is unknown", "on client,", "`assent chain use URL`"))
+    assert all(
+        part in err
+        for part in (
+            "balance is unknown",
+            "on client (or on a standby that has taken over),",
+            "`assent chain use URL`",
+        )
+    )
 
 
 def test_a_stopped_test_chain_is_named(pocket, monkeypatch, tmp_path):

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
 from assent._client.coordinator import require_coordinator
-from assent._client.keeping import keep, uses_store
+from assent._client.keeping import keep_change, uses_store
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
@@ -296,7 +296,8 @@ class PaymentCommand:
         result = self._wait(plan).settle(until_confirmed=until_confirmed)
         if result.outcome is Outcome.NOT_PAID:
             self.wallet.locks.close()
-            keep(self.unlock().party, fresh=True)
+            done = "the payment is stopped here, but do not pay another way until a repeat of this succeeds"
+            keep_change(self.unlock().party, done, fresh=True)
         return result
 
     @property

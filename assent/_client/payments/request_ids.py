@@ -27,6 +27,10 @@ class PaymentRequest:
     request_id: str
     doubt: str = ""
 
+    def doubt_about(self, typed: str, request_id: str) -> str:
+        """Return `doubt`, unless the user has typed enough of the request's own id."""
+        return "" if len(typed) >= 16 and request_id.startswith(typed.lower()) else self.doubt
+
     @classmethod
     def reported(cls, payment: PaymentInfo) -> PaymentRequest:
         """Return the open request that the first device reports for a payment."""

@@ -10,9 +10,11 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from assent._client.stored_log.remote import last_writer
+from assent._client.stored_log.role import locked_unless_left
 from assent._client.stored_log.unsettled import Act, ActKind, read_acts, write_acts
 from cluster.errors import ClusterError
 from cluster.io.state_store.mark import Mark
+from cluster.io.state_store.mark_file import marked_height
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.process.party import Party
@@ -36,7 +38,7 @@ from cluster.protocol.records.tokens import TokenRevokedRecord
 from policy.profile.wording import sats, shown
 from taproot.txids import txid_of
 
-__all__ = ["SealedActs", "apply_acts", "hold_record", "list_acts"]
+__all__ = ["SealedActs", "apply_acts", "hold_record", "list_acts", "list_standby_acts"]
 
 SealedActs = Callable[[Store, Store, int], Iterator[Act]]
 """Finds the acts that only the client's keys can read, from the old log, the new one and their common height."""
@@ -66,6 +68,15 @@ def list_acts(datadir: DataDir, new: Store, mark: Mark, sealed_acts: SealedActs)
     known = {(act.text, act.at_ms): act for act in (*read_acts(datadir), *acts)}
     write_acts(datadir, list(known.values()))
     return True
+
+
+def list_standby_acts(datadir: DataDir, first: int) -> None:
+    """List a standby's acts from record number `first` on. They become due only when `list_acts` finds them again."""
+    with locked_unless_left(datadir), Store.open(datadir.database) as log:
+        first = min(max(first, marked_height(datadir.path)), log.height)
+        acts = [*(_act_of(record, has_left=False) for record in log.read(first)), *_freezes_after(log, first)]
+        if new := [replace(act, is_applied=True) for act in acts if act]:
+            write_acts(datadir, [*read_acts(datadir), *new])
 
 
 def apply_acts(party: Party) -> None:

@@ -74,7 +74,8 @@ def unsettled_lines(datadir: DataDir) -> list[str]:
     if not (acts := [act for act in read_acts(datadir) if not act.is_settled]):
         return []
     return [
-        "the store's log lacked what this computer did; settle it at the writer (`assent store unsettled`):",
+        "the store's log lacked what this computer did; a takeover here repeats the stops, revocations and freezes. "
+        "Settle all else at the writer, and run `assent store unsettled --clear`:",
         *(f"  {act.text}" for act in acts[:_SHOWN]),
         *([f"  and {len(acts) - _SHOWN:,} more"] if len(acts) > _SHOWN else []),
     ]

@@ -32,6 +32,7 @@ KEEP_S = 10.0
 _RETRY_S = 1.0
 """How long after a failure only a caller who waits starts another upload."""
 
+_FINISH_S = 2.0
 _IDLE_S = 30.0
 
 
@@ -55,6 +56,7 @@ class Uploader:
         """The numbers of the last uploads that reached these stages."""
         self._retry_at = 0.0
         self._is_closed = False
+        self._has_not_waited = False
 
     def unlock(self, keys: Keys) -> None:
         """Give the uploader the client's keys."""
@@ -97,9 +99,22 @@ class Uploader:
         except NotKept:
             return False
         with self._changed:
+            self._has_not_waited |= self._height < height
             if self._height < height and time.monotonic() >= self._retry_at:
                 self._request()
             return self._height >= height
+
+    def finish(self) -> None:
+        """Try briefly to upload the records of acts that did not wait, without which a new writer would be held."""
+        if not self._has_not_waited:
+            return
+        height = Witness.head_in(log_stamp(self.datadir)).height
+        with suppress(ClusterError), self._changed:
+            self._has_not_waited = False
+            self._uploads.check_writer()
+            if self._height < height:
+                number = self._request()
+                self._changed.wait_for(lambda: self._finished >= number, _FINISH_S)
 
     def holds(self, height: int) -> bool:
         """Act as `is_kept`, but start no upload."""

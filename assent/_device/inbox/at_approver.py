@@ -167,4 +167,5 @@ def _find_payment(connection: PersonConnection, typed: str, progress: Progress) 
     )
     if view is None:
         return payments[0]
-    return Found(view, view.subject.request_id.hex(), payment.doubt)
+    request_id = view.subject.request_id.hex()
+    return Found(view, request_id, payment.doubt_about(typed, request_id))

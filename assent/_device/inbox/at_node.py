@@ -119,5 +119,7 @@ def _find_payment(node: Node, typed: str) -> Found[Matter]:
         raise unknown_id(typed, trouble)
     for matter in node.find(payment.request_id) if payment.request_id else ():
         if isinstance(matter, RequestShown) and matter.id.startswith(payment.request_id):
-            return Found(with_lock_distance(node.datadir, matter), matter.id, payment.doubt)
+            return Found(
+                with_lock_distance(node.datadir, matter), matter.id, payment.doubt_about(typed, matter.id)
+            )
     raise no_open_request(payment)

@@ -19,7 +19,7 @@ from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.carrying import is_awaited
 
-__all__ = ["connect_coordinator"]
+__all__ = ["connect_coordinator", "later_coordinators"]
 
 CONNECT_S = 25.0
 
@@ -55,6 +55,14 @@ def connect_coordinator(
             "there, and that this device can reach it",
             code="coordinator-unreachable",
         )
+
+
+def later_coordinators(datadir: DataDir) -> dict[str, CoordinatorAddress]:
+    """Return by name the coordinators that a device with only the first roster does not know."""
+    roster = known_board(datadir).roster
+    first = {entry.transport for entry in roster.first.coordinators}
+    later = (entry for entry in roster.coordinators if entry.transport not in first)
+    return {entry.name: CoordinatorAddress(entry.endpoint, entry.transport) for entry in later}
 
 
 def _await_node(datadir: DataDir, address: CoordinatorAddress) -> None:

@@ -48,6 +48,7 @@ class ReasonCode(StrEnum):
     HTTP_NOT_LISTENING = "http-not-listening"
     PROGRAMS_HELD = "programs-held"
     STANDBY = "standby"
+    STANDBY_OUTDATED = "standby-outdated"
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
@@ -69,7 +70,9 @@ REASON_TEXTS = {
     ReasonCode.BACKEND_UNREACHABLE: "the chain backend cannot be reached; see `assent chain test`",
     ReasonCode.CHAIN_STALE: "the chain backend has had no new block for hours; see `assent chain test`",
     ReasonCode.CHAIN_DISTRUSTED: "the chain backends disagree, or their tip went back; see `assent status`",
-    ReasonCode.DEVICE_REMOVED: "this device has been removed from the cluster; see `assent member list`",
+    ReasonCode.DEVICE_REMOVED: (
+        "this device has been removed from the cluster, or its client has a new key; see `assent member list`"
+    ),
     ReasonCode.RESTART_NEEDED: "the node cannot load all of its code, as after an upgrade; restart it",
     ReasonCode.WALLET_FAILING: "the wallet service cannot work on a wallet; read its log",
     ReasonCode.SETTINGS_UNUSABLE: (
@@ -78,6 +81,7 @@ REASON_TEXTS = {
     ReasonCode.HTTP_NOT_LISTENING: "the wallet service runs without one of its listeners; see `assent doctor`",
     ReasonCode.PROGRAMS_HELD: "the client may have missed payments, so programs or payments wait; see `assent doctor`",
     ReasonCode.STANDBY: "this HTTP API belongs to a standby; send requests to the writer",
+    ReasonCode.STANDBY_OUTDATED: "this standby has a former key of the client; see `assent doctor`",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
@@ -135,7 +139,11 @@ def health(datadirs: Iterable[DataDir], *, needs_service: bool = False, needs_wr
         for reading in readings
         for code in faults_of(reading)
     )
-    if (store := next((reading.store for reading in readings if reading.store), None)) is None:
+    if (
+        store := next(
+            (reading.store for reading in readings if reading.store and not reading.is_removed), None
+        )
+    ) is None:
         return Health(not reasons, reasons)
     shown = StoreHealth(store.role == "writer", store.lag_records == 0 and not store.is_failing)
     if needs_writer and not shown.writer:
@@ -145,6 +153,8 @@ def health(datadirs: Iterable[DataDir], *, needs_service: bool = False, needs_wr
 
 def faults_of(reading: Reading) -> list[ReasonCode]:
     """Return what is wrong with one process."""
+    if reading.store is not None and reading.store.is_replaced:
+        return [ReasonCode.STANDBY_OUTDATED]
     match reading.status:
         case NodeStatus() as node:
             return list(_node_faults(node))

@@ -30,6 +30,7 @@ class ClientStore(Struct, frozen=True):
         is_confirmed: whether the store took the writer's last write. None without a running writer's service.
         trouble: why the wallet service's last use of the store failed, or "".
         unsettled: lines about what this computer did in a log that was set aside.
+        is_replaced: the node beside this standby knows that its key is no member's any more.
     """
 
     where: str
@@ -39,6 +40,7 @@ class ClientStore(Struct, frozen=True):
     is_confirmed: bool | None = None
     trouble: str = ""
     unsettled: tuple[str, ...] = ()
+    is_replaced: bool = False
 
     @property
     def is_failing(self) -> bool:
@@ -50,6 +52,8 @@ class ClientStore(Struct, frozen=True):
         return one_line(f"client's state store {self.where}: {self._state()}")
 
     def _state(self) -> str:
+        if self.is_replaced:
+            return "ATTENTION: this standby has a former key of the client; prepare it anew"
         if self.role == "standby":
             return f"this is a standby; the last known writer is {self.writer or 'another computer'}"
         if self.role == "behind":

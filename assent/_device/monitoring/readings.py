@@ -4,23 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TypeVar
 
-from msgspec import Struct, ValidationError, convert
+from msgspec import Struct, ValidationError, convert, structs
 
+from assent._client.members.known import node_beside
 from assent._client.service_config import service_file
 from assent._device.monitoring.client_store import ClientStore, read_client_store
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin import requests
+from cluster.admin.member_requests import ListMembers
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, WalletShown
 from cluster.errors import ClusterError, ConfigError, PeerError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
 from cluster.process.control_socket import control_call
 from cluster.process.device_connection import check_member
-from cluster.process.party import opened, public_file
+from cluster.process.party import opened, own_identity_beside, public_file
 from cluster.protocol.roster.public_part import read_public_part
 from cluster.protocol.roster.roster import RosterError
 
@@ -110,14 +113,16 @@ def read_parties(datadirs: Iterable[DataDir], *, needs_service: bool) -> list[Re
     """Ask all the processes at once, so that one that hangs delays the answer only by its own timeout.
 
     A wallet service is required if `needs_service`, beside a node, with a service.yaml, or if its socket exists:
-    only a clean stop removes that.
+    only a clean stop removes that. On a standby, only the first and the last count.
     """
     parties = [_identify(datadir) for datadir in datadirs]
-    needs_service = needs_service or any(party.role is Role.NODE for party in parties)
+    has_node = any(party.role is Role.NODE for party in parties)
     with ThreadPoolExecutor(len(Role)) as pool:
         readings = list(map(_with_store, pool.map(_ask, parties)))
     return [
-        reading if needs_service or not _is_optional(reading) else replace(reading, is_required=False)
+        reading
+        if needs_service or not _is_optional(reading, has_node=has_node)
+        else replace(reading, is_required=False)
         for reading in readings
     ]
 
@@ -133,12 +138,26 @@ def _with_store(reading: Reading) -> Reading:
     if reading.role is not Role.SERVICE:
         return reading
     contact = reading.status.store if isinstance(reading.status, ServiceStatus) else None
-    return replace(reading, store=read_client_store(reading.datadir, contact))
+    store = read_client_store(reading.datadir, contact)
+    if store is not None and store.role != "writer":
+        store = structs.replace(store, is_replaced=_is_replaced(reading.datadir))
+    return replace(reading, store=store)
 
 
-def _is_optional(reading: Reading) -> bool:
+def _is_replaced(standby: DataDir) -> bool:
+    """Ask the running node beside a standby, whose own log ends before any change of its key."""
+    with suppress(ClusterError):
+        if (node := node_beside(standby)) is not None:
+            own = own_identity_beside(standby.database)
+            return any(bytes.fromhex(member.identity) == own for member in _call(node, ListMembers()).former)
+    return False
+
+
+def _is_optional(reading: Reading, *, has_node: bool) -> bool:
+    if reading.store is not None and reading.store.role == "standby":
+        return not reading.datadir.control_socket.exists()
     files = (service_file(reading.datadir), reading.datadir.control_socket)
-    return reading.role is Role.SERVICE and not any(file.exists() for file in files)
+    return reading.role is Role.SERVICE and not has_node and not any(file.exists() for file in files)
 
 
 def _is_party(datadir: DataDir, role: Role) -> bool:

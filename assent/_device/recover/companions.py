@@ -12,7 +12,7 @@ from assent._device.recover.common import RecoveryOptions, part_of_entry
 from assent._device.recover.coordinator import coordinator_records
 from assent._device.recover.events import CompanionRemoved, CompanionRestored, StandbyNotRestored
 from assent._device.recover.settings import restored_config
-from assent._device.recover.stored_client import become_standby
+from assent._device.recover.stored_client import become_standby, save_settings
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import StateError
@@ -69,6 +69,8 @@ def recover_companions(
         else:
             become_standby(datadir, keys, roster.cluster_id, progress)
         seed.wipe()
+    if stored is not None and "client" not in roles:
+        save_settings(node, stored)
     return tuple(roles)
 
 

@@ -93,7 +93,8 @@ class StandbyRestored(Event, frozen=True):
         """Return how the client becomes the writer."""
         text = (
             f"Client {self.name} has a state store, so it is a standby here. "
-            "Unless another computer has taken over, run `assent client take-over`."
+            "Unless another computer has taken over, run `assent client take-over`.\n"
+            "Of its service.yaml only the webhooks come back; set the HTTP API again with `assent service configure`."
         )
         if not self.trouble:
             return text

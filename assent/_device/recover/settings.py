@@ -47,7 +47,10 @@ class SettingsRestored(Event, frozen=True):
                 if self.payers
                 else "no node"
             )
-            rows.append(f"{who} may pay through this device (`door.payers` in the coordinator's config.yaml)")
+            rows.append(
+                f"{who} may pay through this device (`door.payers` in the coordinator's config.yaml), "
+                "unless `assent client allow` shows less"
+            )
         head = "No settings of this node were found, so it has the defaults:"
         if self.changed_ms is not None:
             changed = local_date(self.changed_ms, with_zone=True)

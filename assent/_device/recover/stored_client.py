@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import closing, suppress
+from dataclasses import replace
 
+from assent._client.members.known import node_beside
 from assent._client.stored_log.faults import explained
 from assent._client.stored_log.remote import Remote
 from assent._client.stored_log.role import LocalRole, write_role
@@ -13,6 +15,7 @@ from assent._device.datadir import make_datadir, unused_datadir
 from assent._device.recover.client import RecoveredClient, client_records
 from assent._device.recover.common import Prompts, RecoveryOptions, part_of_entry, recovered_fields, removed
 from assent._device.recover.events import StandbyRestored
+from assent._device.stores.events import Caution
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError
 from cluster.io.state_store import NoSuchKey
@@ -21,15 +24,19 @@ from cluster.io.state_store.config import StoreLocation
 from cluster.io.state_store.reading import read_chain
 from cluster.io.state_store.sealing import HEAD_ROLE
 from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process import state_mirror
-from cluster.process.config import Config, read_config
+from cluster.process.config import Config, read_config, write_config
+from cluster.process.kept_configs import with_kept
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.members.board import Board
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import RosterError
 
-__all__ = ["become_standby", "finds_log", "recover_stored_client"]
+__all__ = ["become_standby", "finds_log", "recover_stored_client", "save_settings"]
+
+_SAVED = "client-settings"
 
 
 def finds_log(location: StoreLocation, keys: Keys) -> bool:
@@ -88,13 +95,29 @@ def recover_stored_client(
     if (entry := roster.client(identity)) is None or options.name not in ("", entry.name):
         raise ConfigError("this is not that client's seed phrase; check --role and --name", code="wrong-seed")
     datadir = unused_datadir(options.root, network)
-    config = Config("client", entry.name, network, state_store=location)
+    config = replace(_with_saved(Config("client", entry.name, network), datadir), state_store=location)
     part, records = part_of_entry(config, seed, entry), client_records(board.history, (), options)
     make_datadir(datadir, config, seed, part, prompts.new_passphrase(), options.cost, records=records)
     become_standby(datadir, keys, roster.cluster_id, progress)
     seed.wipe()
+    if not config.chain:
+        progress(Caution("this client names no chain backend; to use your own, run `assent chain use` first"))
     names = tuple(charter.name for charter in board.current_charters())
     return RecoveredClient(*recovered_fields(config, datadir), wallets=names)
+
+
+def save_settings(node: DataDir, kept: Config) -> None:
+    """Leave the settings of a client with a seed phrase of its own beside its node, for `recover_stored_client`."""
+    if not (place := node.beside(_SAVED)).config_file.exists():
+        place.create()
+        write_private(place.config_file, write_config(kept))
+
+
+def _with_saved(config: Config, client: DataDir) -> Config:
+    node = node_beside(client)
+    if node is None or not node.beside(_SAVED).config_file.exists():
+        return config
+    return with_kept(config, read_config(node.beside(_SAVED)))
 
 
 def _stored_board(location: StoreLocation, keys: Keys) -> Board:

@@ -9,6 +9,8 @@ from assent._client.stored_log.unsettled import Act, ActKind, read_acts, write_a
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.process.clock import system_clock
+from cluster.protocol.members.board import Board
+from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.journal import AddressRecord
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.own import DevicesAllowed
@@ -41,8 +43,11 @@ def list_late_acts(datadir: DataDir, trusted: Store, late: Sequence[Record]) -> 
                 and entry.index >= addresses.get(record.wallet_id, entry).index
             ):
                 addresses[record.wallet_id] = entry
+    board = Board.of([r for r in trusted.read() if r.kind in {"roster", "roster-link", "wallet"}], NO_ID)
+    names = {key: charter.name for key, charter in board.charters.items()} if board else {}
     for wallet_id, last in addresses.items():
-        text = f"handed out addresses of wallet {wallet_id.hex()[:12]} up to index {last.index}"
+        name = names.get(wallet_id, wallet_id.hex()[:12])
+        text = f"handed out addresses of wallet {name} up to index {last.index}"
         acts.append(_act(ActKind.HOLD, text, last))
     new = {act.text: act for act in acts}
     write_acts(datadir, [*(act for act in read_acts(datadir) if act.text not in new), *new.values()])

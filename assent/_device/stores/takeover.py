@@ -15,6 +15,7 @@ from assent._client.stored_log.remote import Remote, last_writer, local_log
 from assent._client.stored_log.role import Role, place_of, read_role
 from assent._client.stored_log.uploading import Uploads
 from assent._client.takeover.taking import take_over
+from assent._device.client_store_checks import api_reminder
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.events import Caution, Step
 from assent.events import Progress
@@ -62,6 +63,8 @@ def take_over_client(client: ClientStore, progress: Progress, *, accepts_loss: b
         progress(Caution(str(error)))
     with opened(datadir, "client") as party:
         wallets = wallets_of_client(party)
+        if (api := api_reminder(party)) is not None:
+            progress(Caution(f"{api.text}; {api.do}"))
         return TookOver(
             client=party.config.name,
             previous=previous,

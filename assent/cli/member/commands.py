@@ -90,6 +90,11 @@ def list_members(call: Call, *, no_sync: bool) -> None:
             call.output.talk(f"warning: this list may be outdated: {error}", Level.WARNING)
     shown = without_finished_steps(datadir, shown)
     call.output.give(shown, members_text(shown))
+    if role == "node" and shown.epoch > 1:
+        from assent._device.members.connecting import later_coordinators
+
+        for name, address in later_coordinators(datadir).items():
+            call.output.talk(f"a device that does not know {name} yet runs `assent member connect {address}`")
     warn_of_older_releases(call.output, shown)
     if shown.changes and (words := own_fingerprint(known_board(datadir))):
         call.output.talk(

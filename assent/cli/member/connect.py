@@ -16,8 +16,8 @@ __all__ = ["connect"]
 def connect(call: Call, *, address: str) -> None:
     """Get the changes of members from a new coordinator, when no other coordinator is left.
 
-    ADDRESS is on the new coordinator's screen (`assent join` there shows it again). Until the owners have approved that
-    coordinator, this device uses it for nothing else.
+    ADDRESS is on the new coordinator's screen, and `assent member list` on a node shows it once the owners have
+    approved that coordinator. Until then, this device uses it for nothing else.
 
     \b
     Examples:

@@ -1,6 +1,7 @@
 """A node's recovery brings its client back as a standby, and nothing in that client's store can prevent it."""
 
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 from worlds.standbys import QUICK, Computers
@@ -12,6 +13,7 @@ from assent._device.recover import companions
 from cluster.io.state_store import StoreLoginRefused
 from cluster.io.storage.files import write_private
 from cluster.process import state_mirror
+from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import NO_WALLET, Head, Record
@@ -72,3 +74,15 @@ def test_a_ruined_log_of_the_client_is_named_and_stops_no_recovery(at):
     assert "could not be read" in at.said
     at("new", "store", "check", "--only", "client", fails="store-damaged")
     at.take_over("new", fails="store-damaged")
+
+
+def test_a_client_with_its_own_seed_phrase_gets_the_settings_that_its_node_kept(at, monkeypatch):
+    kept = replace(read_config(at.client("client")), socks="127.0.0.1:9")
+    monkeypatch.setattr("assent._device.recover.from_store.configs_in", lambda _: {"client": kept})
+    monkeypatch.setattr(Seed, "beside", lambda seed, _: seed.copy())
+    assert not at("new", *RECOVER)["beside"]
+    words = unseal_seed(at.client("client"), b"correct horse").words()
+    write_private(at.root / "words", " ".join(words).encode())
+    at("new/client", *RECOVER, "--role", "client")
+    config = read_config(at.client("new"))
+    assert (config.chain, config.socks) == (kept.chain, kept.socks)

@@ -271,6 +271,7 @@ def test_what_another_writer_did_since_the_theft_is_listed(site, is_downloaded, 
     assert run(["store", "unsettled", "--datadir", str(site.device.root)]) == 0
     wages, rent, address = capsys.readouterr().out.splitlines()
     assert "key wages" in wages and "key rent" in rent and "index 12" in address
+    assert f"wallet {site.world.wallet.charter.name} " in address
     assert ("earlier" in former_store_ids(site.client)) == is_downloaded
     assert site.survives() == AFTER_THEFT
 

@@ -105,7 +105,7 @@ def check_changed_over(world: RenewingWorld, datadir: DataDir, left: list[tuple[
     assert left_of_grants(world, datadir) == left and not left_of_grants(world, datadir.beside(RETIRED))
 
 
-def test_the_whole_device_changes_over_with_what_is_left_of_its_grants(world, tmp_path):
+def test_the_whole_device_changes_over_with_what_is_left_of_its_grants(world, tmp_path, capsys):
     datadir = device_of(world, tmp_path)
     [(sats, payments)] = left = left_of_grants(world, datadir)
     assert 0 < sats < 450_000 and payments == 2  # its part is half
@@ -116,6 +116,8 @@ def test_the_whole_device_changes_over_with_what_is_left_of_its_grants(world, tm
     assert read_config(datadir.beside(RETIRED)).state_store.store_id == "chosen"
     assert not renewal.retirement(datadir).old_keys
     assert "assent member connect 127.0.0.1:5555/" in next(renewal.reconnection_steps(datadir))
+    assert run(["member", "list", "--datadir", str(datadir.root)]) == 0
+    assert "yet runs `assent member connect 127.0.0.1:5555/" in capsys.readouterr().err
 
 
 def test_the_successor_knows_the_offers_whose_grants_are_over(world, tmp_path):

@@ -1,0 +1,112 @@
+"""Commands and checks say what has been done without the store, and what the owner has left to do."""
+
+import threading
+from types import SimpleNamespace
+
+import pytest
+from worlds.standbys import Computers
+
+import assent
+from assent._client.client_device import client_device
+from assent._client.payments.request_ids import PaymentRequest
+from assent._client.stored_log.uploader import Uploader
+from assent._device import doctor
+from assent._device.client_store_checks import client_store_problems
+from assent._device.monitoring import health, readings
+from assent.events import ignore
+from cluster.errors import Waiting
+
+
+@pytest.fixture
+def at(tmp_path, monkeypatch, capsys):
+    return Computers(tmp_path, monkeypatch, capsys).with_standby()
+
+
+def findings(datadir):
+    return [problem.code for problem in client_store_problems(datadir, ignore)]
+
+
+@pytest.mark.parametrize("is_command", [True, False])
+def test_a_cancellation_reaches_a_slow_store_before_its_process_ends(at, monkeypatch, is_command):
+    at.pocket.earn(100_000)
+    txid = at.pay("client", "rent")["txid"]
+    awaited, create = threading.Event(), Uploader.__init__
+
+    class Noticing(threading.Condition):
+        def wait_for(self, predicate, timeout=None):
+            if threading.current_thread() is threading.main_thread():
+                awaited.set()
+            return super().wait_for(predicate, 60)
+
+    def with_noticing(uploader, *given):
+        create(uploader, *given)
+        uploader._changed = Noticing()
+
+    monkeypatch.setattr(Uploader, "__init__", with_noticing)
+    at.faults.before_writes.append(awaited.wait)
+    if is_command:
+        at("client", "cancel", txid, "--fee", "9sat/vB", "--wait", "0s")
+    else:
+        with assent.Wallet.open(at.root / "client", passphrase="correct horse") as wallet:
+            wallet.cancel(txid)
+    assert readings.client_store_of(at.client("client")).lag_records == 0
+    at.pocket.node.confirm(*at.pocket.node.pool.values())
+    assert not at.take_over("office")["held"]
+
+
+def test_a_setting_that_a_standby_refused_does_not_count_after_its_takeover(at):
+    at("client", "client", "allow", "payments")
+    at("office", "client", "allow", "reads", fails="not-writer")
+    at.take_over("office")
+    assert at("office", "client", "allow")["access"] == "payments"
+
+
+def test_what_is_in_force_without_the_store_says_so(at):
+    at.pocket.earn(100_000)
+    at.pocket.fault = Waiting("no approval yet", code="awaiting-approval")
+    at.pay("client", "rent", fails="awaiting-approval")
+    address = at("client", "receive")["address"]
+    at.faults.is_down = True
+    assert "stopped here" in at("client", "cancel", "rent", fails="store-pending")["error"]["text"]
+    for words in (("client", "allow", "reads"), ("label", address, "rent")):
+        assert "only this machine" in at("client", *words, fails="store-pending")["error"]["text"]
+
+
+def test_a_standbys_revocation_is_unsettled_at_once_and_counts_even_if_cleared(at):
+    at("client", "token", "create", "shop", "--scope", "read")
+    at("branch", *at.hand_over())
+    at("branch", "token", "revoke", "shop", fails="not-writer")
+    assert findings(at.client("branch")) == ["state-store-unsettled"]
+    assert [act["kind"] for act in at.unsettled("branch", "--clear")] == ["revocation"]
+    assert not at.unsettled("branch")
+    at.take_over("branch")
+    assert not at("branch", "token", "revoke", "shop")["is_new"]
+
+
+def test_a_new_writer_with_tokens_says_that_its_api_is_off(at):
+    at("client", "token", "create", "shop", "--scope", "read")
+    at.take_over("office")
+    assert "configure --http" in at.said
+    assert findings(at.client("office")) == ["http-off"]
+    at("office", "service", "configure", "--http", "8455")
+    assert findings(at.client("office")) == []
+
+
+def test_a_stopped_standby_is_healthy_until_its_key_is_replaced(at, monkeypatch):
+    node, standby = at.home.datadir, at.home.datadir.beside("client")
+    (at.root / "office").rename(standby.root)
+    assert client_device(node).startswith("the writer")
+    with at.home.running():
+        assert "service" not in [reason.role for reason in health([node, standby]).reasons]
+        assert not list(doctor._check_service(node, standby, ignore))
+    assert not health([standby], needs_service=True).ok
+    former = [SimpleNamespace(identity=at.home.world.seats["client"].identity.public.hex())]
+    monkeypatch.setattr(readings, "_call", lambda *_: SimpleNamespace(former=former))
+    assert [reason.code for reason in health([standby]).reasons] == ["standby-outdated"]
+    assert findings(standby) == ["standby-outdated"]
+
+
+def test_a_requests_own_id_is_certain_even_if_only_the_wallet_service_knew_it():
+    payment = PaymentRequest("60" * 16, "awaiting_approval", "73" * 16, "doubt")
+    doubts = [payment.doubt_about(typed, payment.request_id) for typed in ("73" * 8, "73" * 4, "60" * 8)]
+    assert doubts == ["", "doubt", "doubt"]
