@@ -72,7 +72,8 @@ def terminal(monkeypatch):
     asked = []
     monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True))
     monkeypatch.setattr("click.confirm", lambda question, **more: asked.append(question))
-    monkeypatch.setattr(Call, "locate", lambda call: None)
+    monkeypatch.setattr(Call, "locate", lambda call, *role, **more: None)
+    monkeypatch.setattr(replacing, "read_config", lambda datadir: SimpleNamespace(role="node"))
     return asked
 
 

@@ -14,6 +14,7 @@ from cluster.admin.requests import GetCoordinatorStatus, GetStatus, Request, Tha
 from cluster.admin.sessions import Sessions
 from cluster.admin.status_replies import Alarm
 from cluster.admin.verbs import Controlled, Proof, Verb, query
+from cluster.coordinator.coordinator import _SERVICE_KINDS
 from cluster.errors import AuthenticationError, UsageError
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.main.node_features import NODE_FEATURES
@@ -198,4 +199,4 @@ def test_a_node_without_terminals_has_no_verbs_for_them():
 
 def test_the_coordinator_has_a_handler_for_every_kind_of_the_core_that_others_send():
     sent = {kind for kind, row in KINDS.items() if set(row.senders) - {"coordinator"}}
-    assert sent - OPTIONAL_KINDS <= World().coordinator.parts.receivers.keys()
+    assert sent - OPTIONAL_KINDS <= {*World().coordinator.parts.receivers, *_SERVICE_KINDS}
