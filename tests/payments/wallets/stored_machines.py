@@ -39,7 +39,7 @@ class _InlineTasks:
 class StoredClient(Client):
     """Commands run on the computer `here`, each as a new process.
 
-    `waits` counts the waits for the store, in which `meanwhile` runs.
+    `meanwhile` runs in a wait for the store. `waits` counts those, except the short one at a command's end.
     `power` can kill a process before each commit, and before and after each write to the store.
     """
 
@@ -74,7 +74,7 @@ class StoredClient(Client):
         def without_thread(made, *arguments):
             start(made, *arguments)
             made._thread = threading.current_thread()
-            made._changed.wait_for = lambda *_: self._wait(made)
+            made._changed.wait_for = lambda _, timeout_s: self._wait(made, timeout_s)
 
         def take_request(made):
             is_due = made._wanted > made._started and not self.hangs
@@ -86,8 +86,8 @@ class StoredClient(Client):
         patch.setattr(Uploader, "_await_request", take_request)
         patch.setattr("assent.service.requests.TaskThread", _InlineTasks)
 
-    def _wait(self, waiting):
-        self.waits += 1
+    def _wait(self, waiting, timeout_s):
+        self.waits += timeout_s != uploader._FINISH_S
         self.datadir.lock().release()  # this fails if the caller holds the client's lock
         if self.meanwhile:
             self.meanwhile.pop(0)()

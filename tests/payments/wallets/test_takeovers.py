@@ -214,12 +214,15 @@ def test_an_urgent_act_does_not_wait_for_the_store(history, place, act):
         history.bitcoin.mempool.clear()
         history.take("mine")
     history.client.hangs = True
+    at_first_wait = []
+    history.client.meanwhile.append(lambda: at_first_wait.append(set(history.bitcoin.mempool)))
     if act == "rebroadcast":
         history.take("type", fault, words=BALANCE)
     else:
         history.take(act, fault)
     assert history.bitcoin.mempool
     assert (set(history.bitcoin.mempool) == {paid}) == (act == "rebroadcast")
+    assert at_first_wait in ([], [set(history.bitcoin.mempool)])
     assert not history.client.waits
 
 
