@@ -10,9 +10,9 @@ from cluster.admin.refused_outputs import payee_tags, refused_alone
 from cluster.devices.client_views import SigningView
 from cluster.errors import Refused, one_line
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.bad_request import VOID_REQUESTS
 from cluster.protocol.requests.report_codes import outputs_in
 from cluster.protocol.requests.subject import Subject
-from cluster.signer.judge.suspensions import VOID_REQUESTS
 from policy.judging.tags import DENY, OWNER_NO, PERSON_NO, TIER, UNLESS, WAIT_CANCELLED
 from policy.profile.wording import place, sats
 from taproot import SpendOutput

@@ -22,6 +22,7 @@ from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.records.past import RecordLog
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.sources import UnrequestedSpend
+from cluster.protocol.requests.bad_request import VOID_REQUESTS
 from cluster.protocol.requests.intents import intended
 from cluster.protocol.requests.precedents import BINDS_MS
 from cluster.protocol.requests.subject import Subject
@@ -47,7 +48,7 @@ from cluster.signer.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.signer.judge.replies import approvers_said, binding, owner_said
 from cluster.signer.judge.reporting import judgement_of
 from cluster.signer.judge.shadow import Shadow
-from cluster.signer.judge.suspensions import VOID_REQUESTS, Suspensions
+from cluster.signer.judge.suspensions import Suspensions
 from cluster.signer.judge.swaps import NodeSwaps
 from cluster.signer.judge.timekeeper import Timekeeper
 from policy.budget.book import Book

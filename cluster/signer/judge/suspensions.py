@@ -6,18 +6,8 @@ from collections.abc import Iterable
 
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import Resumed, Suspended
+from cluster.protocol.requests.bad_request import NOT_A_MEMBER, SUSPENDED
 from cluster.protocol.roster.roster import Roster
-
-SUSPENDED = "request-suspended"
-"""The refusal code for a request whose sender is suspended at this node."""
-
-NOT_A_MEMBER = "request-not-member"
-"""The refusal code for a request whose sender has left the roster, or does not yet count in the wallet."""
-
-VOID_REQUESTS = {
-    SUSPENDED: "is suspended at this node; `assent member resume` ends that",
-    NOT_A_MEMBER: "has left the roster, or too few of this wallet's nodes have approved it; see `assent member list`",
-}
 
 
 class Suspensions:

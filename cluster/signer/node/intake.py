@@ -16,13 +16,12 @@ from cluster.protocol.messages.kinds import (
     Verdict,
 )
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
-from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.bad_request import NOT_A_MEMBER, BadRequest
 from cluster.protocol.requests.payment_orders import carries_order
 from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
-from cluster.signer.judge.suspensions import NOT_A_MEMBER
 from cluster.signer.node.rescue_gate import check_asker, may_ask
 from cluster.signer.node.ticket import State, TicketTrace
 from cluster.signer.node.tickets import Tickets

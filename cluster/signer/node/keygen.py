@@ -43,13 +43,13 @@ from cluster.protocol.records.journal import (
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.offline import KeygenDealt
 from cluster.protocol.requests.approvals import consent_fault
+from cluster.protocol.requests.bad_request import NOT_A_MEMBER, SUSPENDED
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.channel_wallet import Fitness, channel_spec, is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.scheme import KeygenError
 from cluster.protocol.wallets.wallet import Wallet, known_keys
 from cluster.signer.judge.judgement import Judge
-from cluster.signer.judge.suspensions import NOT_A_MEMBER, SUSPENDED
 from cluster.signer.node.vault import Vault
 from cluster.signer.node.wallet_prompts import prompt_for
 from cluster.signer.node.wallet_proposals import SIGNED, Stage, WalletProposal, WalletProposals

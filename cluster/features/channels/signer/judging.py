@@ -28,8 +28,8 @@ from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.records.log import Body
+from cluster.protocol.requests.bad_request import VOID_REQUESTS
 from cluster.signer.judge.judgement import Judge
-from cluster.signer.judge.suspensions import VOID_REQUESTS
 from lightning.bolt3.commitment import funding_output
 from lightning.log.certificates import sign_verdict
 from lightning.log.opening import check_proposal

@@ -13,8 +13,8 @@ from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonReceipt
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import AnswerRecord, ApproverReplyRecord
 from cluster.protocol.requests.approvals import check_person_about
+from cluster.protocol.requests.bad_request import SUSPENDED
 from cluster.signer.judge.judgement import Judge
-from cluster.signer.judge.suspensions import SUSPENDED
 from cluster.signer.node.orders import SIGNER_DOUBTED
 from cluster.signer.node.signing import SigningHandler
 from cluster.signer.node.ticket import TicketTrace
