@@ -23,6 +23,7 @@ from assent.service.channels import ChannelWorker
 from cluster.errors import NoQuorum, UsageError
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.io.storage.files import write_private
+from cluster.process.party import own_identity_beside
 from taproot import WalletPath
 
 # ruff: noqa: F811 -- fixtures
@@ -141,8 +142,9 @@ def test_receipts_are_booked_before_new_seed_words_are_made(purse, monkeypatch):
     monkeypatch.setattr(new_words, "read_config", lambda _: Mock(state_store=None))
     monkeypatch.setattr(new_words, "confirm", Mock())
     monkeypatch.setattr(new_words, "TerminalOwner", Mock(side_effect=InterruptedError))
+    seat = Mock(kind="client", replaces=own_identity_beside(purse.datadir.database))
     with pytest.raises(InterruptedError):
-        new_words.with_successor(Mock(), device, Mock(own=Mock(seats=[None, Mock(kind="client")])), None)
+        new_words.with_successor(Mock(), device, Mock(own=Mock(seats=[None, seat])), None)
     with purse.opened() as (_, wallet):
         assert [it.payment_hash for it in lightning_history(wallet.ledger)] == sold
 

@@ -15,6 +15,7 @@ import pwd
 import secrets
 import shutil
 import signal
+import stat
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -52,10 +53,24 @@ def postgres(parent: Path | None = None) -> Iterator[Postgres]:
     if PROGRAMS is None:
         pytest.skip(MISSING)
     with ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="assent-pg-", dir=parent)))
+        folder = Path(
+            stack.enter_context(
+                tempfile.TemporaryDirectory(prefix="assent-pg-", dir=parent or _reachable_tmp())
+            )
+        )
         server = Postgres(_handed_over(folder), secrets.token_hex(16), stack)
         server.create()
         yield server
+
+
+def _reachable_tmp() -> Path:
+    """Return TMPDIR. Under root the server has another user, so return the nearest temporary folder that all reach."""
+    tmp = Path(tempfile.gettempdir()).resolve()
+    for folder in (tmp, *tmp.parents):
+        is_open = all(each.stat().st_mode & stat.S_IXOTH for each in (folder, *folder.parents))
+        if os.geteuid() or (is_open and (folder == tmp or folder.stat().st_mode & stat.S_ISVTX)):
+            return folder
+    return Path("/tmp")
 
 
 @cache

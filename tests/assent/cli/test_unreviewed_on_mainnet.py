@@ -67,6 +67,7 @@ def voter_at(world, seat, monkeypatch):
     for module in (commands, voting, new_nodes):
         monkeypatch.setattr(module, "as_voter", lambda call, **more: nullcontext(voter))
     monkeypatch.setattr("assent._device.members.voters.now", lambda: world.now)
+    monkeypatch.setattr("assent._device.members.node_changes._writer_beside", lambda voter: b"")
     return voter
 
 
