@@ -1,4 +1,4 @@
-"""The exception for an invalid request. It has its own module so that catching it does not load the PSBT parser."""
+"""The exception and the codes for an invalid request. Importing this module does not load the PSBT parser."""
 
 from __future__ import annotations
 
