@@ -32,9 +32,6 @@ from cluster.io.storage.files import write_private
 from cluster.process.control_socket import process_at
 
 GROWTH = 10
-BAR = "ratio <= 15"
-"""Linear growth gives 10 plus the noise of a single run, and quadratic growth 100."""
-
 COUNTS = MANY // GROWTH, MANY
 STANDBY = "standby"
 CASES = {"never used": STANDBY, "former writer": CLIENT}
@@ -106,7 +103,7 @@ def measure(payer: Payer, program: ApiClient, name: str) -> dict[str, float]:
 
 
 def tables() -> Iterator[Table]:
-    """Yield the table of costs. It fails if one of them grows much faster than the history."""
+    """Yield the table of costs. It fails if one of them grows faster than the history."""
     if skipped := without_peers("takeover"):
         yield skipped
         return
@@ -119,7 +116,9 @@ def tables() -> Iterator[Table]:
         sides = [(payer, upload_history(payer, node)) for payer in payers]
         for case, name in CASES.items():
             few, many = (measure(*side, name) for side in sides)
-            rows += (row(f"{case}: {what}", [[few[what]], [many[what]]], BAR) for what in few)
+            rows += (
+                row(f"{case}: {what}", [[few[what]], [many[what]]], f"ratio <= {GROWTH}") for what in few
+            )
             node.mine(6)
     yield Table(
         name="takeover",
