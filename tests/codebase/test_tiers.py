@@ -36,6 +36,11 @@ def test_the_list_names_only_tests_that_exist():
     assert {re.match(r"[\w.]+(::\w+)?", name)[0] for name in LISTED} - known == set()
 
 
+def test_no_test_has_a_quicker_tier_than_its_file():
+    """That tier would not import the file, and so would never run the test."""
+    assert [name for name, tier in LISTED.items() if tier < LISTED[name.partition("::")[0]]] == []
+
+
 def test_ci_has_a_case_of_each_test_of_the_threat_model():
     in_ci = (
         costly.names_of(nodeid)[1] for nodeid in functions() if costly.tier_of(nodeid, LISTED) <= Tier.ci
