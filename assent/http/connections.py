@@ -71,7 +71,10 @@ class Connections:
         try:
             while True:
                 try:
-                    accepted, _ = await asyncio.get_running_loop().sock_accept(listener)
+                    accepted, _ = listener.accept()
+                except BlockingIOError:
+                    await _readable(listener)
+                    continue
                 except OSError:  # the peer has left, or there are no descriptors
                     await asyncio.sleep(_ACCEPT_AGAIN_S)
                     continue
@@ -121,6 +124,16 @@ class Connections:
         return (anonymous if len(anonymous) > self._most // 8 else waiting)[0]
 
 
+async def _readable(listener: socket.socket) -> None:
+    """Wait for a caller. asyncio's `sock_accept` raises InvalidStateError if it is cancelled just as one connects."""
+    loop, ready = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_reader(listener, ready.set)
+    try:
+        await ready.wait()
+    finally:
+        loop.remove_reader(listener)
+
+
 class Connection(H11Protocol):
     """One connection, with deadlines and JSON errors. A request finds it in its ASGI state as `connection`."""
 
@@ -139,6 +152,7 @@ class Connection(H11Protocol):
             tls.renew()
         context, handshake_s = (None, None) if tls is None else (tls.context, _HEADERS_S)
         try:
+            self._socket.setblocking(False)
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             await self.loop.connect_accepted_socket(
                 lambda: self, self._socket, ssl=context, ssl_handshake_timeout=handshake_s

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import socket
 import ssl
@@ -20,6 +21,7 @@ from worlds.paper_money import Pocket
 from worlds.waiting import eventually
 
 from assent.http import app, connections, exporting
+from assent.http.server import listening_socket
 from cluster.errors import ConfigError
 
 Connect = Callable[..., socket.socket]
@@ -224,3 +226,21 @@ def test_the_document_and_a_service_without_http_need_no_extra(tmp_path: Path) -
     )
     assert (done.returncode, done.stderr, list(tmp_path.iterdir())) == (0, "", [])
     assert '"openapi": "3.1.0"' in done.stdout
+
+
+def test_a_caller_who_connects_just_as_the_server_stops_causes_no_error() -> None:
+    errors = []
+
+    async def stop_at_a_call(listener: socket.socket) -> None:
+        loop = asyncio.get_running_loop()
+        loop.set_exception_handler(lambda _, context: errors.append(context))
+        accepting = loop.create_task(connections.Connections(lambda *_: None, None).accept(listener))
+        await asyncio.sleep(0)
+        with socket.create_connection(listener.getsockname()):
+            loop.call_soon(accepting.cancel)
+            await asyncio.wait([accepting])
+        assert accepting.cancelled()
+
+    with listening_socket("the HTTP API", "127.0.0.1", 0) as listener:
+        asyncio.run(stop_at_a_call(listener))
+    assert errors == []
