@@ -16,7 +16,10 @@ def take_message(socket: zmq.Socket[bytes]) -> list[zmq.Frame]:
     """Return the frames of the next message, or an empty list if none is queued."""
     if not zmq.zmq_poll([(socket, _READABLE)], 0):
         return []
-    parts = [socket.recv(_NOW, copy=False)]
+    try:
+        parts = [socket.recv(_NOW, copy=False)]
+    except zmq.Again:  # the peer has left since the poll, and its unread messages were dropped
+        return []
     while parts[-1].more:
         parts.append(socket.recv(_NOW, copy=False))
     return parts

@@ -33,6 +33,7 @@ from cluster.io.transport import (
 from cluster.io.transport.admission import MAX_UNAUTHENTICATED, Waiting, shut_down_connection
 from cluster.io.transport.bucket import PeerBuckets
 from cluster.io.transport.connector import LinkState
+from cluster.io.transport.messages import take_message
 
 SERVER, HOME, PHONE, STRANGER = (bytes([n]) * 32 for n in (1, 2, 3, 4))
 ALLOWED = {public_of(HOME): "home", public_of(PHONE): "phone"}
@@ -776,3 +777,10 @@ def test_keys_are_32_bytes() -> None:
         NodeEndpoint("tcp://127.0.0.1:1", b"k" * 31, HOME)
     with pytest.raises(ValueError, match="32"):
         AllowSet({b"k": "short"})
+
+
+def test_a_message_that_is_dropped_after_the_poll_is_no_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    """libzmq notices a lost peer within every hundredth `recv`, and then drops what is unread."""
+    with zmq.Context() as context, context.socket(zmq.DEALER) as emptied:
+        monkeypatch.setattr(zmq, "zmq_poll", lambda sockets, _: sockets)
+        assert take_message(emptied) == []
