@@ -20,6 +20,7 @@ from btclib.network import NETWORKS
 
 from chain.connection import parsing_reply
 from chain.source import ChainFault, Tip
+from chain.sqlite_wal import LOCK_WAIT_S, use_write_ahead_log
 from taproot import Network
 
 _TABLES = """
@@ -74,8 +75,8 @@ class Headers:
 
     def __init__(self, file: Path, network: Network) -> None:
         self._rules, self._start = NETWORKS[network.value].consensus, _STARTS.get(network)
-        self._file, self._db = file, sqlite3.connect(file, timeout=60, isolation_level=None)
-        self._db.execute("PRAGMA journal_mode = WAL")
+        self._file, self._db = file, sqlite3.connect(file, timeout=LOCK_WAIT_S, isolation_level=None)
+        use_write_ahead_log(self._db)
         self._db.executescript(_TABLES)
         self._recent: dict[bytes, BlockHeader] = {}
         self._repeated = b""

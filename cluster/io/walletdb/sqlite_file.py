@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import os
 import sqlite3
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+from chain.sqlite_wal import LOCK_WAIT_S, use_write_ahead_log
 from cluster.errors import StateError
 from cluster.io.storage.files import create_private
-
-_LOCK_WAIT_S = 60
 
 
 class SqliteFile:
@@ -23,26 +21,14 @@ class SqliteFile:
         """Open or create the file. Raise sqlite3.Error on failure."""
         self.file, self._is_writing = file, False
         create_private(file)
-        self._db = sqlite3.connect(file, timeout=_LOCK_WAIT_S, isolation_level=None)
+        self._db = sqlite3.connect(file, timeout=LOCK_WAIT_S, isolation_level=None)
         try:
             self._db.execute("PRAGMA trusted_schema = OFF")
-            self._use_write_ahead_log()
+            use_write_ahead_log(self._db)
             self._db.execute("PRAGMA synchronous = FULL")
         except sqlite3.Error:
             self._db.close()
             raise
-
-    def _use_write_ahead_log(self) -> None:
-        """Switch the journal mode. SQLite does not wait by itself for another process that does the same."""
-        end = time.monotonic() + _LOCK_WAIT_S
-        while True:
-            try:
-                self._db.execute("PRAGMA journal_mode = WAL")
-                return
-            except sqlite3.OperationalError as error:
-                if error.sqlite_errorcode != sqlite3.SQLITE_BUSY or time.monotonic() > end:
-                    raise
-                time.sleep(0.01)
 
     def close(self) -> None:
         """Close the database. Closing twice is harmless."""
