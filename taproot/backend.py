@@ -1,4 +1,4 @@
-"""Start-up check that btclib does its curve arithmetic in C.
+"""Prepares btclib at start-up, and checks that it does its curve arithmetic in C.
 
 btclib silently falls back to pure Python, a thousand times slower, if its bindings are missing or disabled by
 the environment variable ECC_NO_LIBSECP256K1. A signer must refuse to start instead.
@@ -32,6 +32,12 @@ def require_c_backend() -> None:
         raise BackendMissing(f"a C back end does not work: {fault}") from fault
     if not curves.is_libsecp256k1_serving() or generator.hex() != _GENERATOR:
         raise BackendMissing("a C back end gives a wrong answer: reinstall btclib-secp256k1 and wallycore")
+
+
+def prepare_for_threads() -> None:
+    """Import the packages that others load on first use. Python can fail if two threads begin that at once."""
+    from btclib import script, tx  # noqa: F401
+    from btclib_wallet import bip32, descriptors, psbt  # noqa: F401
 
 
 _GENERATOR = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798"

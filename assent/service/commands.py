@@ -20,6 +20,7 @@ from assent.service.service_socket import ServiceSocket
 from assent.service.serving import serve
 from cluster.process.hardening import conceal_process
 from cluster.process.ownership import ownership_fault
+from taproot.backend import prepare_for_threads
 
 __all__ = ["run"]
 
@@ -43,6 +44,7 @@ def run(arguments: Sequence[str]) -> int:
         if (fault := ownership_fault()) is not None:
             raise ConfigError(fault, code="package-conflict")
         conceal_process()
+        prepare_for_threads()
         _serve(_parser().parse_args(arguments[1:]))
     except ClusterError as error:
         print(f"assent: {error}", file=sys.stderr)

@@ -20,6 +20,7 @@ from assent._device.phone.page_files import page_folder
 from assent._device.shipped import shipped
 from assent.ui.access import Access
 from cluster.errors import ConfigError, StateError
+from taproot.backend import prepare_for_threads
 
 __all__ = ["MAX_BODY_BYTES", "Act", "DashboardServer", "page_files"]
 
@@ -85,6 +86,7 @@ class DashboardServer(socketserver.ThreadingTCPServer):
     ) -> None:
         """Start listening on `port`, or on a free one if it is 0. Raise StateError if that fails."""
         self.files, self.act, self.on_opened, self.access = files, act, on_opened, Access()
+        prepare_for_threads()
         self._room = threading.BoundedSemaphore(_MOST_CONNECTIONS)
         try:
             super().__init__(("127.0.0.1", port), _Handler)
