@@ -6,6 +6,7 @@ from typing import ClassVar
 
 from msgspec import Struct
 
+from assent._client.bugs import describe_bug
 from assent._client.keeping import NotKept
 from assent._client.store_gate import public_text
 from assent.events import Event, Level
@@ -85,10 +86,10 @@ class RequestFailed(Event, frozen=True):
 
     @classmethod
     def of(cls, error: BaseException) -> RequestFailed:
-        """Describe an exception. The text of an unexpected one may hold a secret, so only its type is kept."""
+        """Describe an exception. The text of an unexpected one may hold a secret, so it is left out."""
         if isinstance(error, ClusterError):
             return cls(error.code, str(error))
-        return cls("bug", f"unexpected {type(error).__name__}; please report it")
+        return cls("bug", describe_bug(error))
 
     def describe(self) -> str:
         """Return why the request failed."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
+from assent._client.bugs import describe_bug
 from assent.events import Event, Level
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 from cluster.errors import ClusterError
@@ -115,10 +116,10 @@ class ServiceTrouble(Event, frozen=True):
 
     @classmethod
     def of(cls, subject: str, error: Exception) -> ServiceTrouble:
-        """Describe an exception. The text of an unexpected one may hold a secret, so only its type is kept."""
+        """Describe an exception. The text of an unexpected one may hold a secret, so it is left out."""
         if isinstance(error, ClusterError):
             return cls(subject, error.code, str(error))
-        return cls(subject, "bug", f"unexpected {type(error).__name__}; please report it")
+        return cls(subject, "bug", describe_bug(error))
 
     def describe(self) -> str:
         """Return what failed and why."""

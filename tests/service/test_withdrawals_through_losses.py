@@ -239,7 +239,9 @@ class Day:
         for file in filter(Path.is_file, self.company.root.rglob("*")):
             with suppress(FileNotFoundError):
                 self._check_secret(content := file.read_bytes(), file)
-                assert file.suffix != ".log" or b"(bug)" not in content, file
+                if file.suffix == ".log":
+                    bugs = [line for line in content.splitlines() if b"(bug)" in line]
+                    assert not bugs, f"{file}: {bugs}"
 
     def _check_secret(self, content: bytes, where: object) -> None:
         for role in ("client", "node"):
