@@ -28,7 +28,6 @@ from assent.ui.own_service import OwnService
 from assent.ui.passphrase import Passphrases
 from assent.ui.payees import Payees
 from assent.ui.paying import Paying
-from assent.ui.policies import policy_facts
 from assent.ui.proposing import Proposing
 from assent.ui.seats import ClientSeat, Facts, Seat, not_allowed
 from assent.ui.services import NodeRelay, Service
@@ -36,6 +35,7 @@ from assent.ui.treasurer import Treasurer
 from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError, ConfigError
 from cluster.features.phone.device import wallet_acts
+from cluster.features.phone.device.policy_facts import policy_facts
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened

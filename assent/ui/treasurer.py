@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from assent._calls import UnlockedKeys
 from assent._client.approver import approver
 from assent._client.approver.calling import await_answer, start_call
-from assent._client.approver.policies import NodePolicies, read_policies
+from assent._client.approver.policies import read_policies
 from assent._client.cluster_status import node_report
 from assent._client.freezes import freeze_as_approver
 from assent._device.members.voters import ApproverVoter
@@ -30,6 +30,7 @@ from cluster.admin import requests
 from cluster.admin.answered import Answered
 from cluster.admin.facts import called
 from cluster.admin.member_views import members_shown
+from cluster.admin.node_policies import NodePolicies
 from cluster.admin.overruled import own_view
 from cluster.admin.refusals import OwnView
 from cluster.devices.service_call import ServiceCall

@@ -4,8 +4,8 @@ from profiles.shipped import texts
 from ui.test_bookkeeping import look
 from ui.test_overview import act, pytestmark, served  # noqa: F401
 
-from assent._client.approver.policies import NodePolicies, NodePolicy, NotShown
-from assent.ui.policies import policy_facts
+from cluster.admin.node_policies import NodePolicies, NodePolicy, NotShown
+from cluster.features.phone.device.policy_facts import policy_facts
 
 
 def test_each_nodes_rules_and_payees_are_shown_under_its_name():

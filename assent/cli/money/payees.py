@@ -6,8 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import click
 
-from assent._client.approver.policies import NotShown, read_policies
-from assent._client.policy_payees import NamedProfile, PolicyPayee, policy_payees, readable_profiles
+from assent._client.approver.policies import read_policies
 from assent._client.relayed.connection import ServiceConnection
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
@@ -17,6 +16,8 @@ from assent.cli.money.options import is_approver, is_relayed, wallet_option, wat
 from assent.cli.policy.at_approver import warn_of_gaps
 from assent.events import Level
 from assent.phone.lists import payee_names
+from cluster.admin.node_policies import NotShown
+from cluster.admin.policy_payees import NamedProfile, PolicyPayee, policy_payees, readable_profiles
 from cluster.errors import PeerError, Refused, StateError, one_line
 from cluster.process.config import read_config
 from cluster.protocol.requests.list_payloads import GetNames, NamesShown

@@ -6,16 +6,15 @@ from collections.abc import Sequence
 
 from msgspec import to_builtins
 
-from assent._client.approver.policies import NodePolicies, NodePolicy
-from assent._client.policy_payees import policy_payees, readable_profiles
-from assent.ui.seats import Facts
+from cluster.admin.node_policies import NodePolicies, NodePolicy
+from cluster.admin.policy_payees import policy_payees, readable_profiles
 from cluster.errors import one_line
 from policy.explaining.prose import explain_profile
 
 __all__ = ["policy_facts"]
 
 
-def policy_facts(shown: NodePolicies) -> Facts:
+def policy_facts(shown: NodePolicies) -> dict[str, object]:
     """Return the reply to the act `node-policies`."""
     return {
         "threshold": shown.threshold,
@@ -25,7 +24,7 @@ def policy_facts(shown: NodePolicies) -> Facts:
     }
 
 
-def _group(group: Sequence[NodePolicy]) -> Facts:
+def _group(group: Sequence[NodePolicy]) -> dict[str, object]:
     first = group[0]
     sentences = () if first.profile is None else explain_profile(first.profile)
     return {

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from assent._client.approver.policies import NodePolicies
+from cluster.admin.node_policies import NodePolicies
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from policy.profile.profile import Profile
 
