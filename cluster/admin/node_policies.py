@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from contextlib import suppress
 from functools import lru_cache
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from cluster.devices.policy_search import PolicySearch
 from cluster.errors import PeerError, Refused, StateError
 from cluster.io.settings.files import profile_of_texts
-from cluster.protocol.requests.policy_answers import ActivePolicy
+from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.profile import Profile
 
@@ -38,6 +39,11 @@ class NodePolicy(Struct, frozen=True):
     base: str | None
 
     @property
+    def whole_text(self) -> str:
+        """The text, followed by that of the base."""
+        return f"{self.text}\n{self.base or ''}"
+
+    @property
     def profile(self) -> Profile | None:
         """The parsed policy, without the content of its payee files."""
         return _parsed(self.text, self.base or "")
@@ -60,6 +66,14 @@ class NodePolicies(Struct, frozen=True):
     threshold: int
     policies: tuple[NodePolicy, ...]
     missing: tuple[NotShown, ...]
+
+    def with_digests(self) -> NodePolicies:
+        """Parse the policies, and return a copy in which each readable one has its digest."""
+        policies = (
+            policy if (profile := policy.profile) is None else replace(policy, digest=profile.digest.hex())
+            for policy in self.policies
+        )
+        return replace(self, policies=tuple(policies))
 
     def groups(self) -> list[list[NodePolicy]]:
         """Group the policies that have exactly the same texts."""
@@ -88,20 +102,20 @@ class NodePolicies(Struct, frozen=True):
         return ", ".join(entry.node for entry in self.missing if entry.reason == reason)
 
 
-def collect_policies(wallet: Wallet, answers: Iterable[tuple[str, ActivePolicy | None]]) -> NodePolicies:
-    """Sort the nodes' answers into policies and gaps."""
+def collect_policies(wallet: Wallet, roster: Roster, search: PolicySearch) -> NodePolicies:
+    """Sort the nodes' answers into policies and gaps. Nothing is parsed, so the digests are None."""
     policies = []
     missing = []
-    for node, answer in answers:
+    for key in search.nodes:
+        node = roster.name_of(key)
+        answer = search.answers.get(key)
         if answer is None:
             missing.append(NotShown(node, "no-answer"))
         elif answer.state != "shown":
             missing.append(NotShown(node, answer.state))
         else:
-            profile = _parsed(answer.text, answer.base)
-            digest = None if profile is None else profile.digest.hex()
             base = answer.base or None
-            policies.append(NodePolicy(node, answer.version, digest, answer.since_ms, answer.text, base))
+            policies.append(NodePolicy(node, answer.version, None, answer.since_ms, answer.text, base))
     return NodePolicies(wallet.charter.name, wallet.charter.t, tuple(policies), tuple(missing))
 
 

@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from msgspec import Struct
 
 from cluster.admin.node_policies import NodePolicies
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.destinations_shown import DestinationShown
 from policy.profile.profile import Profile
 
-__all__ = ["NamedProfile", "PayeeUse", "PolicyPayee", "policy_payees", "readable_profiles"]
+__all__ = [
+    "NamedProfile",
+    "PayeeUse",
+    "PolicyPayee",
+    "merge_payees",
+    "payees_in",
+    "policy_payees",
+    "readable_profiles",
+]
 
 
 class NamedProfile(NamedTuple):
@@ -41,17 +50,27 @@ class PolicyPayee(Struct, frozen=True):
 def readable_profiles(shown: NodePolicies) -> list[NamedProfile]:
     """Return the policies that this release can parse."""
     return [
-        NamedProfile(policy.node, profile, f"{policy.text}\n{policy.base or ''}")
+        NamedProfile(policy.node, profile, policy.whole_text)
         for policy in shown.policies
         if (profile := policy.profile) is not None
     ]
 
 
 def policy_payees(profiles: Iterable[NamedProfile]) -> list[PolicyPayee]:
+    """Return the destinations of all the policies, each once."""
+    return merge_payees((node, payees_in(profile, text)) for node, profile, text in profiles)
+
+
+def payees_in(profile: Profile, text: str) -> Iterator[DestinationShown]:
+    """Yield the destinations of one policy, named by the comments in its `text`."""
+    return ChangedDestinations(None, profile, new_text=text).without_keywords()
+
+
+def merge_payees(by_node: Iterable[tuple[str, Iterable[DestinationShown]]]) -> list[PolicyPayee]:
     """Return each destination once. Nodes share an entry of `uses` only if they name it in the same way."""
     by_payee = defaultdict[str, dict[tuple[str, tuple[str, ...]], list[str]]](dict)
-    for node, profile, text in profiles:
-        for payee in ChangedDestinations(None, profile, new_text=text).without_keywords():
+    for node, payees in by_node:
+        for payee in payees:
             use = (payee.unverified_name or "", tuple(payee.now_in))
             by_payee[payee.to].setdefault(use, []).append(node)
     return [

@@ -34,6 +34,19 @@ def joined(devices, phone):
     phone.reads("holds no key share")
 
 
+def reads_the_rules(devices, phone, looked):
+    phone.press("Settings")
+    phone.press("Rules")
+    phone.reads("Payees in the rules")
+    for name in ("home", "office"):
+        digest = Node(root_of(devices, name)).policies()[0].digest
+        assert name + digest[:16] in "".join(phone.text.split())
+    looked(phone, "treasurer-rules")
+    for view in ("settings", "home"):
+        phone.press("Back")
+        phone.at(view)
+
+
 def consents_to_a_file(devices, phone, folder):
     """The phone's own Python reads a payee file in the encodings that spreadsheets write."""
     node, file, profile = Node(root_of(devices, "office")), folder / "staff.csv", folder / "policy.yaml"
@@ -59,6 +72,7 @@ def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looke
             joined(devices, phone)
             phone.faults()  # the gateway was briefly down after pairing
             looked(phone, "treasurer-home")
+            reads_the_rules(devices, phone, looked)
             wallet = known_wallet(root_of(devices, "home").beside("client"), "").wallet
 
             def asked(label):

@@ -26,6 +26,4 @@ def read_policies(
                 break
     finally:
         person.policy_search = None
-    return collect_policies(
-        wallet, ((person.roster.name_of(key), search.answers.get(key)) for key in search.nodes)
-    )
+    return collect_policies(wallet, person.roster, search).with_digests()

@@ -2,6 +2,7 @@
 import { App } from "../app.mjs";
 import { button, command, el, isActing, show } from "../dom.mjs";
 import { t } from "../text.mjs";
+import { nodeRules } from "../views/node-rules.mjs";
 import { SETTINGS_VIEWS } from "../views/settings-views.mjs";
 import { WALLET_VIEWS } from "../views/wallet-views.mjs";
 import { firstDevice } from "../words.mjs";
@@ -13,7 +14,6 @@ import { history } from "./history.mjs";
 import { Link } from "./link.mjs";
 import { drawNavigation, waitForAction } from "./navigation.mjs";
 import { checkPayee, newPayee, payeeProposed } from "./new-payee.mjs";
-import { nodeRules } from "./node-rules.mjs";
 import { overview } from "./overview.mjs";
 import { askPassphrase } from "./passphrase.mjs";
 import { payees } from "./payees.mjs";

@@ -1,10 +1,11 @@
 // The known payees: their names, whole addresses, and what this device's rules say of them.
 import { address, button, card, command, el, field, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
+import { matchesQuery, nodePolicies } from "../views/node-rules.mjs";
 import { standing } from "../views/payee-proposal.mjs";
 import { firstDevice, grouped, moment, quoted, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
-import { nodePolicies, policyPayeesCard } from "./node-rules.mjs";
+import { policyPayeesCard } from "./policy-payees.mjs";
 import { table } from "./table.mjs";
 
 const TONES = { listed: "good", blocked: "bad", "": "off" };
@@ -66,7 +67,7 @@ function whoAdds(app, { can_propose: canPropose, fault }) {
 
 let query = "";
 
-const matches = (one) => query.toLowerCase().split(/\s+/).every((word) => `${one.name} ${one.to}`.toLowerCase().includes(word));
+const matches = (one) => matchesQuery(query, `${one.name} ${one.to}`);
 
 export async function payees(app) {
   const fault = fetchNames(app, 15_000), found = await app.phone.act("payee-list", { wallet: app.wallet });
@@ -83,7 +84,7 @@ export async function payees(app) {
       (found.payees.length > 8 || policies.found?.payees?.length > 8 || query) && el("div", { role: "search" }, field("payee-query", t("desk.history.search"), "", { type: "search", value: query, oninput: search, onkeydown: (event) => event.stopPropagation() })),
       card(el("h2", {}, t("desk.payees.known")), shown.length ? listing(app, shown) : el("p", { class: "empty" }, t(empty))),
       found.left_out > 0 && el("small", {}, t("desk.payees.left-out", { number: grouped(found.left_out), first: firstDevice() })),
-      policies && policyPayeesCard(policies, matches),
+      policies && policyPayeesCard(policies, query),
       whoAdds(app, open),
       whoSends(app),
     ],

@@ -6,6 +6,7 @@ import { newGrant, reviewGrant } from "./grants.mjs";
 import { editLimits, limits } from "./limits.mjs";
 import { members, suspend } from "./members.mjs";
 import { membership } from "./membership.mjs";
+import { rulesAndPayees } from "./node-rules.mjs";
 import { change, policy, reviewRules } from "./policy.mjs";
 import { proposal } from "./proposal.mjs";
 import { frozen, safety } from "./safety.mjs";
@@ -14,5 +15,5 @@ import { signed } from "./signed.mjs";
 
 export const SETTINGS_VIEWS = {
   backup, bring, carried, change, codes, devices, frozen, limits, members, membership, policy, proposal, safety, shares, signed, suspend, whither,
-  "edit-limits": editLimits, "new-grant": newGrant, "review-grant": reviewGrant, "review-rules": reviewRules,
+  "edit-limits": editLimits, "new-grant": newGrant, "review-grant": reviewGrant, "review-rules": reviewRules, "rules-and-payees": rulesAndPayees,
 };

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import partial
+from functools import cached_property, partial
+from typing import TYPE_CHECKING
 
 from cluster.admin.answered import Answered
-from cluster.admin.facts import all_called
+from cluster.admin.facts import all_called, called
 from cluster.admin.request_details import approvals_at_approver
 from cluster.admin.request_fields import text_of
 from cluster.admin.requests import Decide, FreezeWallet
@@ -28,6 +29,9 @@ from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.wallet import Wallet
 from policy.reading.alarms import MAX_FREEZE_MS
+
+if TYPE_CHECKING:
+    from cluster.features.phone.device.person_policies import PolicyReader
 
 __all__ = ["PhonePerson"]
 
@@ -152,6 +156,16 @@ class PhonePerson:
                 "an approver's device does not support this command, because it has no key share and no policy"
             )
         return reply
+
+    async def node_policies(self, wallet: str) -> dict[str, object]:
+        """Ask a wallet's nodes for their policies, and return these with their payees."""
+        return await self._policy_reader.read(called(wallet, self.wallets))
+
+    @cached_property
+    def _policy_reader(self) -> PolicyReader:
+        from cluster.features.phone.device.person_policies import PolicyReader
+
+        return PolicyReader(lambda: self.person, self.running, self._world)
 
     @property
     def _views(self) -> ApproverViews:

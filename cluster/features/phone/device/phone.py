@@ -211,6 +211,13 @@ class Phone(PhoneSetup):
             return {"upgrades": []}
         return {"upgrades": offered_upgrades(running.node, wallet, self._ready)}
 
+    async def node_policies(self, wallet: str) -> Facts:
+        """Return the policy of each of a wallet's nodes, which only an approver may read."""
+        running = self._need_running()
+        if not isinstance(running, PhonePerson):
+            raise UsageError("nodes show their policies only to approvers; use an approver's device")
+        return await running.node_policies(wallet)
+
     async def move(self, link: str, secret: bytes) -> Facts:
         """Switch to the coordinator address in `link`. The passkey is required, as backups will be uploaded there.
 

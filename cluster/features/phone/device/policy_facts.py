@@ -1,40 +1,63 @@
-"""The nodes' policies and their payees, as an approver's dashboard shows them."""
+"""The nodes' policies and their payees, as an approver's phone or dashboard shows them."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec import to_builtins
+from msgspec import Struct, to_builtins
 
 from cluster.admin.node_policies import NodePolicies, NodePolicy
-from cluster.admin.policy_payees import policy_payees, readable_profiles
+from cluster.admin.policy_payees import merge_payees, payees_in
 from cluster.errors import one_line
-from policy.explaining.prose import explain_profile
+from cluster.protocol.requests.destinations_shown import DestinationShown
+from policy.explaining.prose import Sentence, explain_profile
 
-__all__ = ["policy_facts"]
+__all__ = ["Explanation", "explain_policy", "policy_facts"]
 
 
-def policy_facts(shown: NodePolicies) -> dict[str, object]:
-    """Return the reply to the act `node-policies`."""
+class Explanation(Struct, frozen=True):
+    """What a policy's texts mean. Without a `digest`, they are invalid or too large."""
+
+    digest: str | None = None
+    sentences: tuple[Sentence, ...] = ()
+    payees: tuple[DestinationShown, ...] = ()
+    is_too_large: bool = False
+
+
+def explain_policy(policy: NodePolicy) -> Explanation:
+    """Parse a policy, and return its rules in sentences and its payees."""
+    if (profile := policy.profile) is None:
+        return Explanation()
+    payees = tuple(payees_in(profile, policy.whole_text))
+    return Explanation(profile.digest.hex(), explain_profile(profile), payees)
+
+
+def policy_facts(shown: NodePolicies, explanations: Sequence[Explanation] | None = None) -> dict[str, object]:
+    """Return the reply to the act `node-policies`. `explanations`, if given, has one for each of the groups."""
+    groups = shown.groups()
+    if explanations is None:
+        explanations = [explain_policy(group[0]) for group in groups]
+    explained = list(zip(groups, explanations, strict=True))
+    payees = {policy.node: explanation.payees for group, explanation in explained for policy in group}
     return {
         "threshold": shown.threshold,
-        "groups": [_group(group) for group in shown.groups()],
+        "groups": [_group(group, explanation) for group, explanation in explained],
         "missing": to_builtins(shown.missing),
-        "payees": to_builtins(policy_payees(readable_profiles(shown))),
+        "payees": to_builtins(merge_payees((policy.node, payees[policy.node]) for policy in shown.policies)),
     }
 
 
-def _group(group: Sequence[NodePolicy]) -> dict[str, object]:
-    first = group[0]
-    sentences = () if first.profile is None else explain_profile(first.profile)
+def _group(group: Sequence[NodePolicy], explanation: Explanation) -> dict[str, object]:
+    sentences = explanation.sentences
     return {
         "nodes": [policy.node for policy in group],
-        "digest": first.digest,
+        "digest": explanation.digest,
+        "is_too_large": explanation.is_too_large,
         "sentences": [{"part": sentence.part, "text": one_line(sentence.text)} for sentence in sentences],
-        "text": _escaped(first.text),
-        "base": _escaped(first.base or ""),
+        "text": "" if explanation.is_too_large else _escaped(group[0].text),
+        "base": "" if explanation.is_too_large else _escaped(group[0].base or ""),
     }
 
 
 def _escaped(text: str) -> str:
-    return "\n".join(map(one_line, text.splitlines()))
+    return "\n".join(line if line.isprintable() else one_line(line) for line in text.splitlines())

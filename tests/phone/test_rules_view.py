@@ -1,0 +1,42 @@
+"""A treasurer's view of the nodes' rules on a phone, with a fixed reply in place of the nodes."""
+
+import pytest
+from worlds.suppliers import COMPANY, address
+
+from cluster.admin.node_policies import NodePolicies, NodePolicy, NotShown
+from cluster.features.phone.device.policy_cost import MAX_TEXT_CHARS, explain_within_limits
+from cluster.features.phone.device.policy_facts import policy_facts
+
+pytestmark = pytest.mark.slow
+
+MARKUP = "<img src=x onerror=window.hit=1>"
+
+
+def test_gaps_are_named_markup_stays_text_and_offline_rules_are_marked(handler, looked):
+    names = [MARKUP, "W" * 60, *(f"Shop {letter}" for letter in "ABCDEFG")]
+    payees = "".join(f"    - {address(n)}  # {name}\n" for n, name in enumerate(names, 1))
+    texts = {"home": COMPANY.replace("    - own\n", payees, 1), "shop": MARKUP, "audit": "#" * MAX_TEXT_CHARS}
+    policies = tuple(NodePolicy(node, 1, None, 0, text, None) for node, text in texts.items())
+    shown = NodePolicies(
+        "savings", 3, policies, (NotShown("cold", "no-answer"), NotShown("office", "refused"))
+    )
+    reply = policy_facts(shown, [*map(explain_within_limits, policies)])
+    at = handler()
+    phone = at.phone
+    at.worker.acts["node-policies"] = lambda wallet: reply
+    at.opens("rules-and-payees", wallet="savings")
+    for text in (
+        "cold did not answer",
+        "office has suspended you",
+        "shop are invalid",
+        "audit are too large",
+    ):
+        phone.reads(text)
+    assert MARKUP in phone.text and not phone.run("document.querySelectorAll('main img').length")
+    looked(phone, "rules-with-gaps")
+    phone.type("Search by name or address", "nobody")
+    phone.reads("No address in the rules matches")
+    at.worker.events.put({"event": "line", "up": False})
+    phone.reads("These rules may be out of date")
+    phone.run("document.querySelectorAll('details').forEach((fold) => { fold.open = true; })")
+    assert "Rules of home" in phone.text and phone.misfits() == []
