@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -25,6 +26,8 @@ from cluster.protocol.requests.subject import Subject
 
 __all__ = ["ServiceSigner"]
 
+_NEXT_KEY_PAUSE_S = 300.0
+
 
 @dataclass(slots=True)
 class ServiceSigner:
@@ -33,8 +36,8 @@ class ServiceSigner:
     wallet: SyncedWallet
     requests: OpenRequests
     _gathered: list[RequestToSend] | None = None
-    _for_next_key: set[bytes] = field(default_factory=set)
-    """The txids that are requested again only after a restart, which a change of the client's key includes."""
+    _paused_until: dict[bytes, float] = field(default_factory=dict)
+    """When each txid that waits for the client's next key is requested again, as that change may be given up."""
 
     @contextmanager
     def gathering(self) -> Iterator[None]:
@@ -73,7 +76,7 @@ class ServiceSigner:
         if news.error is not None:
             self.requests.forget([request_id])
             if awaits_next_key(ledger, payment, news.error):
-                self._for_next_key.add(attempt.txid)
+                self._paused_until[attempt.txid] = time.monotonic() + _NEXT_KEY_PAUSE_S
             raise without_unproven_refusal(news.error)
 
     def store_news(self, attempts: Sequence[tuple[Payment, Attempt]]) -> set[bytes]:
@@ -110,10 +113,11 @@ class ServiceSigner:
                     self.wallet.ledger.index.add_last_answers(request_id, news[request_id].last_answers)
             self.wallet.ledger.record_facts()
             self.requests.forget(unwanted)
+        self._paused_until = {txid: at for txid, at in self._paused_until.items() if time.monotonic() < at}
         return [
             (p, attempt)
             for p, attempt in unsigned
-            if attempt.txid not in self._for_next_key
+            if attempt.txid not in self._paused_until
             and _is_new(news.get(self._request_id(attempt)), attempt)
         ]
 

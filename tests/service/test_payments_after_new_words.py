@@ -1,5 +1,6 @@
 """Open payments go on after the client has changed its key. Another party's key stands in for the old one."""
 
+import os
 from contextlib import contextmanager
 from dataclasses import replace
 
@@ -156,9 +157,11 @@ def suspend_client(pocket):
         pocket.world.answer(name, Suspend(pocket.world.seats["client"].identity.public))
 
 
-def plan_next_key(pocket):
+def plan_next_key(pocket, days_ago=0):
     (place := pocket.datadir.beside(NEXT_KEY)).create()
     place.seed_file.touch()
+    at_s = pocket.world.now.wall_ms / 1000 - days_ago * 86_400
+    os.utime(place.seed_file, (at_s, at_s))
 
 
 def test_a_payment_outlasts_the_suspension_of_a_key_that_is_being_replaced(pocket):
@@ -184,3 +187,24 @@ def test_a_rejection_or_a_suspension_without_a_next_key_ends_a_payment(pocket, i
         pocket.answer(pocket.questions()[0], yes=False)
     suspend_client(pocket)
     assert pocket(*PAY, fails=4)["error"]["code"] == "refused-by-nodes"
+
+
+def test_a_payment_goes_on_without_a_restart_when_the_change_of_key_is_given_up(pocket):
+    pocket(*PAY, fails=5)
+    plan_next_key(pocket, days_ago=14)
+    suspend_client(pocket)
+    with pocket.serving():
+        assert pocket.serve(10, lambda: "member-pending" in pocket.troubles())
+        for name in ("node0", "node1"):
+            pocket.world.node(name).judge.suspensions.keys.clear()
+        assert not pocket.questions()
+        pocket.skip(hours=0.1)
+        assert pocket.serve(20, pocket.questions)
+
+
+def test_a_next_key_from_long_ago_keeps_no_payment_open(pocket):
+    pocket(*PAY, fails=5)
+    plan_next_key(pocket, days_ago=22)
+    suspend_client(pocket)
+    with pocket.serving():
+        assert pocket.serve(10, lambda: pocket.info("rent").status == "failed")

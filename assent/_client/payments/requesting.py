@@ -45,6 +45,9 @@ __all__ = [
     "without_unproven_refusal",
 ]
 
+_NEXT_KEY_LIFE_S = 21 * 86_400
+"""A week more than the ready policies' longest delay. The seed of a change that was given up stays on disk."""
+
 _FIRST_VERDICTS_S = 15
 """How long the nodes get for their first verdicts, even if the caller does not want to wait."""
 
@@ -189,9 +192,13 @@ def without_unproven_refusal(error: ClusterError) -> ClusterError:
 
 def awaits_next_key(ledger: Ledger, payment: Payment, error: ClusterError) -> bool:
     """Return True if a refused payment stays open, since approving the client's next key suspends its present one."""
-    if SENDER_REFUSED not in error.facts or payment.record.kind is PaymentKind.RESCUE:
+    if ledger.party is None or SENDER_REFUSED not in error.facts or payment.record.kind is PaymentKind.RESCUE:
         return False
-    return ledger.party is not None and ledger.party.datadir.beside(NEXT_KEY).seed_file.exists()
+    try:
+        proposed_s = ledger.party.datadir.beside(NEXT_KEY).seed_file.stat().st_mtime
+    except OSError:
+        return False
+    return ledger.now_ms() / 1000 - proposed_s < _NEXT_KEY_LIFE_S
 
 
 def store_verdicts(
