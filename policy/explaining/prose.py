@@ -19,6 +19,7 @@ from policy.explaining.prose_words import (
 )
 from policy.profile.actions import Action, Ask
 from policy.profile.change_rule import ANY_NODE, ChangeRule
+from policy.profile.payee_lists import missing_list
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.profile.setting import SETTINGS
 from policy.profile.values import INVOICES, Destinations
@@ -88,20 +89,28 @@ def _about(profile: Profile) -> list[Sentence]:
             Sentence("About", profile.chain.line, text) for text in _oracles(profile, profile.chain)
         ]
     for name, destinations in sorted(profile.lists.items()):
-        nodes = sum(bool(node_of(script)) for script in destinations.scripts)
-        offers = sum(bool(offer_of(script)) for script in destinations.scripts)
-        count = len(destinations.scripts) - nodes - offers - (INVOICES in destinations.scripts)
-        own = " and this wallet" if destinations.own else ""
-        entries = "1 address" if count == 1 else f"{count:_} addresses"
-        entries += f" and {counted(nodes, 'Lightning node')}" if nodes else ""
-        entries += f" and {counted(offers, 'offer')}" if offers else ""
-        entries += " and every Lightning invoice" if INVOICES in destinations.scripts else ""
-        entries = "the payees of a file that is not available" if destinations.missing else entries
-        sentences.append(Sentence("About", 0, f"The list `{name}` holds {entries}{own}."))
+        sentences.append(Sentence("About", 0, f"The list `{name}` holds {_entries(destinations)}."))
     rules = (clause.value for tier in profile.tiers for clause in tier.clauses)
     if any(isinstance(to, Destinations) and any(map(offer_of, to.scripts)) for to in rules):
         sentences.append(Sentence("About", 0, OFFER_PROVES))
     return sentences
+
+
+def _entries(destinations: Destinations) -> str:
+    scripts = destinations.scripts - {missing_list(digest) for digest in destinations.missing}
+    nodes = sum(bool(node_of(script)) for script in scripts)
+    offers = sum(bool(offer_of(script)) for script in scripts)
+    count = len(scripts) - nodes - offers - (INVOICES in scripts)
+    addresses = "1 address" if count == 1 else f"{count:_} addresses"
+    parts = (
+        addresses if count or not destinations.missing else "",
+        counted(nodes, "Lightning node") if nodes else "",
+        counted(offers, "offer") if offers else "",
+        "every Lightning invoice" if INVOICES in scripts else "",
+        "the payees of a file that is not available" if destinations.missing else "",
+        "this wallet" if destinations.own else "",
+    )
+    return " and ".join(filter(None, parts))
 
 
 def _oracles(profile: Profile, rule: OracleRule) -> list[str]:

@@ -196,3 +196,9 @@ def test_the_ready_policies_and_long_lists_are_within_the_limits():
         assert explained(ready.text, ready.base).digest, path
     assert len(explained(listing(*(f"{address(n)}  # Shop {n}" for n in range(1, 1_501)))).payees) == 1_500
     assert explained(listing(descriptor())).payees
+
+
+def test_a_payee_file_does_not_hide_the_other_entries_of_its_list():
+    sentences = explained(listing(ACME, f'"file:p.csv#{"ab" * 32}"')).sentences
+    said = "`suppliers` holds 1 address and the payees of a file that is not available and this wallet."
+    assert any(said in sentence.text for sentence in sentences)
