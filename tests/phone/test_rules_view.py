@@ -10,6 +10,13 @@ from cluster.features.phone.device.policy_facts import policy_facts
 pytestmark = pytest.mark.slow
 
 MARKUP = "<img src=x onerror=window.hit=1>"
+NOTICES_A_DAY_LATER = """import("./views/node-rules.mjs").then(({ gaps, nodePolicies }) => {
+  const { now } = Date, read = nodePolicies({ chores: { every: () => "" } }, "savings");
+  Date.now = () => now() + 86_400_000;
+  const notices = gaps(read);
+  Date.now = now;
+  return notices.map((notice) => notice.textContent).join();
+})"""
 
 
 def test_gaps_are_named_markup_stays_text_and_offline_rules_are_marked(handler, looked):
@@ -36,6 +43,8 @@ def test_gaps_are_named_markup_stays_text_and_offline_rules_are_marked(handler, 
     looked(phone, "rules-with-gaps")
     phone.type("Search by name or address", "nobody")
     phone.reads("No address in the rules matches")
+    assert "out of date" not in phone.text
+    assert "out of date" in phone.run(NOTICES_A_DAY_LATER)
     at.worker.events.put({"event": "line", "up": False})
     phone.reads("These rules may be out of date")
     phone.run("document.querySelectorAll('details').forEach((fold) => { fold.open = true; })")

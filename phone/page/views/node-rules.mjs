@@ -7,6 +7,7 @@ import { ruleParts } from "./policy.mjs";
 import { technical } from "./technical.mjs";
 
 const FEW_PAYEES = 8, MOST_PAYEES = 200;
+const READ_EVERY_MS = 60_000, OLD_AFTER_MS = 90_000;
 
 // The last answer, so that a view never waits for the nodes.
 let last = {};
@@ -14,12 +15,12 @@ let last = {};
 export function nodePolicies(app, wallet = app.wallet) {
   const found = last.wallet === wallet && last;
   if (app.connection === "down" && !app.state.desk) return { found, fault: t("error.first-device-unreachable", { first: firstDevice() }) };
-  const fetch = async () => { last = { ...(await app.phone.act("node-policies", { wallet })), wallet }; };
-  return { found, fault: app.chores.every(found ? 60_000 : 500, `node-policies ${wallet}`, fetch) };
+  const fetch = async () => { last = { ...(await app.phone.act("node-policies", { wallet })), wallet, readAt: Date.now() }; };
+  return { found, fault: app.chores.every(found ? READ_EVERY_MS : 500, `node-policies ${wallet}`, fetch) };
 }
 
 export const gaps = ({ found, fault }) => found && [
-  fault && notice("warn", t("node-rules.old"), " ", fault),
+  (fault || Date.now() - found.readAt > OLD_AFTER_MS) && notice("warn", t("node-rules.old"), " ", fault || t("node-rules.loading")),
   ...found.missing.map(({ node, reason }) => notice("warn", t(`node-rules.missing.${reason}`, { name: visible(node) }))),
   ...found.groups.map(({ nodes, digest, is_too_large: isTooLarge }) =>
     !digest && notice("warn", t(isTooLarge ? "node-rules.too-large" : "node-rules.unreadable", { names: names(nodes) }))),
