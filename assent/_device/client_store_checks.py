@@ -14,7 +14,7 @@ from assent._device.problems import Problem, ProblemCode, Reminder
 from assent._device.service_settings import settings_fault
 from assent.events import Event, Progress
 from cluster.errors import ClusterError
-from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.datadir import NEXT_KEY, DataDir
 from cluster.process.party import Party, opened
 
 __all__ = ["api_reminder", "client_store_problems"]
@@ -37,7 +37,7 @@ def client_store_problems(client: DataDir, progress: Progress) -> Iterator[Probl
     if unsettled_file(client).exists():
         yield from _check_unsettled(client)
     if (store := client_store_of(client)) is not None:
-        yield from _check_store(store, progress)
+        yield from _check_store(client, store, progress)
     if former_stores_file(client).exists():
         yield Reminder(
             ProblemCode.FORMER_STORE_OPEN,
@@ -59,10 +59,14 @@ def _check_unsettled(client: DataDir) -> Iterator[Problem]:
         yield Problem(ProblemCode.STORE_UNSETTLED, text, fix)
 
 
-def _check_store(store: ClientStore, progress: Progress) -> Iterator[Problem]:
+def _check_store(client: DataDir, store: ClientStore, progress: Progress) -> Iterator[Problem]:
     if store.is_replaced:
         fix = "stop it, move the client's folder away, and use `assent client standby` again"
-        yield Problem(ProblemCode.STANDBY_OUTDATED, store.describe(), fix)
+        if client.beside(NEXT_KEY).seed_file.exists():
+            fix = (
+                "keep the client's folder, which has a new key; `assent member list` says what that waits for"
+            )
+        yield Problem(ProblemCode.STANDBY_OUTDATED, "this standby has a former key of the client", fix)
     elif store.is_failing:
         fix = "repair the store, and test it with `assent store check`; the wallet service keeps trying"
         yield Problem(ProblemCode.STORE_FAILING, store.describe(), fix)

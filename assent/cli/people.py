@@ -117,8 +117,8 @@ def _print_reply(
     reply, request_id = "approved" if approve else "refused", view.subject.request_id.hex()
     nodes = sorted(roster.name_of(node) for node in view.acknowledged_nodes())
     text = f"{reply} {request_id}; kept by {', '.join(nodes) or 'no node yet'}"
-    if view.fault:
-        text = f"your reply to {request_id} was not accepted"
+    if view.fault and not nodes:
+        text = f"the coordinator says that it did not accept your reply to {request_id}"
     level = Level.APPROVAL if approve else Level.REFUSAL
     output.give(
         {

@@ -53,7 +53,7 @@ class ClientStore(Struct, frozen=True):
 
     def _state(self) -> str:
         if self.is_replaced:
-            return "ATTENTION: this standby has a former key of the client; prepare it anew"
+            return "ATTENTION: this standby has a former key of the client; see `assent doctor`"
         if self.role == "standby":
             return f"this is a standby; the last known writer is {self.writer or 'another computer'}"
         if self.role == "behind":

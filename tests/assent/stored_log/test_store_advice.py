@@ -2,6 +2,7 @@
 
 import threading
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from worlds.standbys import Computers
@@ -9,12 +10,15 @@ from worlds.standbys import Computers
 import assent
 from assent._client.client_device import client_device
 from assent._client.payments.request_ids import PaymentRequest
+from assent._client.stored_log.unsettled import Act, ActKind, read_acts, unsettled_lines, write_acts
 from assent._client.stored_log.uploader import Uploader
 from assent._device import doctor
 from assent._device.client_store_checks import client_store_problems
 from assent._device.monitoring import health, readings
+from assent.cli import people
 from assent.events import ignore
 from cluster.errors import Waiting
+from cluster.io.storage.datadir import NEXT_KEY
 
 
 @pytest.fixture
@@ -104,6 +108,30 @@ def test_a_stopped_standby_is_healthy_until_its_key_is_replaced(at, monkeypatch)
     monkeypatch.setattr(readings, "_call", lambda *_: SimpleNamespace(former=former))
     assert [reason.code for reason in health([standby]).reasons] == ["standby-outdated"]
     assert findings(standby) == ["standby-outdated"]
+    assert "folder away" in next(client_store_problems(standby, ignore)).do
+    (place := standby.beside(NEXT_KEY)).create()
+    place.seed_file.touch()
+    assert "keep the client's folder" in next(client_store_problems(standby, ignore)).do
+
+
+def test_no_takeover_is_said_to_repeat_what_a_stolen_key_did(at):
+    at("client", "token", "create", "shop", "--scope", "read")
+    at("branch", *at.hand_over())
+    at("branch", "token", "revoke", "shop", fails="not-writer")
+    standby = at.client("branch")
+    assert "repeats" in unsettled_lines(standby)[0]
+    write_acts(
+        standby, [*read_acts(standby), Act(ActKind.STOP, "the stolen key cancelled", 0, is_applied=True)]
+    )
+    assert "repeats" not in unsettled_lines(standby)[0]
+
+
+@pytest.mark.parametrize(("receipts", "said"), [([], "the coordinator says"), (["home"], "kept by home")])
+def test_a_coordinators_word_does_not_hide_a_nodes_receipt(receipts, said):
+    output = Mock()
+    view = Mock(fault="too-late", acknowledged_nodes=lambda: receipts)
+    people._print_reply(output, Mock(view=view), Mock(name_of=str), Mock(), approve=True)
+    assert said in output.styled.call_args.args[0]
 
 
 def test_a_requests_own_id_is_certain_even_if_only_the_wallet_service_knew_it():
