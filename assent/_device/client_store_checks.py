@@ -64,7 +64,8 @@ def _check_store(client: DataDir, store: ClientStore, progress: Progress) -> Ite
         fix = "stop it, move the client's folder away, and use `assent client standby` again"
         if client.beside(NEXT_KEY).seed_file.exists():
             fix = (
-                "keep the client's folder, which has a new key; `assent member list` says what that waits for"
+                "keep the client's folder, which has a new key, and see `assent member list`; "
+                f"only if the key was changed on another computer, {fix}"
             )
         yield Problem(ProblemCode.STANDBY_OUTDATED, "this standby has a former key of the client", fix)
     elif store.is_failing:

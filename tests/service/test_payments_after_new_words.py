@@ -161,7 +161,8 @@ def plan_next_key(pocket, days_ago=0):
     (place := pocket.datadir.beside(NEXT_KEY)).create()
     place.seed_file.touch()
     at_s = pocket.world.now.wall_ms / 1000 - days_ago * 86_400
-    os.utime(place.seed_file, (at_s, at_s))
+    pocket.datadir.next_key_date_file.touch()
+    os.utime(pocket.datadir.next_key_date_file, (at_s, at_s))
 
 
 def test_a_payment_outlasts_the_suspension_of_a_key_that_is_being_replaced(pocket):

@@ -284,7 +284,7 @@ def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None
     One node is enough for an approval. A rejection needs n - t + 1 nodes, so that the remaining nodes cannot
     reach the threshold t.
     """
-    if view.fault:
+    if view.fault and not (view.is_delivered and view.acknowledged_nodes()):
         default = f"the coordinator did not accept the reply ({view.fault})"
         raise Refused(_REJECTIONS.get(view.fault, default), code="reply-rejected")
     if view.is_delivered:

@@ -25,7 +25,6 @@ from assent.events import Event
 from cluster.devices.asked import ClientRequest, stored_request
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
-from cluster.io.storage.datadir import NEXT_KEY
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.payments import PaymentKind
@@ -195,7 +194,7 @@ def awaits_next_key(ledger: Ledger, payment: Payment, error: ClusterError) -> bo
     if ledger.party is None or SENDER_REFUSED not in error.facts or payment.record.kind is PaymentKind.RESCUE:
         return False
     try:
-        proposed_s = ledger.party.datadir.beside(NEXT_KEY).seed_file.stat().st_mtime
+        proposed_s = ledger.party.datadir.next_key_date_file.stat().st_mtime
     except OSError:
         return False
     return ledger.now_ms() / 1000 - proposed_s < _NEXT_KEY_LIFE_S

@@ -30,9 +30,6 @@ class ActKind(StrEnum):
     HOLD = "hold"
 
 
-_REPEATABLE = (ActKind.STOP, ActKind.REVOCATION, ActKind.FREEZE)
-
-
 class Act(Struct, frozen=True):
     """Something that only a log which was set aside has.
 
@@ -76,12 +73,13 @@ def unsettled_lines(datadir: DataDir) -> list[str]:
     """Return a heading and the first unsettled acts, or nothing if there are none."""
     if not (acts := [act for act in read_acts(datadir) if not act.is_settled]):
         return []
-    advice = "Settle it"
-    if all(act.record is not None for act in acts if act.kind in _REPEATABLE):
-        advice = "A takeover here repeats the stops, revocations and freezes. Settle all else"
     return [
-        f"the store's log lacked what this computer did. {advice} at the writer, "
+        "the store's log lacked what this computer did; settle it at the writer, "
         "and run `assent store unsettled --clear`:",
-        *(f"  {act.text}" for act in acts[:_SHOWN]),
+        *(f"  {act.text}{_remark(act)}" for act in acts[:_SHOWN]),
         *([f"  and {len(acts) - _SHOWN:,} more"] if len(acts) > _SHOWN else []),
     ]
+
+
+def _remark(act: Act) -> str:
+    return " (a takeover here repeats this)" if act.record is not None else ""

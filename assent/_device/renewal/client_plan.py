@@ -66,6 +66,7 @@ def plan_seed(client: DataDir, seed: Seed, passphrase: bytes, stolen_ms: int | N
     cost = cost_of(read_private(client.seed_file), purpose="seed")
     write_private(place.seed_file, seal_seed(seed, passphrase, cost))
     plan = KeyPlan(keys.identity().public, keys.transport().public, stolen_ms)
+    client.next_key_date_file.touch(0o600)
     write_plan(client, plan)
     return plan
 

@@ -75,6 +75,7 @@ def renew_client(call: Call, client: DataDir, stolen_ms: int | None, spares: Seq
         plan = _plan(call, client, stolen_ms)
     else:
         call.keep_passphrase(client).wipe()
+        client.next_key_date_file.touch(0o600)
     if admitting_board(client, plan, call.passphrase.kept[0]) is not None:
         _change_over(call, client, plan)
         return

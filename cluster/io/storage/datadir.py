@@ -158,6 +158,11 @@ class DataDir:
         return self.path / "new-coordinator"
 
     @property
+    def next_key_date_file(self) -> Path:
+        """An empty file whose time says when the owner last asked for the client's next key."""
+        return self.beside(NEXT_KEY).path / "proposed"
+
+    @property
     def store_role_file(self) -> Path:
         """The file that says whether a client with a state store is the writer or a standby."""
         return self.path / "state-store.role"

@@ -1,6 +1,7 @@
 """Commands and checks say what has been done without the store, and what the owner has left to do."""
 
 import threading
+from contextlib import nullcontext
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -8,6 +9,7 @@ import pytest
 from worlds.standbys import Computers
 
 import assent
+from assent._client.approver.approver import check_delivered
 from assent._client.client_device import client_device
 from assent._client.payments.request_ids import PaymentRequest
 from assent._client.stored_log.unsettled import Act, ActKind, read_acts, unsettled_lines, write_acts
@@ -17,7 +19,7 @@ from assent._device.client_store_checks import client_store_problems
 from assent._device.monitoring import health, readings
 from assent.cli import people
 from assent.events import ignore
-from cluster.errors import Waiting
+from cluster.errors import Refused, Waiting
 from cluster.io.storage.datadir import NEXT_KEY
 
 
@@ -119,19 +121,20 @@ def test_no_takeover_is_said_to_repeat_what_a_stolen_key_did(at):
     at("branch", *at.hand_over())
     at("branch", "token", "revoke", "shop", fails="not-writer")
     standby = at.client("branch")
-    assert "repeats" in unsettled_lines(standby)[0]
     write_acts(
         standby, [*read_acts(standby), Act(ActKind.STOP, "the stolen key cancelled", 0, is_applied=True)]
     )
-    assert "repeats" not in unsettled_lines(standby)[0]
+    assert ["repeats" in line for line in unsettled_lines(standby)] == [False, True, False]
 
 
 @pytest.mark.parametrize(("receipts", "said"), [([], "the coordinator says"), (["home"], "kept by home")])
 def test_a_coordinators_word_does_not_hide_a_nodes_receipt(receipts, said):
     output = Mock()
-    view = Mock(fault="too-late", acknowledged_nodes=lambda: receipts)
+    view = Mock(fault="too-late", is_delivered=True, acknowledged_nodes=lambda: receipts)
     people._print_reply(output, Mock(view=view), Mock(name_of=str), Mock(), approve=True)
     assert said in output.styled.call_args.args[0]
+    with nullcontext() if receipts else pytest.raises(Refused):
+        check_delivered(view, Mock(), approve=True)
 
 
 def test_a_requests_own_id_is_certain_even_if_only_the_wallet_service_knew_it():

@@ -1,6 +1,7 @@
 """A client with a state store takes a new key, alone or with its node, also after the theft of a standby."""
 
 import json
+import os
 import shutil
 import threading
 from contextlib import closing
@@ -460,3 +461,11 @@ def test_the_command_refuses_bad_input_and_then_finishes_the_change(site, capsys
     assert replace("--new-words", "--stolen", "--since", "now")[1]["changed"]
     restart(site.client, NEW)
     assert site.survives() == AFTER_THEFT
+
+
+def test_a_repeat_of_the_command_keeps_payments_open_for_longer(site, monkeypatch):
+    site.plan(None)
+    os.utime(site.client.next_key_date_file, (0, 0))
+    monkeypatch.setattr("assent.cli.member.client_key.admitting_board", lambda *_: None)
+    site.run("member", "replace", "node0-client", "--new-words")
+    assert site.client.next_key_date_file.stat().st_mtime > 0
