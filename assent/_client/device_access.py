@@ -47,11 +47,12 @@ def device_access(party: Party) -> DeviceAccess:
     return _with_gateway(party, *_recorded(party))
 
 
-def record_gateway_access(party: Party) -> None:
-    """Store what follows from the coordinator on this device, if the log says otherwise."""
+def record_gateway_access(party: Party) -> DeviceAccess:
+    """Return what devices may do now, and store it if the log says otherwise."""
     recorded, is_chosen = _recorded(party)
     if (access := _with_gateway(party, recorded, is_chosen)) != recorded:
         party.append_records(DevicesAllowed(system_clock().wall_ms, *access, is_chosen))
+    return access
 
 
 def record_default_access(party: Party) -> None:

@@ -32,6 +32,7 @@ from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import NodeEndpoint, NodeLinks
 from cluster.process.clock import system_clock
+from cluster.process.config import read_config
 from cluster.process.party import Party, opened, own_identity_beside
 from cluster.process.service_replies import reply_of
 from cluster.protocol.keys.seed import Keys
@@ -63,6 +64,7 @@ class CallListener:
         self._roster, self._submit = roster, submit
         self._taker: CallTaker | None = None
         self._settings: object = None
+        self._gateway_settings: object = None
         self._endpoints: dict[bytes, NodeEndpoint] = {}
         self._addresses: dict[bytes, tuple[CoordinatorEntry, str]] = {}
         self._handshakes: dict[bytes, int] = {}
@@ -89,6 +91,7 @@ class CallListener:
             try:
                 self._follow_settings()
                 if self._taker is not None:
+                    self._follow_gateway()
                     self._exchange(self._taker)
                 self._wait()
             except Exception as error:
@@ -106,7 +109,6 @@ class CallListener:
             return
         with opened(self._datadir, "client") as party:
             if party.roster is not None and not party.is_viewer:
-                record_gateway_access(party)
                 self._taker = self._taker or CallTaker(
                     party.roster,
                     party.roster_digest,
@@ -118,6 +120,22 @@ class CallListener:
                 self._connect(party.coordinators, party.config.socks)
                 self._taker.keep_only(self._endpoints)
         self._settings = settings
+
+    def _follow_gateway(self) -> None:
+        """Store `door.payers` whenever it changes, since a standby has only the log."""
+        if (coordinator := coordinator_beside(self._datadir)) is None:
+            return
+        settings = self._roster(), file_stamp(coordinator.config_file)
+        if settings == self._gateway_settings:
+            return
+        try:
+            read_config(coordinator)
+        except ClusterError as error:  # devices can still read the wallet
+            self._progress(ServiceTrouble.of("the gateway's payers", error))
+        else:
+            with opened(self._datadir, "client") as party:
+                record_gateway_access(party)
+        self._gateway_settings = settings
 
     def _connect(self, entries: tuple[CoordinatorEntry, ...], socks: str) -> None:
         # With a store, the coordinator on this machine needs the offer too, to rank it above an old writer's.

@@ -11,7 +11,7 @@ from hashlib import sha256
 from threading import Lock
 from typing import TypeVar
 
-from assent._client.device_access import device_access
+from assent._client.device_access import record_gateway_access
 from assent._client.members.boards import barred_parties
 from assent._client.store_gate import StoreGate
 from assent.events import Progress
@@ -173,7 +173,7 @@ class DeviceRequests:
         if only_reads(request.wish):
             return service.answer(message)
         with opened(self._datadir, "client") as party:
-            may_act, payers = device_access(party)
+            may_act, payers = record_gateway_access(party)
         service.payers = payers
         device = service.roster.name_of(sender)
         refusal = Refused(

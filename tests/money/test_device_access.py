@@ -1,6 +1,8 @@
 """A client answers only the calls that are meant for it, and only reads until its owner allows more."""
 
 import shutil
+from contextlib import closing
+from threading import Event
 
 import pytest
 from worlds.btcd import MINER
@@ -9,10 +11,12 @@ from worlds.homely import PASS
 from worlds.pairings import raises_code
 from worlds.standbys import Computers
 from worlds.two_offices import Offices
+from worlds.waiting import eventually
 
 from assent._client.chosen_client import chosen_client
 from assent._client.device_access import device_access, record_gateway_access
 from assent.events import ignore
+from assent.service.call_listener import CallListener
 from assent.service.devices import DeviceRequests
 from cluster.errors import Refused, StateError
 from cluster.io.storage.datadir import DataDir
@@ -20,6 +24,7 @@ from cluster.io.storage.files import write_private
 from cluster.process.config import Config, write_config
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import opened
+from cluster.protocol.records.table import read
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.invoice_payloads import QuoteSource
 from cluster.protocol.requests.phone_requests import (
@@ -94,17 +99,56 @@ def test_a_service_answers_no_call_that_is_meant_for_another_client(service):
             service.devices.submit(write_phone_request(request, node, roster)).result()
 
 
-def test_the_gateways_payers_bind_the_client_on_a_machine_without_that_coordinator(service):
-    coordinator = DataDir(service.datadir.root.with_name("coordinator"), "regtest")
-    coordinator.path.mkdir(0o700, parents=True)
-    config = Config("coordinator", "coord", "regtest", door=GatewayConfig("127.0.0.1:1", payers=("node1",)))
+def gateway_beside(client, *payers):
+    coordinator = DataDir(client.root.with_name("coordinator"), "regtest")
+    coordinator.path.mkdir(0o700, parents=True, exist_ok=True)
+    config = Config("coordinator", "coord", "regtest", door=GatewayConfig("127.0.0.1:1", payers=payers))
     write_private(coordinator.config_file, write_config(config))
+    return coordinator
+
+
+def stored_payers(client):
+    with opened(client, "client") as party:
+        return [read(record).payers for record in party.standing if record.kind == "devices-allowed"][-1:]
+
+
+def test_the_gateways_payers_bind_the_client_on_a_machine_without_that_coordinator(service):
+    coordinator = gateway_beside(service.datadir, "node1")
     with opened(service.datadir, "client") as party:
         record_gateway_access(party)
         height = party.store.height
         record_gateway_access(party)
         shutil.rmtree(coordinator.root)
         assert (device_access(party), party.store.height) == ((True, ("node1",)), height)
+
+
+def test_what_devices_may_do_is_stored_before_one_of_them_acts(service):
+    gateway_beside(service.datadir, "node1")
+    assert service(RENT).psbt
+    assert stored_payers(service.datadir) == [("node1",)]
+
+
+def test_a_running_service_stores_edited_payers_and_takes_calls_beside_a_broken_file(service, monkeypatch):
+    exchanged, troubles = Event(), []
+    monkeypatch.setattr(CallListener, "_connect", lambda *_: None)
+    monkeypatch.setattr(CallListener, "_exchange", lambda *_: exchanged.set())
+    monkeypatch.setattr("assent.service.call_listener._RESTING_MS", 50)
+    client, world = service.datadir, service.world
+    write_private(gateway_beside(client, "node1").config_file, b"door: [")
+    with closing(CallListener(troubles.append, client, world.keys["client"], lambda: world.roster, None)):
+        eventually(exchanged.is_set)
+        assert len(troubles) == 1
+        gateway_beside(client, "node1", "node2")
+        eventually(lambda: stored_payers(client) == [("node1", "node2")])
+        gateway_beside(client, "node2")
+        eventually(lambda: stored_payers(client) == [("node2",)])
+
+
+def test_a_standby_gets_the_gateways_payers_although_no_service_has_run(tmp_path, monkeypatch, capsys):
+    at = Computers(tmp_path, monkeypatch, capsys)
+    gateway_beside(at.client("client"), "node1")
+    at.with_standby()
+    assert stored_payers(at.client("office")) == [("node1",)]
 
 
 def test_a_node_with_a_standby_beside_it_names_the_client_that_it_asks(tmp_path, monkeypatch, capsys):

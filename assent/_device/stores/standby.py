@@ -10,7 +10,8 @@ from pathlib import Path
 from msgspec import Struct
 
 from assent._client.client_device import roster_of_node
-from assent._client.keeping import unlock_store, uses_store
+from assent._client.device_access import record_gateway_access
+from assent._client.keeping import kept_client, unlock_store, uses_store
 from assent._client.members.known import node_beside
 from assent._client.price.source import source_file as price_file
 from assent._client.service_config import parse_service_config, read_service_text, service_file
@@ -34,7 +35,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_private
 from cluster.process.config import Config, parse_config, read_config, write_config
 from cluster.process.config_edit import with_key
-from cluster.process.party import opened, own_identity_beside, public_file, seal_seed
+from cluster.process.party import own_identity_beside, public_file, seal_seed
 from cluster.protocol.keys.sealed import KdfCost
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import Head
@@ -61,8 +62,9 @@ def hand_over(client: ClientStore, file: Path, progress: Progress) -> str:
         warn_of_shared_directory(datadir, remote.location, progress)
     unlock_store(datadir, client.keys)
     begin(datadir, progress)
-    with opened(datadir, "client") as party:
+    with kept_client(datadir) as party:
         roster = party.need_roster()
+        record_gateway_access(party)
     if roster.coordinator(client.keys.beside("coordinator").identity().public) is not None:
         raise ConfigError(
             "this client's seed also gives a coordinator's keys, so no standby may have it; "
