@@ -44,58 +44,78 @@ def coordinator_beside(client: DataDir) -> DataDir | None:
 
 def device_access(party: Party) -> DeviceAccess:
     """Return what devices may do now: what the log says, and the `door.payers` of the coordinator on this device."""
-    return _with_gateway(party, *_recorded(party))
+    return _with_choice(party, _with_gateway(party, _default(party)))
 
 
 def record_gateway_access(party: Party) -> DeviceAccess:
-    """Return what devices may do now, and store it if the log says otherwise."""
-    recorded, is_chosen = _recorded(party)
-    if (access := _with_gateway(party, recorded, is_chosen)) != recorded:
-        party.append_records(DevicesAllowed(system_clock().wall_ms, *access, is_chosen))
-    return access
+    """Store what follows from the coordinator on this device, if it is new. Return what devices may do now."""
+    recorded = _default(party)
+    if (default := _with_gateway(party, recorded)) != recorded:
+        party.append_records(_record(default, is_chosen=False))
+    return _with_choice(party, default)
 
 
 def record_default_access(party: Party) -> None:
-    """Store what devices may do, before the client changes the key from which the default follows."""
-    access, is_chosen = _recorded(party)
-    party.append_records(DevicesAllowed(system_clock().wall_ms, *access, is_chosen))
+    """Store the default, before the client changes the key from which it follows."""
+    party.append_records(_record(_default(party), is_chosen=False))
 
 
 def allow_devices(party: Party, payers: Sequence[str], *, may_act: bool) -> DeviceAccess:
-    """Store the owner's choice, and return what devices may do now. Without `payers`, every node may pay."""
+    """Store the owner's choice, and return what devices may do now. Without `payers`, every node may pay.
+
+    This also forgets the payers of any gateway that this device does not have now.
+    """
     nodes = [node.name for node in party.need_roster().nodes]
     if unknown := set(payers).difference(nodes):
         raise UsageError(
             f"no node is called '{shown(min(unknown), 40)}'; the nodes are {', '.join(nodes)}",
             code="unknown-member",
         )
-    access = _with_gateway(party, DeviceAccess(may_act, tuple(sorted(set(payers))) or None), is_chosen=True)
-    party.append_records(DevicesAllowed(system_clock().wall_ms, *access, is_chosen=True))
-    return access
+    chosen, recorded = DeviceAccess(may_act, tuple(sorted(set(payers))) or None), _default(party)
+    records = [_record(chosen, is_chosen=True)]
+    if (default := _with_gateway(party, DeviceAccess(recorded.may_act))) != recorded:
+        records.append(_record(default, is_chosen=False))
+    party.append_records(*records)
+    return _narrowed(chosen, default.payers)
 
 
-def _recorded(party: Party) -> tuple[DeviceAccess, bool]:
-    records = [record for record in party.standing if record.kind == "devices-allowed"]
-    if not records:
-        paired = paired_client(party.need_roster())
-        return DeviceAccess(paired is not None and paired.identity == party.part.identity), False
-    last = read(records[-1])
-    assert isinstance(last, DevicesAllowed)
-    return DeviceAccess(last.may_act, last.payers), last.is_chosen
+def _record(access: DeviceAccess, *, is_chosen: bool) -> DevicesAllowed:
+    return DevicesAllowed(system_clock().wall_ms, *access, is_chosen)
 
 
-def _with_gateway(party: Party, access: DeviceAccess, is_chosen: bool) -> DeviceAccess:
+def _last_recorded(party: Party, *, is_chosen: bool) -> DeviceAccess | None:
+    entries = [read(record) for record in party.standing if record.kind == "devices-allowed"]
+    for entry in reversed(entries):
+        if isinstance(entry, DevicesAllowed) and entry.is_chosen == is_chosen:
+            return DeviceAccess(entry.may_act, entry.payers)
+    return None
+
+
+def _default(party: Party) -> DeviceAccess:
+    """Return what the log allows apart from the owner's choice."""
+    if (recorded := _last_recorded(party, is_chosen=False)) is not None:
+        return recorded
+    paired = paired_client(party.need_roster())
+    return DeviceAccess(paired is not None and paired.identity == party.part.identity)
+
+
+def _with_choice(party: Party, default: DeviceAccess) -> DeviceAccess:
+    chosen = _last_recorded(party, is_chosen=True)
+    return default if chosen is None else _narrowed(chosen, default.payers)
+
+
+def _with_gateway(party: Party, default: DeviceAccess) -> DeviceAccess:
+    """Only the first device's gateway widens the list, since a standby's may still name a node that it has dropped."""
     if (coordinator := coordinator_beside(party.datadir)) is None:
-        return access
+        return default
     config, roster = read_config(coordinator), party.need_roster()
-    is_first_device = config.name == roster.first.coordinators[0].name and default_client(roster) in {
-        "",
-        party.config.name,
-    }
-    may_act, payers = access
-    if is_first_device and not is_chosen:
-        may_act = True
-        payers = payers if config.door is None else None
-    if config.door is not None and config.door.payers is not None:
-        payers = tuple(name for name in config.door.payers if payers is None or name in payers)
-    return DeviceAccess(may_act, payers)
+    if config.name == roster.first.coordinators[0].name and default_client(roster) in {"", party.config.name}:
+        return DeviceAccess(True, default.payers if config.door is None else config.door.payers)
+    return default if config.door is None else _narrowed(default, config.door.payers)
+
+
+def _narrowed(access: DeviceAccess, payers: tuple[str, ...] | None) -> DeviceAccess:
+    if payers is None:
+        return access
+    both = tuple(name for name in payers if access.payers is None or name in access.payers)
+    return DeviceAccess(access.may_act, both)

@@ -14,7 +14,8 @@ from worlds.two_offices import Offices
 from worlds.waiting import eventually
 
 from assent._client.chosen_client import chosen_client
-from assent._client.device_access import device_access, record_gateway_access
+from assent._client.device_access import allow_devices, device_access, record_gateway_access
+from assent._client.stored_log.unsettled import unsettled_lines
 from assent.events import ignore
 from assent.service.call_listener import CallListener
 from assent.service.devices import DeviceRequests
@@ -149,6 +150,47 @@ def test_a_standby_gets_the_gateways_payers_although_no_service_has_run(tmp_path
     gateway_beside(at.client("client"), "node1")
     at.with_standby()
     assert stored_payers(at.client("office")) == [("node1",)]
+
+
+def edit_payers(client, *payers):
+    gateway_beside(client, *payers)
+    with opened(client, "client") as party:
+        return record_gateway_access(party)
+
+
+def test_a_corrected_list_applies_again_within_the_owners_choice(service):
+    service.allow("payments", "--payer", "node1")
+    assert edit_payers(service.datadir, "node1 node2") == (True, ())
+    assert edit_payers(service.datadir, "node1", "node2") == (True, ("node1",))
+
+
+def test_the_owner_lifts_the_list_of_a_gateway_that_is_gone(service):
+    edit_payers(service.datadir, "node1")
+    assert service.allow("payments")["payers"] == ["node1"]
+    shutil.rmtree(gateway_beside(service.datadir).root)
+    assert service.allow()["payers"] == ["node1"]
+    service.allow("payments")
+    assert service.allow()["payers"] is None
+
+
+def test_an_edit_at_a_deposed_writer_is_listed_and_revives_no_older_choice(tmp_path, monkeypatch, capsys):
+    at = Computers(tmp_path, monkeypatch, capsys).with_standby()
+    at("client", "client", "allow", "reads")
+    at.take_over("office")
+    at("office", "client", "allow", "payments")
+    edit_payers(at.client("client"), "node1")
+    at.take_over("client")
+    assert at("client", "client", "allow") == {"access": "payments", "payers": ["node1"]}
+    assert unsettled_lines(at.client("client"))[1:] == ["  let only these nodes pay: node1"]
+
+
+def test_an_act_that_a_takeover_has_repeated_is_not_promised_again(tmp_path, monkeypatch, capsys):
+    at = Computers(tmp_path, monkeypatch, capsys).with_standby()
+    at.take_over("office")
+    with opened(at.client("client"), "client") as party:
+        allow_devices(party, (), may_act=False)
+    at.take_over("client")
+    assert unsettled_lines(at.client("client"))[1:] == ["  let other devices only read"]
 
 
 def test_a_node_with_a_standby_beside_it_names_the_client_that_it_asks(tmp_path, monkeypatch, capsys):

@@ -92,7 +92,7 @@ def apply_acts(party: Party) -> None:
     if has_doubt or any(act.kind in (ActKind.PAYMENT, ActKind.HOLD) for act in due):
         records.append(hold_record(BehindSign.SET_ASIDE))
     party.append(records)
-    write_acts(party.datadir, [replace(act, is_applied=True) for act in acts])
+    write_acts(party.datadir, [replace(act, is_applied=True, record=None) for act in acts])
 
 
 def _acts_after(old: Store, common: int, mark: Mark) -> Iterator[Act]:
@@ -161,7 +161,7 @@ def _act_of(record: Record, *, has_left: bool) -> Act | None:
 
 def _hold_of(entry: Body, *, has_left: bool) -> Act | None:
     match entry:
-        case DevicesAllowed(is_chosen=True) if entry.payers is not None:
+        case DevicesAllowed() if entry.payers is not None:
             # Repeating this could allow more than the writer has allowed since.
             return Act(ActKind.HOLD, f"let only these nodes pay: {', '.join(entry.payers)}", entry.at_ms)
         case ClientBehind() if entry.sign not in (BehindSign.SPEND, BehindSign.REQUEST):

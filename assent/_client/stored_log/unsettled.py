@@ -82,4 +82,8 @@ def unsettled_lines(datadir: DataDir) -> list[str]:
 
 
 def _remark(act: Act) -> str:
-    return " (a takeover here repeats this)" if act.record is not None else ""
+    if act.record is None:
+        return ""
+    if act.kind is ActKind.STOP:
+        return " (a takeover here repeats this, unless the writer went on with the payment)"
+    return " (a takeover here repeats this)"

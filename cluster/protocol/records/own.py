@@ -67,6 +67,7 @@ class DevicesAllowed(Body, frozen=True):
     """Whether devices may do more than read at the wallet service, and the nodes that may pay, or None for all.
 
     `is_chosen` is True if the owner said so, and False if it follows from the coordinator on the client's device.
+    The last record of each sort counts: a payer must be in both, and the owner's `may_act` wins.
     """
 
     may_act: bool
