@@ -105,13 +105,19 @@ def _with_choice(party: Party, default: DeviceAccess) -> DeviceAccess:
 
 
 def _with_gateway(party: Party, default: DeviceAccess) -> DeviceAccess:
-    """Only the first device's gateway widens the list, since a standby's may still name a node that it has dropped."""
+    """Only the first device's gateway widens the list, since a standby's may still name a node that it has dropped.
+
+    Once the owner has chosen, a gateway without a list changes nothing, because it may have been set up anew.
+    """
     if (coordinator := coordinator_beside(party.datadir)) is None:
         return default
     config, roster = read_config(coordinator), party.need_roster()
+    payers = None if config.door is None else config.door.payers
     if config.name == roster.first.coordinators[0].name and default_client(roster) in {"", party.config.name}:
-        return DeviceAccess(True, default.payers if config.door is None else config.door.payers)
-    return default if config.door is None else _narrowed(default, config.door.payers)
+        if payers is None and (config.door is None or _last_recorded(party, is_chosen=True) is not None):
+            payers = default.payers
+        return DeviceAccess(True, payers)
+    return _narrowed(default, payers)
 
 
 def _narrowed(access: DeviceAccess, payers: tuple[str, ...] | None) -> DeviceAccess:

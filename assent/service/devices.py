@@ -178,7 +178,7 @@ class DeviceRequests:
         device = service.roster.name_of(sender)
         refusal = Refused(
             f"{client} lets {device} only read the wallet; use its own computer, or have its owner run "
-            "`assent client allow payments` there",
+            "`assent client allow payments` there, with --payer for each node that may pay",
             code="reads-only",
         )
         if needs_owner(request.wish) and not (may_act and (payers is None or device in payers)):

@@ -103,7 +103,9 @@ def test_a_service_answers_no_call_that_is_meant_for_another_client(service):
 def gateway_beside(client, *payers):
     coordinator = DataDir(client.root.with_name("coordinator"), "regtest")
     coordinator.path.mkdir(0o700, parents=True, exist_ok=True)
-    config = Config("coordinator", "coord", "regtest", door=GatewayConfig("127.0.0.1:1", payers=payers))
+    config = Config(
+        "coordinator", "coord", "regtest", door=GatewayConfig("127.0.0.1:1", payers=payers or None)
+    )
     write_private(coordinator.config_file, write_config(config))
     return coordinator
 
@@ -182,6 +184,25 @@ def test_an_edit_at_a_deposed_writer_is_listed_and_revives_no_older_choice(tmp_p
     at.take_over("client")
     assert at("client", "client", "allow") == {"access": "payments", "payers": ["node1"]}
     assert unsettled_lines(at.client("client"))[1:] == ["  let only these nodes pay: node1"]
+
+
+def test_a_gateway_without_a_list_allows_every_node_unless_the_owner_has_chosen(service):
+    edit_payers(service.datadir, "node1")
+    assert edit_payers(service.datadir) == (True, None)
+    edit_payers(service.datadir, "node1")
+    service.allow("payments")
+    assert edit_payers(service.datadir) == (True, ("node1",))
+
+
+def test_a_restored_writer_is_not_held_for_a_list_that_the_store_has(tmp_path, monkeypatch, capsys):
+    at = Computers(tmp_path, monkeypatch, capsys).with_standby()
+    at.copy("client", "backup")
+    edit_payers(at.client("client"), "node1")
+    at.index("client", "upload")
+    at.copy("backup", "client")
+    edit_payers(at.client("client"), "node1")
+    at.take_over("client")
+    assert (at.hold("client"), at.unsettled("client")) == (None, [])
 
 
 def test_an_act_that_a_takeover_has_repeated_is_not_promised_again(tmp_path, monkeypatch, capsys):

@@ -61,6 +61,7 @@ def list_acts(datadir: DataDir, new: Store, mark: Mark, sealed_acts: SealedActs)
             acts.extend(_acts_after(old, common, mark))
             acts.extend(_freezes_after(old, common))
             acts.extend(_unexplained_spends(old, new, common))
+            acts.extend(_lost_gateway_payers(old, new, common))
             acts.extend(sealed_acts(old, new, common))
     except (ClusterError, ValueError):
         if not mark.known:  # otherwise the store had to confirm every payment
@@ -138,6 +139,26 @@ def _unexplained_spends(old: Store, new: Store, common: int) -> Iterator[Act]:
         yield Act(ActKind.HOLD, "held the programs for a spend that no log has", at_ms)
 
 
+def _lost_gateway_payers(old: Store, new: Store, common: int) -> Iterator[Act]:
+    """A restored writer records its gateway's list again. That counts only if the store's log allows more."""
+    if (own := _last_gateway_access(old, common)) is None or own.payers is None:
+        return
+    stored = _last_gateway_access(new, 0)
+    if stored is None or stored.payers is None or set(stored.payers).difference(own.payers):
+        yield _payers_hold(own.payers, own.at_ms)
+
+
+def _last_gateway_access(log: Store, first: int) -> DevicesAllowed | None:
+    entries = [
+        decode(record.body, DevicesAllowed) for record in log.read(first) if record.kind == "devices-allowed"
+    ]
+    return next((entry for entry in reversed(entries) if not entry.is_chosen), None)
+
+
+def _payers_hold(payers: Sequence[str], at_ms: int) -> Act:
+    return Act(ActKind.HOLD, f"let only these nodes pay: {', '.join(payers) or 'none'}", at_ms)
+
+
 def _act_of(record: Record, *, has_left: bool) -> Act | None:
     entry = read(record)
     match entry:
@@ -161,9 +182,9 @@ def _act_of(record: Record, *, has_left: bool) -> Act | None:
 
 def _hold_of(entry: Body, *, has_left: bool) -> Act | None:
     match entry:
-        case DevicesAllowed() if entry.payers is not None:
+        case DevicesAllowed(is_chosen=True) if entry.payers is not None:
             # Repeating this could allow more than the writer has allowed since.
-            return Act(ActKind.HOLD, f"let only these nodes pay: {', '.join(entry.payers)}", entry.at_ms)
+            return _payers_hold(entry.payers, entry.at_ms)
         case ClientBehind() if entry.sign not in (BehindSign.SPEND, BehindSign.REQUEST):
             return Act(ActKind.HOLD, f"held the programs ({entry.sign})", entry.at_ms)
         case WalletRecord() if has_left:
