@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from assent._client.store_use import NotKept, uses_store
+from assent._client.store_use import NotKept, must_keep, uses_store
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened
@@ -24,6 +24,7 @@ __all__ = [
     "keep_change",
     "kept_client",
     "may_drive",
+    "must_keep",
     "unlock_store",
     "uses_store",
 ]
@@ -31,7 +32,7 @@ __all__ = [
 
 def may_drive(datadir: DataDir) -> bool:
     """Return False if this directory is not the writer, so that its wallet service drives nothing."""
-    if not uses_store(datadir):
+    if not must_keep(datadir):
         return True
     from assent._client.stored_log.role import Role, read_role
 
@@ -40,7 +41,7 @@ def may_drive(datadir: DataDir) -> bool:
 
 def unlock_store(datadir: DataDir, keys: Keys) -> None:
     """Let this process write to the client's store. This contacts nothing."""
-    if uses_store(datadir):
+    if must_keep(datadir):
         _uploader(datadir).unlock(keys)
 
 
@@ -49,7 +50,7 @@ def keep(party: Party, *, fresh: bool = False) -> None:
 
     With `fresh`, the store must answer after this call began, which proves that nobody has taken over.
     """
-    if uses_store(party.datadir):
+    if must_keep(party.datadir):
         party.leave()
         assert party.left is not None
         uploader = _uploader(party.datadir)
@@ -76,13 +77,13 @@ def kept_client(datadir: DataDir) -> Iterator[Party]:
 
 def keep_all(datadir: DataDir, *, fresh: bool = False) -> None:
     """Wait like `keep` for every record that is committed now. The caller must not hold the client's lock."""
-    if uses_store(datadir):
+    if must_keep(datadir):
         _uploader(datadir).keep(None, fresh=fresh)
 
 
 def is_kept(datadir: DataDir, height: int) -> bool:
     """Return True if the store holds the first `height` records. Otherwise start their upload, without waiting."""
-    return not uses_store(datadir) or _uploader(datadir).is_kept(height)
+    return not must_keep(datadir) or _uploader(datadir).is_kept(height)
 
 
 def finish_uploads(datadir: DataDir) -> None:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from threading import Lock, Thread
 from typing import TYPE_CHECKING, NamedTuple
 
-from assent._client.keeping import NotKept, uses_store
+from assent._client.keeping import NotKept, must_keep
 from assent._client.stamps import file_stamp, log_stamp
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
@@ -47,12 +47,11 @@ class StoreGate:
     @property
     def is_on(self) -> bool:
         """True if the client has a store now. Otherwise every future is done at once."""
-        if self._role_file.exists():
-            return True
-        if (stamp := file_stamp(self._config_file)) != self._setting[0]:
+        has_role = self._role_file.exists()
+        if (stamp := has_role or file_stamp(self._config_file)) != self._setting[0]:
             with suppress(ClusterError):  # whatever opens the log reports an invalid config.yaml
-                self._setting = stamp, uses_store(self.datadir)
-        return self._setting[1]
+                self._setting = stamp, must_keep(self.datadir)
+        return has_role or self._setting[1]
 
     def check_writer(self) -> None:
         """Raise NotKept if this directory knows that it is not the writer. This does not ask the store."""

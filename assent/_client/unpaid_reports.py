@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator
 from contextlib import closing, contextmanager
 
-from assent._client.keeping import NotKept, keep_all, uses_store
+from assent._client.keeping import NotKept, keep_all, must_keep
 from assent._client.state import SyncedWallet
 from assent._client.takeover.starting import prepare
 from cluster.errors import UsageError
@@ -34,7 +34,7 @@ def confirmed_export(wallet: SyncedWallet, lines: Generator[str, None, None]) ->
     """Yield the `csv_lines` of an export with unpaid payments, or raise NotKept before the first."""
     with closing(lines):
         header = next(lines)  # this takes the snapshot
-        if (party := wallet.ledger.party) is not None and uses_store(party.datadir):
+        if (party := wallet.ledger.party) is not None and must_keep(party.datadir):
             party.leave()
             _confirm(party.datadir, "the books can now be exported only without the unpaid payments")
         yield header

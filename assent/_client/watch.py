@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from assent._client.events import BackendLost
-from assent._client.keeping import NotKept, keep, uses_store
+from assent._client.keeping import NotKept, keep, must_keep
 from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.state import SyncedWallet, backend_unreachable
 from assent._client.store_gate import says_not_paid
@@ -114,7 +114,7 @@ def _await_store(
 ) -> None:
     """Wait until the state store holds the records behind `events`. A single pass raises NotKept instead."""
     party = wallet.ledger.party
-    if party is None or not uses_store(party.datadir):
+    if party is None or not must_keep(party.datadir):
         return
     party.enter()  # the events may come from the newer records of another process
     is_reported = False

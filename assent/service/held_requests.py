@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 
-from assent._client.keeping import is_kept, uses_store
+from assent._client.keeping import is_kept, must_keep
 from assent._client.signing.signing import RequestToSend, StoredRequest, send_stored, store_requests
 from assent.events import Progress
 from cluster.io.storage.datadir import DataDir
@@ -56,7 +56,7 @@ class HeldRequests:
     def add(self, requests: Sequence[RequestToSend]) -> None:
         """Record requests in one commit. Send at once those that need no store."""
         party, stored = self._party, store_requests(self._connection, requests)
-        if not uses_store(party.datadir):
+        if not must_keep(party.datadir):
             send_stored(self._progress, self._connection, stored)
             return
         party.enter()  # another process may have recorded a resumed request

@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from assent._client.keeping import uses_store
 from assent._client.stamps import file_stamp
+from assent._client.store_use import pin_store
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
@@ -14,13 +15,15 @@ __all__ = ["StoreWatch"]
 
 
 class StoreWatch:
-    """Compares the role file and the store's location with those at its creation."""
+    """Compares the role file and the store's location with those at its creation. That store binds this process."""
 
     def __init__(self, datadir: DataDir) -> None:
         self._datadir = datadir
         self._stamps = self._read_stamps()
         self._first = self._now = self._read_state()
         self.has_store = self._first is not None
+        if self.has_store:
+            pin_store(datadir)
 
     def has_changed(self) -> bool:
         """Return True if they differ now."""

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import time
 from contextlib import suppress
 
 import pytest
@@ -70,8 +71,11 @@ class Company:
         return self.api.post("invoices", {"key": key, "amount_msat": 1000 * ORDER_SATS})["invoice"]["invoice"]
 
     def destroy_writer(self):
+        """Take away the disk first, so that the service runs for a moment without its files."""
+        lost = self.cluster.datadir(CLIENT).rename(self.cluster.root / "lost")
+        time.sleep(1)
         self.cluster.stop(CLIENT, kill=True)
-        shutil.rmtree(self.cluster.datadir(CLIENT))
+        shutil.rmtree(lost)
 
     def ours_sats(self):
         """Return our balance as lnd has it, or None while an HTLC is open."""

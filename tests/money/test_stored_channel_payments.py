@@ -29,11 +29,12 @@ from assent._client.stored_log.remote import Remote
 from assent._client.takeover.choosing import leave_store, use_store
 from assent.cli.commands import run
 from assent.events import ignore
+from assent.service.store_watch import StoreWatch
 from cluster.features.channels.protocol.payments import AddInvoices, ConfirmBooked, PayInvoices
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.state_store.config import DirectoryLocation
 from cluster.io.state_store.mark_file import marked_height
-from cluster.process.config_edit import store_keep_history
+from cluster.process.config_edit import store_keep_history, store_state_store
 
 PENDING = "store-pending", "pending"
 MOMENTS = "commit", "before-write", "after-write"
@@ -184,6 +185,28 @@ def test_the_service_sends_no_order_until_the_store_holds_it(purse, machines, in
     assert (waits, machines.messages(PayInvoices)) == ([], [])
     serve_to_the_end(machines)
     assert times_paid(purse) == (0, 1)
+
+
+@pytest.mark.parametrize("is_replaced", [False, True], ids=["deleted", "restored-from-before-the-store"])
+def test_no_order_leaves_when_the_folder_is_lost_under_the_service(purse, machines, invoice, is_replaced):
+    """The next writer would not know this order, and would pay its key with another invoice."""
+    datadir, rounds = purse.datadir, count()
+
+    def loses_folder(wallet):
+        if not wallet.ledger.index.channels.requested():
+            return False
+        if (number := next(rounds)) == 5:
+            store_state_store(datadir, None) if is_replaced else datadir.config_file.unlink()
+            datadir.store_role_file.unlink()
+        return number == 10
+
+    if is_replaced:
+        machines.patch.setattr("assent._client.store_use._PINNED", set())  # later tests use this path
+        StoreWatch(datadir)
+    purse.queue({"tea": invoice})
+    with machines.hanging():
+        purse.serve(loses_folder)
+    assert not machines.messages(PayInvoices)
 
 
 def test_the_new_writer_finishes_a_queued_payment_and_one_in_flight(purse, machines, invoice):

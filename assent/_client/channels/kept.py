@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.keeping import is_kept, keep, uses_store
+from assent._client.keeping import is_kept, keep, must_keep
 from assent._client.payment_state.ledger import Ledger
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.table import read
@@ -12,7 +12,7 @@ __all__ = ["has_store", "indexed_height", "is_kept_to", "keep_ledger", "never_co
 
 def has_store(ledger: Ledger) -> bool:
     """Return True if the wallet's client has a state store."""
-    return ledger.party is not None and uses_store(ledger.party.datadir)
+    return ledger.party is not None and must_keep(ledger.party.datadir)
 
 
 def indexed_height(ledger: Ledger) -> int:

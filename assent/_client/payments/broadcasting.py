@@ -10,7 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from assent._client.events import Broadcast
-from assent._client.keeping import NotKept, is_kept, keep, uses_store
+from assent._client.keeping import NotKept, is_kept, keep, must_keep
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
@@ -52,7 +52,7 @@ class FirstBroadcasts:
         """Return True unless an attempt is urgent or was sent before, or the client has no store."""
         party = self._ledger.party
         was_sent = signed.was_offered and (signed.has_evidence or signed.checked)
-        if party is None or payment.is_urgent(signed) or was_sent or not uses_store(party.datadir):
+        if party is None or payment.is_urgent(signed) or was_sent or not must_keep(party.datadir):
             return False
         if not signed.was_offered:
             return True

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
 from assent._client.coordinator import require_coordinator
-from assent._client.keeping import keep_change, uses_store
+from assent._client.keeping import keep_change, must_keep
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
@@ -115,7 +115,7 @@ class PaymentCommand:
 
     def _confirm_error(self, error: ClusterError, *, has_bill: bool) -> None:
         party = self.wallet.ledger.party
-        if party is not None and uses_store(party.datadir):
+        if party is not None and must_keep(party.datadir):
             from assent._client.payments.confirming import confirm_error
 
             is_prompt = self.confirm is not None or not has_bill
@@ -337,7 +337,7 @@ class PaymentCommand:
     def _wait(self, plan: Plan) -> Wait:
         # At a terminal, the key that collects other payments' signatures was not available before the summary.
         client = self.unlock()
-        collects = self.confirm is not None and not (plan.is_urgent and uses_store(client.party.datadir))
+        collects = self.confirm is not None and not (plan.is_urgent and must_keep(client.party.datadir))
         return Wait(self.wallet, client, plan, self._deadline, self._is_again, collects)
 
     def check_not_stopped(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import islice
 
-from assent._client.keeping import uses_store
+from assent._client.keeping import must_keep
 from assent._client.payment_state.importing import imported_id
 from assent._client.payments.other_clients import glance_at_own_node
 from assent._client.payments.paging import payment_with_id
@@ -67,7 +67,7 @@ def list_payments(wallet: SyncedWallet, most: int) -> tuple[PaymentInfo, ...]:
 def as_confirmed(wallet: SyncedWallet, payments: Sequence[PaymentInfo]) -> list[PaymentInfo]:
     """Return payments with the stopped ones as `cancelling`, unless the state store confirms them. This may wait."""
     party = wallet.ledger.party
-    if party is None or not uses_store(party.datadir):
+    if party is None or not must_keep(party.datadir):
         return list(payments)
     from assent._client.payments.confirming import confirmed_payments
 
@@ -77,7 +77,7 @@ def as_confirmed(wallet: SyncedWallet, payments: Sequence[PaymentInfo]) -> list[
 def kept_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
     """Return one payment `as_confirmed`. Raise NotKept if a takeover could still lose it."""
     info = find_payment(wallet, name)
-    if (party := wallet.ledger.party) is not None and uses_store(party.datadir):
+    if (party := wallet.ledger.party) is not None and must_keep(party.datadir):
         from assent._client.payments.confirming import await_payment
 
         await_payment(party, info)

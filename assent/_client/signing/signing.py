@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from assent._client.keeping import keep, uses_store
+from assent._client.keeping import keep, must_keep
 from assent._client.session import ClientSession
 from assent._client.signing.errors import RESUME, outcome_error
 from assent._client.signing.events import RequestResumed, RequestSent, RequestSigned, SignatureReused
@@ -255,7 +255,7 @@ def _submit(
     [stored] = store_requests(connection, [request])
     if await_store is None:
         keep(client.party)
-    elif uses_store(client.party.datadir):
+    elif must_keep(client.party.datadir):
         await_store()
     send_stored(client.progress, connection, [stored])
     return stored.view

@@ -16,9 +16,10 @@ from worlds.waiting import eventually
 
 import assent
 from assent._client.books.export import Period
-from assent._client.keeping import keep_all
+from assent._client.keeping import NotKept, is_kept, keep_all, may_drive
 from assent._client.payments.waiting import has_service
 from assent._client.service_config import HttpConfig
+from assent._client.store_gate import StoreGate
 from assent._client.stored_log.uploader import forget_uploader
 from assent._client.tokens.tokens import revoke_token
 from assent._client.watch import follow_events
@@ -306,3 +307,12 @@ def test_a_lookup_acknowledges_no_payment_that_the_store_lacks(writer, api):
     assert "state store" in writer.pocket("payments")["payments"][0]["explanation"]
     writer.faults.is_down = False
     assert writer.pocket("payments", "bill")["payment"]["status"] == "queued"
+
+
+def test_nothing_counts_as_stored_once_the_folder_is_moved_away(writer):
+    datadir, gate = writer.datadir, StoreGate(writer.datadir)
+    datadir.root.rename(writer.root / "aside")
+    assert not is_kept(datadir, 1) and not may_drive(datadir)
+    assert isinstance(gate.kept().exception(), NotKept)
+    with pytest.raises(NotKept):
+        keep_all(datadir)
