@@ -11,6 +11,7 @@ from payments.wallets.stored_machines import HOME, OFFICE, StoredClient
 
 from assent._client.keeping import NotKept, keep_all
 from cluster.protocol.messages.codec import header_of
+from cluster.protocol.records.own import BehindSign
 
 _PICK = [0, 0, 0, 1, 2]
 _BY = ["terminal", "terminal", "token", "batch"]
@@ -68,7 +69,10 @@ class StoredOracle(Oracle):
     def check(self):
         super().check()
         assert not self.breach, self.breach
-        assert self.unstored_requests() or not self.client.stored("client-behind"), "8: the writer is held"
+        signs = {hold.sign for hold in self.client.stored("client-behind")}
+        if signs and self.client.has_overtaken_stop():
+            signs.discard(BehindSign.SET_ASIDE)
+        assert self.unstored_requests() or not signs, "8: the writer is held"
 
     def hear_outcome(self, bill, outcome, payment):
         super().hear_outcome(bill, outcome, payment)

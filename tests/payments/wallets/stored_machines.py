@@ -52,6 +52,7 @@ class StoredClient(Client):
         self.waits = 0
         self.meanwhile = []
         self._written = []
+        self._stops = []
         self.writer = HOME
         self._root = root / "computers"
         self._patch_threads(patch)
@@ -96,9 +97,10 @@ class StoredClient(Client):
     def _patch_writes(self, patch):
         commit, write = Store.append, Remote.append
 
-        def committing(log, *arguments, **options):
+        def committing(log, records, **options):
             self.power.use("a commit")
-            return commit(log, *arguments, **options)
+            self._stops += [read(record) for record in records if record.kind == "payment-stop"]
+            return commit(log, records, **options)
 
         def writing(remote, position, records):
             self.power.use("a write")
@@ -153,3 +155,11 @@ class StoredClient(Client):
     def stored(self, kind):
         """Return the store's records of a kind."""
         return [read(record) for record in self._written if record.kind == kind]
+
+    def has_overtaken_stop(self):
+        """Return True if the store lacks a stop, and has a transaction or a batch for its payment."""
+        stored = self.stored("payment-stop")
+        lost = {stop.payment for stop in self._stops if stop not in stored}
+        groups = [attempt.payments for attempt in self.stored("payment-attempt")]
+        groups += [queued.members for queued in self.stored("payment-queued")]
+        return any(map(lost.intersection, groups))

@@ -24,6 +24,7 @@ from assent.events import ignore
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
 from cluster.protocol.messages.signing import Request
+from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.payments import PaymentKind
 
 BALANCE = ["balance", "--wallet", SAVINGS]
@@ -189,6 +190,14 @@ def test_a_restored_folder_revives_no_withdrawn_payment(history, by):
         history.take(step)
     assert history.take("repeat")["outcome"] == "not_paid"
     assert times_paid(history) == [0]
+
+
+def test_a_former_writer_is_held_for_a_stop_that_the_next_one_overtook(history):
+    history.take("pay", kind="asks", by="batch")
+    assert history.take("change", fault="down")["outcome"] == "pending"
+    for step in ("take_over", "serve", "take_over", "repeat"):
+        history.take(step)
+    assert [hold.sign for hold in history.client.stored("client-behind")] == [BehindSign.SET_ASIDE]
 
 
 def test_a_deposed_writer_with_a_rebuilt_index_sends_nothing_late(history):
