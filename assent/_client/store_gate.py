@@ -47,8 +47,8 @@ class StoreGate:
     @property
     def is_on(self) -> bool:
         """True if the client has a store now. Otherwise every future is done at once."""
-        has_role = self._role_file.exists()
-        if (stamp := has_role or file_stamp(self._config_file)) != self._setting[0]:
+        has_role, stamp = self._role_file.exists(), file_stamp(self._config_file)
+        if has_role or self._setting != (stamp, False):
             with suppress(ClusterError):  # whatever opens the log reports an invalid config.yaml
                 self._setting = stamp, must_keep(self.datadir)
         return has_role or self._setting[1]

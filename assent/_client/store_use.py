@@ -2,52 +2,86 @@
 
 from __future__ import annotations
 
+import math
 from pathlib import Path
 
 from cluster.errors import Waiting
 from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
 
-__all__ = ["NotKept", "former_stores_file", "must_keep", "pin_store", "unsettled_file", "uses_store"]
+__all__ = [
+    "NotKept",
+    "count_leaving",
+    "forget_store",
+    "former_stores_file",
+    "must_keep",
+    "pin_store",
+    "unsettled_file",
+    "uses_store",
+]
 
-_SEEN: set[Path] = set()
-"""The data directories that had a store when this process last found their files."""
-
-_PINNED: set[Path] = set()
+_SEEN: dict[Path, float] = {}
+"""The data directories in which this process has seen a store, each with how often it had left one by then."""
 
 
 class NotKept(Waiting):
     """The store has not confirmed the log, so the act must not happen yet. Its records may still take effect."""
 
 
+def uses_store(datadir: DataDir) -> bool:
+    """Return True for a client with a state store. Deleting only its setting or only its role file changes nothing."""
+    times_left = _times_left(datadir)
+    if not (datadir.store_role_file.exists() or _is_configured(datadir)):
+        return False
+    if times_left > _SEEN.get(datadir.path, -1):
+        _SEEN[datadir.path] = times_left
+    return True
+
+
 def must_keep(datadir: DataDir) -> bool:
     """Return True if acts must wait for the store. Every gate asks this, and not `uses_store`.
 
-    A process outlives a folder that is deleted, moved or unmounted, and still has the acts that it withheld.
+    A process outlives a folder that is deleted, moved or replaced by a backup, and still has the acts that it withheld.
+    So only `store leave` frees it from a store that it has seen.
     """
-    return datadir.path in _PINNED or uses_store(datadir) or datadir.path in _SEEN
+    if uses_store(datadir):
+        return True
+    seen = _SEEN.get(datadir.path)
+    return seen is not None and _times_left(datadir) <= seen
 
 
 def pin_store(datadir: DataDir) -> None:
-    """Make `must_keep` True until this process ends, even if a backup from before the store replaces the folder."""
-    _PINNED.add(datadir.path)
+    """Keep `must_keep` True even after `store leave`, in a process that then starts again."""
+    _SEEN[datadir.path] = math.inf
 
 
-def uses_store(datadir: DataDir) -> bool:
-    """Return True for a client with a state store. Deleting only its setting or only its role file changes nothing."""
+def forget_store(datadir: DataDir) -> None:
+    """Forget what this process has seen, as at a start."""
+    _SEEN.pop(datadir.path, None)
+
+
+def count_leaving(datadir: DataDir) -> None:
+    """Tell running processes that the owner has turned the store off. Call this afterwards, under the client's lock."""
+    write_private(_left_file(datadir), b"%d" % (_times_left(datadir) + 1))
+
+
+def _times_left(datadir: DataDir) -> int:
     try:
-        has_store = datadir.store_role_file.exists() or _is_configured(datadir)
-    except FileNotFoundError:
-        return False
-    if has_store:
-        _SEEN.add(datadir.path)
-    else:
-        _SEEN.discard(datadir.path)
-    return has_store
+        return int(_left_file(datadir).read_bytes())
+    except (OSError, ValueError):
+        return 0
+
+
+def _left_file(datadir: DataDir) -> Path:
+    return datadir.path / "state-store.left"
 
 
 def _is_configured(datadir: DataDir) -> bool:
-    if b"state_store" not in datadir.config_file.read_bytes().replace(b"\0", b""):  # it may be UTF-16
+    try:
+        if b"state_store" not in datadir.config_file.read_bytes().replace(b"\0", b""):  # it may be UTF-16
+            return False
+    except FileNotFoundError:
         return False
     config = read_config(datadir)
     return config.role == "client" and config.state_store is not None

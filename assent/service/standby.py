@@ -6,7 +6,7 @@ from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from functools import partial
 
-from assent._client.keeping import may_drive
+from assent._client.keeping import may_drive, uses_store
 from assent._client.service_config import read_service_config
 from assent._client.stored_log.role import Role, read_role, standby_text
 from assent._client.takeover.starting import begin
@@ -72,7 +72,7 @@ class Standby:
             self._note(self._taking.exception())
             self._taking = None
         with suppress(ClusterError):  # config.yaml is being edited
-            if may_drive(self._datadir):
+            if not uses_store(self._datadir) or may_drive(self._datadir):
                 return False
         if role is Role.BEHIND and self._taking is None and self._retry.is_due:
             self._taking = self._thread.submit(partial(begin, self._datadir, self._progress))

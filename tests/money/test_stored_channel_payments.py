@@ -3,6 +3,7 @@
 # ruff: noqa: F811
 
 import json
+import shutil
 from contextlib import closing, suppress
 from functools import partial, partialmethod
 from itertools import count
@@ -29,7 +30,6 @@ from assent._client.stored_log.remote import Remote
 from assent._client.takeover.choosing import leave_store, use_store
 from assent.cli.commands import run
 from assent.events import ignore
-from assent.service.store_watch import StoreWatch
 from cluster.features.channels.protocol.payments import AddInvoices, ConfirmBooked, PayInvoices
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.state_store.config import DirectoryLocation
@@ -200,13 +200,25 @@ def test_no_order_leaves_when_the_folder_is_lost_under_the_service(purse, machin
             datadir.store_role_file.unlink()
         return number == 10
 
-    if is_replaced:
-        machines.patch.setattr("assent._client.store_use._PINNED", set())  # later tests use this path
-        StoreWatch(datadir)
     purse.queue({"tea": invoice})
     with machines.hanging():
         purse.serve(loses_folder)
     assert not machines.messages(PayInvoices)
+
+
+def test_a_backup_restored_under_the_service_pays_no_key_again(purse, machines, tmp_path):
+    folder = purse.datadir.path
+    shutil.copytree(folder, tmp_path / "backup")
+    for key in ("tea", "cake"):
+        purse.queue({key: purse.cluster.peer_invoice(1000 * SATS)[0]})
+        serve_to_the_end(machines)
+    machines.keep()
+    shutil.rmtree(folder)
+    shutil.copytree(tmp_path / "backup", folder)
+    machines.faults.is_down = True
+    purse.queue({"tea": purse.cluster.peer_invoice(1000 * SATS)[0]})
+    serve_for(purse, 4_000)
+    assert times_paid(purse) == (0, 2)
 
 
 def test_the_new_writer_finishes_a_queued_payment_and_one_in_flight(purse, machines, invoice):

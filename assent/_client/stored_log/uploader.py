@@ -12,13 +12,14 @@ from pathlib import Path
 from msgspec import ValidationError, convert
 
 from assent._client.stamps import log_stamp
-from assent._client.store_use import NotKept
+from assent._client.store_use import NotKept, forget_store
 from assent._client.stored_log.access import Access
 from assent._client.stored_log.faults import explained, not_kept
 from assent._client.stored_log.remote import Remote
 from assent._client.stored_log.service_keep import KeepReply, KeepRequest, upload_through_service
 from assent._client.stored_log.uploading import Uploads
 from cluster.errors import ClusterError, UsageError
+from cluster.io.state_store.mark_file import marked_head
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
 from cluster.process.control_socket import Request, process_at
@@ -81,12 +82,12 @@ class Uploader:
             height = Witness.head_in(log_stamp(self.datadir)).height
             fresh = fresh or not height  # the witness file cannot be read
         with self._changed:
-            if not fresh and self._height >= height:
+            if not fresh and self._has_confirmed(height):
                 return
             number = self._request()
 
             def is_done() -> bool:
-                return self._height >= height and (not fresh or self._succeeded >= number)
+                return (not fresh or self._succeeded >= number) and self._has_confirmed(height)
 
             self._changed.wait_for(lambda: is_done() or self._finished >= number, KEEP_S)
             if not is_done():
@@ -99,10 +100,12 @@ class Uploader:
         except NotKept:
             return False
         with self._changed:
-            self._has_not_waited |= self._height < height
-            if self._height < height and time.monotonic() >= self._retry_at:
+            if self._has_confirmed(height):
+                return True
+            self._has_not_waited = True
+            if time.monotonic() >= self._retry_at:
                 self._request()
-            return self._height >= height
+            return False
 
     def finish(self) -> None:
         """Try briefly to upload the records of acts that did not wait, without which a new writer would be held."""
@@ -140,6 +143,16 @@ class Uploader:
         with self._changed:
             self._is_closed = True
             self._changed.notify_all()
+
+    def _has_confirmed(self, height: int) -> bool:
+        """Forget all confirmations if a backup has replaced the log, since other records then get the same numbers."""
+        if self._height < height:
+            return False
+        marked = marked_head(self.datadir.path)
+        head = Witness.head_in(log_stamp(self.datadir))
+        if marked.height < self._height or not (head == marked or head.height > marked.height):
+            self._height = -1
+        return self._height >= height
 
     def _prompt_if_needed(self) -> None:
         prompt = self.access.prompt
@@ -224,6 +237,7 @@ def uploader_of(datadir: DataDir) -> Uploader:
 
 def forget_uploader(datadir: DataDir) -> None:
     """Forget the keys and all confirmations, as at a start. Nothing that was read from the log may be in use."""
+    forget_store(datadir)
     if (uploader := _UPLOADERS.pop(datadir.path, None)) is not None:
         uploader.close()
 

@@ -1,6 +1,7 @@
 """No reply of the wallet service or the dashboard says more than the state store has confirmed."""
 
 import io
+import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -16,16 +17,19 @@ from worlds.waiting import eventually
 
 import assent
 from assent._client.books.export import Period
-from assent._client.keeping import NotKept, is_kept, keep_all, may_drive
+from assent._client.keeping import NotKept, is_kept, keep_all, may_drive, must_keep
 from assent._client.payments.waiting import has_service
 from assent._client.service_config import HttpConfig
 from assent._client.store_gate import StoreGate
 from assent._client.stored_log.uploader import forget_uploader
+from assent._client.takeover.choosing import leave_store
 from assent._client.tokens.tokens import revoke_token
 from assent._client.watch import follow_events
 from assent.events import ignore
 from assent.http.server import serving_http
 from assent.service.devices import DeviceRequests
+from assent.service.standby import Standby
+from assent.service.store_watch import StoreWatch
 from assent.ui.history import History
 from assent.ui.own_service import OwnService
 from assent.ui.passphrase import Owner
@@ -316,3 +320,26 @@ def test_nothing_counts_as_stored_once_the_folder_is_moved_away(writer):
     assert isinstance(gate.kept().exception(), NotKept)
     with pytest.raises(NotKept):
         keep_all(datadir)
+
+
+@pytest.mark.parametrize("lost", [1, 3])
+@pytest.mark.parametrize("omitted", ["", "*.mark"])
+def test_a_log_restored_under_the_service_acknowledges_nothing(writer, api, omitted, lost):
+    folder, backup = writer.datadir.path, writer.root / "backup"
+    shutil.copytree(folder, backup, ignore=shutil.ignore_patterns(omitted, "coins-*", "headers*"))
+    for number in range(lost):
+        assert api.pay(f"bill-{number}").status == 201
+    shutil.copytree(backup, folder, dirs_exist_ok=True)
+    writer.faults.is_down = True
+    assert api.pay("bill-0").error in {PENDING, (503, "not-writer")}
+
+
+def test_leaving_the_store_frees_other_processes_and_restarts_a_service(writer):
+    office = standby_of(writer.datadir, writer.keys, writer.root / "office")
+    StoreWatch(office)
+    standby = Standby(ignore, office, writer.keys)
+    assert standby.step()
+    leave_store(office)
+    assert must_keep(office) and not standby.step()
+    leave_store(writer.datadir)
+    assert not must_keep(writer.datadir)
