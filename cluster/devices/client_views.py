@@ -77,7 +77,7 @@ class SigningView:
     is set if two independent PSBT parsers disagree about the request. No reply is accepted after that.
     `votes.replies()` has the approvers' replies. `open_at` has the coordinators that have reported the request as
     open, and `asked_at` those asked since one reported a failure. `backoff` is the pause before it is sent again.
-    `is_put_off` is True if the latest reply was `Busy`.
+    `is_put_off` is True if the latest reply was `Busy`. Without `may_send`, only its status is queried.
     """
 
     asked: ClientRequest
@@ -93,6 +93,7 @@ class SigningView:
     asked_at: set[bytes] = field(default_factory=set)
     backoff: Backoff = field(default_factory=Backoff)
     is_put_off: bool = False
+    may_send: bool = True
     _is_read_twice: bool = False
 
     @property

@@ -22,7 +22,7 @@ def needs_resend(view: SigningView, coordinator: bytes, wall_ms: int) -> bool:
     A client that waits changes its coordinator twice a minute, and must not send its whole backlog each time.
     """
     is_unknown = view.state == StatusState.UNSENT and coordinator not in view.open_at
-    return is_unknown and view.asked.expires_at_ms >= wall_ms
+    return is_unknown and view.may_send and view.asked.expires_at_ms >= wall_ms
 
 
 class Following:

@@ -247,10 +247,13 @@ def collect_signatures(client: ClientSession, wallet: SyncedWallet, skip: Collec
     if not attempts:
         return
     with wallet.ledger.locked():  # once for all, because the record log is verified each time it is opened
-        requests = [open_request(wallet, attempt) for attempt in attempts]
-    views = [SigningView(asked, state=StatusState.ASKED_BEFORE) for asked in requests if asked]
-    if not views:
+        requests = [asked for attempt in attempts if (asked := open_request(wallet, attempt))]
+    if not requests:
         return
+    # A coordinator that lacks a request is sent it, but the state store may lack it too.
+    newest = max(attempt.request.height for attempt in attempts if attempt.request)
+    may_send = is_kept(client.party.datadir, newest + 1)
+    views = [SigningView(asked, state=StatusState.ASKED_BEFORE, may_send=may_send) for asked in requests]
     with suppress(ClusterError), client.line() as connection:
         connection.client.signing.update({view.subject.request_id: view for view in views})
 

@@ -123,6 +123,14 @@ def test_a_standby_replaces_a_batch(history, command):
     assert times_paid(history) == [command == "bump"] * 2
 
 
+def test_a_command_does_not_send_the_unstored_request_of_an_earlier_one(history):
+    for _ in range(2):
+        assert history.take("pay", fault="down")["outcome"] == "pending"
+    assert not history.oracle.requests
+    history.take("repeat_all")
+    assert times_paid(history) == [1, 1]
+
+
 def test_a_deposed_writer_requests_nothing(history):
     history.take("pay", by="token")
     history.take("take_over")
