@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import time
 from pathlib import Path
 
 from cluster.errors import Waiting
@@ -12,7 +13,7 @@ from cluster.process.config import read_config
 
 __all__ = [
     "NotKept",
-    "count_leaving",
+    "note_leaving",
     "forget_store",
     "former_stores_file",
     "must_keep",
@@ -22,7 +23,7 @@ __all__ = [
 ]
 
 _SEEN: dict[Path, float] = {}
-"""The data directories in which this process has seen a store, each with how often it had left one by then."""
+"""The data directories in which this process has seen a store, each with when it had last left one by then."""
 
 
 class NotKept(Waiting):
@@ -31,11 +32,11 @@ class NotKept(Waiting):
 
 def uses_store(datadir: DataDir) -> bool:
     """Return True for a client with a state store. Deleting only its setting or only its role file changes nothing."""
-    times_left = _times_left(datadir)
+    left_at_ns = _left_at_ns(datadir)
     if not (datadir.store_role_file.exists() or _is_configured(datadir)):
         return False
-    if times_left > _SEEN.get(datadir.path, -1):
-        _SEEN[datadir.path] = times_left
+    if left_at_ns > _SEEN.get(datadir.path, -1):
+        _SEEN[datadir.path] = left_at_ns
     return True
 
 
@@ -48,7 +49,7 @@ def must_keep(datadir: DataDir) -> bool:
     if uses_store(datadir):
         return True
     seen = _SEEN.get(datadir.path)
-    return seen is not None and _times_left(datadir) <= seen
+    return seen is not None and _left_at_ns(datadir) <= seen
 
 
 def pin_store(datadir: DataDir) -> None:
@@ -61,12 +62,12 @@ def forget_store(datadir: DataDir) -> None:
     _SEEN.pop(datadir.path, None)
 
 
-def count_leaving(datadir: DataDir) -> None:
+def note_leaving(datadir: DataDir) -> None:
     """Tell running processes that the owner has turned the store off. Call this afterwards, under the client's lock."""
-    write_private(_left_file(datadir), b"%d" % (_times_left(datadir) + 1))
+    write_private(_left_file(datadir), b"%d" % max(_left_at_ns(datadir) + 1, time.time_ns()))
 
 
-def _times_left(datadir: DataDir) -> int:
+def _left_at_ns(datadir: DataDir) -> int:
     try:
         return int(_left_file(datadir).read_bytes())
     except (OSError, ValueError):

@@ -26,12 +26,17 @@ class StoreWatch:
             pin_store(datadir)
 
     def has_changed(self) -> bool:
-        """Return True if they differ now."""
+        """Return True if they differ now, or if a backup has replaced the log."""
         if (stamps := self._read_stamps()) != self._stamps:
             with suppress(ClusterError):  # config.yaml is being edited, and a start would fail
                 self._now = self._read_state()
                 self._stamps = stamps
-        return self._now != self._first
+        return self._now != self._first or (self.has_store and self._is_log_replaced())
+
+    def _is_log_replaced(self) -> bool:
+        from assent._client.stored_log.uploader import uploader_of
+
+        return uploader_of(self._datadir).is_outdated()
 
     def _read_stamps(self) -> object:
         return file_stamp(self._datadir.store_role_file), file_stamp(self._datadir.config_file)

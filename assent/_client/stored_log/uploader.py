@@ -14,12 +14,12 @@ from msgspec import ValidationError, convert
 from assent._client.stamps import log_stamp
 from assent._client.store_use import NotKept, forget_store
 from assent._client.stored_log.access import Access
+from assent._client.stored_log.continuity import Continuity
 from assent._client.stored_log.faults import explained, not_kept
-from assent._client.stored_log.remote import Remote
+from assent._client.stored_log.remote import Remote, local_log
 from assent._client.stored_log.service_keep import KeepReply, KeepRequest, upload_through_service
 from assent._client.stored_log.uploading import Uploads
 from cluster.errors import ClusterError, UsageError
-from cluster.io.state_store.mark_file import marked_head
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
 from cluster.process.control_socket import Request, process_at
@@ -47,7 +47,7 @@ class Uploader:
         self._id = os.urandom(8).hex()
         self.trouble: NotKept | None = None
         self.listeners: list[Callable[[], None]] = []
-        self._uploads = Uploads(datadir)
+        self._uploads = Uploads(datadir, Continuity(datadir.database))
         self._remote: Remote | None = None
         self._changed = threading.Condition()
         self._thread: threading.Thread | None = None
@@ -82,12 +82,12 @@ class Uploader:
             height = Witness.head_in(log_stamp(self.datadir)).height
             fresh = fresh or not height  # the witness file cannot be read
         with self._changed:
-            if not fresh and self._has_confirmed(height):
+            if not fresh and self._height >= height:
                 return
             number = self._request()
 
             def is_done() -> bool:
-                return (not fresh or self._succeeded >= number) and self._has_confirmed(height)
+                return self._height >= height and (not fresh or self._succeeded >= number)
 
             self._changed.wait_for(lambda: is_done() or self._finished >= number, KEEP_S)
             if not is_done():
@@ -100,12 +100,10 @@ class Uploader:
         except NotKept:
             return False
         with self._changed:
-            if self._has_confirmed(height):
-                return True
-            self._has_not_waited = True
-            if time.monotonic() >= self._retry_at:
+            self._has_not_waited |= self._height < height
+            if self._height < height and time.monotonic() >= self._retry_at:
                 self._request()
-            return False
+            return self._height >= height
 
     def finish(self) -> None:
         """Try briefly to upload the records of acts that did not wait, without which a new writer would be held."""
@@ -143,16 +141,6 @@ class Uploader:
         with self._changed:
             self._is_closed = True
             self._changed.notify_all()
-
-    def _has_confirmed(self, height: int) -> bool:
-        """Forget all confirmations if a backup has replaced the log, since other records then get the same numbers."""
-        if self._height < height:
-            return False
-        marked = marked_head(self.datadir.path)
-        head = Witness.head_in(log_stamp(self.datadir))
-        if marked.height < self._height or not (head == marked or head.height > marked.height):
-            self._height = -1
-        return self._height >= height
 
     def _prompt_if_needed(self) -> None:
         prompt = self.access.prompt
@@ -206,9 +194,7 @@ class Uploader:
     def _upload(self) -> tuple[int, NotKept | None]:
         try:
             if self._service_must_upload():
-                height = upload_through_service(self.datadir, KEEP_S)
-                self._uploads.check_writer()
-                return height, None
+                return self._upload_through_service(), None
             keys = self.keys
             self._remote = self._remote or Remote.open(self.datadir, keys)
             with explained(self._remote.store.where):
@@ -218,6 +204,15 @@ class Uploader:
             trouble = not_kept(error)
             # A store that is only silent still holds what it confirmed.
             return self._height if trouble.code == "store-pending" else -1, trouble
+
+    def _upload_through_service(self) -> int:
+        """The service answers with a number, which stands for our records only if the log has only grown meanwhile."""
+        with local_log(self.datadir) as log:
+            seen = log.height
+        height = upload_through_service(self.datadir, KEEP_S)
+        with local_log(self.datadir):
+            self._uploads.check_writer()
+        return min(height, seen)
 
     def _disconnect(self) -> None:
         remote, self._remote = self._remote, None

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from assent._client.stamps import log_stamp
 from assent._client.store_use import NotKept
+from assent._client.stored_log.continuity import Continuity
 from assent._client.stored_log.own_commits import OwnCommits
 from assent._client.stored_log.remote import Remote, has_head, local_log, next_records, upload_lock
 from assent._client.stored_log.role import Role, move_file, read_role, standby_text, write_role
@@ -30,8 +31,9 @@ _POSITION_LIFE_S = 2.0
 class Uploads:
     """One process's writes of one generation of the local log."""
 
-    def __init__(self, datadir: DataDir) -> None:
+    def __init__(self, datadir: DataDir, continuity: Continuity | None = None) -> None:
         self._datadir = datadir
+        self._continuity = continuity
         self._generation = read_role(datadir).generation
         self._position: Position | None = None
         self._written_at: float | None = None
@@ -39,7 +41,10 @@ class Uploads:
 
     def is_outdated(self) -> bool:
         """Return True if the local log has been replaced since this object was made."""
-        return read_role(self._datadir).generation != self._generation
+        return self._is_restored() or read_role(self._datadir).generation != self._generation
+
+    def _is_restored(self) -> bool:
+        return self._continuity is not None and self._continuity.is_broken
 
     def check_writer(self) -> None:
         """Raise NotKept unless this directory is the writer, and still has the log that this process began with."""
@@ -50,6 +55,10 @@ class Uploads:
             raise NotKept(
                 "the state store has a newer log than the one that this began with; try again",
                 code="log-replaced",
+            )
+        if self._is_restored():
+            raise NotKept(
+                "an older copy has replaced the log that this began with; try again", code="log-replaced"
             )
 
     def upload(self, remote: Remote) -> int:
@@ -105,10 +114,15 @@ class Uploads:
     def _records_after(self, position: Position) -> tuple[list[Record], int]:
         """Return the next records to write, and the log's height. Give up the role if the store has other records."""
         head = Witness.head_in(log_stamp(self._datadir))
-        if self._own is not None and (records := self._own.between(position.end, head)) is not None:
+        is_seen = self._continuity is not None and self._continuity.head == head
+        if (
+            is_seen
+            and self._own is not None
+            and (records := self._own.between(position.end, head)) is not None
+        ):
             return records, head.height
         with local_log(self._datadir) as log:
-            if has_head(log, position.end):
+            if not self._is_restored() and has_head(log, position.end):
                 return next_records(log, position.end.height), log.height
             self.check_writer()  # `store leave` does not wait for an upload
             role = read_role(self._datadir)

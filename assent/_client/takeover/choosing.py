@@ -9,7 +9,7 @@ from contextlib import closing, suppress
 from msgspec.structs import replace
 
 from assent._client.keeping import uses_store
-from assent._client.store_use import count_leaving
+from assent._client.store_use import note_leaving
 from assent._client.stored_log.comparing import compare
 from assent._client.stored_log.faults import explained
 from assent._client.stored_log.former import record_leaving
@@ -92,7 +92,7 @@ def leave_store(datadir: DataDir) -> None:
         store_state_store(datadir, None)
         datadir.store_role_file.unlink(missing_ok=True)
         fsync_directory(datadir.path)
-        count_leaving(datadir)
+        note_leaving(datadir)
 
 
 def _check_may_renew(datadir: DataDir) -> None:

@@ -7,25 +7,19 @@ from pathlib import Path
 
 from cluster.errors import StateError
 from cluster.io.state_store.mark import MARK_BYTES, Mark, decode_mark, encode_mark
-from cluster.protocol.records.log import Head
 
-__all__ = ["MARK_NAME", "MarkFile", "marked_head", "marked_height"]
+__all__ = ["MARK_NAME", "MarkFile", "marked_height"]
 
 MARK_NAME = "state-store.mark"
 
 
 def marked_height(directory: Path) -> int:
     """Return how many records a data directory's mark counts as acknowledged, or 0. This needs no keys."""
-    return marked_head(directory).height
-
-
-def marked_head(directory: Path) -> Head:
-    """Return the head in a data directory's mark, or that of an empty log. This needs no keys."""
     try:
         data = (directory / MARK_NAME).read_bytes()
     except OSError:
-        return Head()
-    return decode_mark(data, owner_tag=data[:16]).head
+        return 0
+    return decode_mark(data, owner_tag=data[:16]).head.height
 
 
 class MarkFile:

@@ -42,10 +42,13 @@ from cluster.io.storage.witness import Witness
 from cluster.protocol.records.log import Head, Record, record_hash
 from cluster.protocol.records.snapshots import DELETION
 
-__all__ = ["COMMIT_LISTENERS", "Store"]
+__all__ = ["COMMIT_LISTENERS", "HEAD_LISTENERS", "Store"]
 
 COMMIT_LISTENERS = WeakValueDictionary[Path, Callable[[Head, Sequence[Record], Head], None]]()
 """By database, who gets the old head, the records and the new head of each durable commit. A node has none."""
+
+HEAD_LISTENERS = WeakValueDictionary[Path, Callable[["Store"], None]]()
+"""By database, who is shown the log when it is opened and after each commit. A node has none."""
 
 
 class Store:
@@ -78,6 +81,7 @@ class Store:
         self._connection = connection
         self._head = found.head
         self._fault = ""
+        self._show_head()
 
     @classmethod
     def create(cls, path: Path) -> Store:
@@ -157,7 +161,12 @@ class Store:
         for height, record in enumerate(records, first):
             if record.kind == "snapshot":
                 self.snapshot = Snapshot.of(height, record)
+        self._show_head()
         return head
+
+    def _show_head(self) -> None:
+        if (listener := HEAD_LISTENERS.get(self.path)) is not None:
+            listener(self)
 
     def read(self, first: int = 0) -> Iterator[Record]:
         """Return the records from number `first` onward. Raise StorageFault if the disk fails."""

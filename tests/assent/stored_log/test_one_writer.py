@@ -15,6 +15,7 @@ from assent._client.takeover.starting import begin
 from assent._client.takeover.taking import take_log
 from assent._device.datadir import make_datadir, make_part
 from assent.events import ignore
+from assent.service.store_watch import StoreWatch
 from cluster.errors import ClusterError
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.state_store.mark_file import marked_height
@@ -258,3 +259,32 @@ def test_the_mark_survives_a_power_cut_once_a_channel_order_may_leave(
         keep_all(home)
     keep_all(home)
     assert height in durable
+
+
+def back_up(home):
+    """Return a function that restores the log under the running process, and leaves the newer mark in place."""
+    backup = shutil.copytree(home.path, home.root / "backup", ignore=shutil.ignore_patterns("*.mark"))
+    return lambda: shutil.copytree(backup, home.path, dirs_exist_ok=True)
+
+
+def test_a_restored_log_that_has_grown_again_is_not_taken_for_the_confirmed_one(home):
+    restore, watch = back_up(home), StoreWatch(home)
+    act(home, "a", "b")
+    restore()
+    height = record(home, "a again")
+    record(home, "c", "d")
+    assert not is_kept(home, height)
+    assert watch.has_changed()
+    restart(home, KEYS)
+    begin(home)
+    assert labels(home.database) == ["a", "b"]
+
+
+def test_a_record_that_a_restore_has_dropped_is_not_confirmed_by_another_at_its_height(home):
+    keep_all(home)
+    restore = back_up(home)
+    height = record(home, "dropped")
+    restore()
+    record(home, "another")
+    with fails("log-replaced"):
+        uploader.uploader_of(home).keep(height, fresh=True)

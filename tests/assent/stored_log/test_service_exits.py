@@ -331,7 +331,7 @@ def test_a_log_restored_under_the_service_acknowledges_nothing(writer, api, omit
         assert api.pay(f"bill-{number}").status == 201
     shutil.copytree(backup, folder, dirs_exist_ok=True)
     writer.faults.is_down = True
-    assert api.pay("bill-0").error in {PENDING, (503, "not-writer")}
+    assert api.pay("bill-0").status == 503
 
 
 def test_leaving_the_store_frees_other_processes_and_restarts_a_service(writer):
