@@ -55,7 +55,7 @@ OVERRUN_S = 60.0
 """How long a command may wait past its deadline for another process to get first verdicts and evidence."""
 
 _FRESH_MS = 15_000
-"""How long another process gets to have a new payment signed and broadcast while a command waits for it."""
+"""How long the nodes that approve by themselves get to sign a new payment, before it counts as waiting for people."""
 
 
 @dataclass(slots=True)
@@ -303,7 +303,8 @@ def expects_change(wallet: SyncedWallet, *, is_patient: bool) -> bool:
         if (is_patient or not needs_people) and wallet.locks.is_attended_elsewhere(payment.id):
             return True
         # The service locks a payment only for a moment, and may work on it for days.
-        if _is_fresh(attempt, state.now_ms) and not needs_people and has_service(wallet):
+        is_recent = state.now_ms - attempt.record.at_ms < 1000 * OVERRUN_S
+        if is_recent and not needs_people and has_service(wallet):
             return True
     return False
 

@@ -438,6 +438,15 @@ def test_a_second_command_expects_the_change_of_one_that_waits_for_the_store(his
     assert not list(history.client.datadir.path.glob("payment-*.lock"))
 
 
+def test_a_command_expects_a_slow_services_change_for_as_long_as_another_commands(history, monkeypatch):
+    history.take("pay", fault="down")
+    monkeypatch.setattr("assent._client.payments.waiting.has_service", lambda _: True)
+    for is_expected in (True, False):
+        history.cluster.run(ms=35_000)
+        with history.client.opened(SAVINGS) as (_, wallet):
+            assert expects_change(wallet, is_patient=False) == is_expected
+
+
 def test_a_program_is_not_shown_a_payment_that_the_store_lacks(history):
     history.take("pay", by="token")
     history.take("pay", "down", by="token")
