@@ -243,17 +243,22 @@ def collect_signatures(client: ClientSession, wallet: SyncedWallet, skip: Collec
     unattended = (
         p for p in state.holders() if p.id not in skip and not wallet.locks.is_driven_elsewhere(p.id)
     )
-    attempts = [attempt for attempt in map(state.to_request, unattended) if attempt and attempt.request]
+    # A coordinator that lacks a request is sent it, but the state store may lack it too.
+    attempts = [
+        (attempt, payment.is_urgent(attempt) or is_kept(client.party.datadir, attempt.request.height + 1))
+        for payment in unattended
+        if (attempt := state.to_request(payment)) and attempt.request
+    ]
     if not attempts:
         return
     with wallet.ledger.locked():  # once for all, because the record log is verified each time it is opened
-        requests = [asked for attempt in attempts if (asked := open_request(wallet, attempt))]
-    if not requests:
+        views = [
+            SigningView(asked, state=StatusState.ASKED_BEFORE, may_send=may_send)
+            for attempt, may_send in attempts
+            if (asked := open_request(wallet, attempt))
+        ]
+    if not views:
         return
-    # A coordinator that lacks a request is sent it, but the state store may lack it too.
-    newest = max(attempt.request.height for attempt in attempts if attempt.request)
-    may_send = is_kept(client.party.datadir, newest + 1)
-    views = [SigningView(asked, state=StatusState.ASKED_BEFORE, may_send=may_send) for asked in requests]
     with suppress(ClusterError), client.line() as connection:
         connection.client.signing.update({view.subject.request_id: view for view in views})
 

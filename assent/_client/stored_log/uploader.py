@@ -224,10 +224,14 @@ class Uploader:
 _UPLOADERS: dict[Path, Uploader] = {}
 """One for each data directory. What the store has confirmed since the start is a fact about the whole process."""
 
+_MAKING = threading.RLock()
+"""Only the `Continuity` that was made last sees the log, so its uploader must be the one in use."""
+
 
 def uploader_of(datadir: DataDir) -> Uploader:
     """Return this process's uploader for a client."""
-    return _UPLOADERS.get(datadir.path) or _UPLOADERS.setdefault(datadir.path, Uploader(datadir))
+    with _MAKING:
+        return _UPLOADERS.get(datadir.path) or _UPLOADERS.setdefault(datadir.path, Uploader(datadir))
 
 
 def forget_uploader(datadir: DataDir) -> None:
@@ -239,8 +243,9 @@ def forget_uploader(datadir: DataDir) -> None:
 
 def restart_uploader(datadir: DataDir) -> Uploader:
     """Forget all confirmations but keep the keys, because the log has been replaced."""
-    earlier = uploader_of(datadir)
-    uploader = _UPLOADERS[datadir.path] = Uploader(datadir, earlier)
+    with _MAKING:
+        earlier = uploader_of(datadir)
+        uploader = _UPLOADERS[datadir.path] = Uploader(datadir, earlier)
     earlier.close()
     return uploader
 

@@ -53,11 +53,11 @@ _CONFLICTS, _FAILURES = 200, 2
 def begin_as_writer(uploader: Uploader, progress: Progress) -> None:
     """Do the work of `starting.begin`."""
     datadir = uploader.datadir
-    try:
-        return uploader.keep(None, fresh=True)
-    except NotKept as error:
-        if error.code not in ("not-writer", "log-replaced"):
-            raise
+    if _is_current(uploader):
+        return
+    # A backup or another process may have replaced the log, which the store has then yet to see.
+    if read_role(datadir).role is Role.WRITER and _is_current(restart_uploader(datadir)):
+        return
     if read_role(datadir).role is Role.BEHIND:
         try:
             with closing(Remote.open(datadir, uploader.keys)) as remote:
@@ -68,7 +68,17 @@ def begin_as_writer(uploader: Uploader, progress: Progress) -> None:
         refusal = StateError(standby_text(role), code="not-writer")
         refusal.facts = {"outcome": None}  # the writer may have paid
         raise refusal
-    return restart_uploader(datadir).keep(None)
+    restart_uploader(datadir).keep(None)
+
+
+def _is_current(uploader: Uploader) -> bool:
+    try:
+        uploader.keep(None, fresh=True)
+    except NotKept as error:
+        if error.code not in ("not-writer", "log-replaced"):
+            raise
+        return False
+    return True
 
 
 def take_log(remote: Remote, progress: Progress) -> None:

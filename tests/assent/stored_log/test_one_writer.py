@@ -3,6 +3,7 @@
 import os
 import shutil
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 
 import pytest
@@ -10,6 +11,7 @@ from worlds.stored_clients import Faults, copy_of, restart, standby_of, take_ove
 
 from assent._client.keeping import NotKept, is_kept, keep_all
 from assent._client.stored_log import uploader
+from assent._client.stored_log.continuity import Continuity
 from assent._client.stored_log.remote import Remote, has_head, local_log
 from assent._client.takeover.starting import begin
 from assent._client.takeover.taking import take_log
@@ -275,7 +277,6 @@ def test_a_restored_log_that_has_grown_again_is_not_taken_for_the_confirmed_one(
     record(home, "c", "d")
     assert not is_kept(home, height)
     assert watch.has_changed()
-    restart(home, KEYS)
     begin(home)
     assert labels(home.database) == ["a", "b"]
 
@@ -288,3 +289,20 @@ def test_a_record_that_a_restore_has_dropped_is_not_confirmed_by_another_at_its_
     record(home, "another")
     with fails("log-replaced"):
         uploader.uploader_of(home).keep(height, fresh=True)
+
+
+def test_threads_that_start_together_make_one_uploader(home, monkeypatch):
+    """A second one would take the first one's place as the listener that notices a restore."""
+    made, both = [], threading.Barrier(2)
+
+    def continuity(database):
+        made.append(Continuity(database))
+        with suppress(threading.BrokenBarrierError):
+            both.wait(0.2)
+        return made[-1]
+
+    uploader.forget_uploader(home)
+    monkeypatch.setattr(uploader, "Continuity", continuity)
+    with ThreadPoolExecutor() as threads:
+        first, second = threads.map(uploader.uploader_of, [home, home])
+    assert first is second and len(made) == 1

@@ -2,8 +2,10 @@
 
 from contextlib import contextmanager
 from itertools import count
+from unittest.mock import Mock
 
 import pytest
+from payments.computer import Crash
 from payments.wallets.machines import SAVINGS, SUCCESSOR
 from payments.wallets.stored_history import StoredStart
 
@@ -129,6 +131,16 @@ def test_a_command_does_not_send_the_unstored_request_of_an_earlier_one(history)
     assert not history.oracle.requests
     history.take("repeat_all")
     assert times_paid(history) == [1, 1]
+
+
+def test_a_command_sends_an_earlier_ones_cancellation_without_the_store(history, monkeypatch):
+    history.take("pay")
+    with monkeypatch.context() as patch:
+        patch.setattr("assent._client.signing.signing.send_stored", Mock(side_effect=Crash))
+        history.take("change", fault="down")
+    assert len(history.oracle.requests) == 1
+    history.take("pay", fault="down")
+    assert len(history.oracle.requests) == 2
 
 
 def test_a_deposed_writer_requests_nothing(history):
