@@ -138,6 +138,11 @@ class Ledger:
         """The time of the tip at the last completed sync (0 if it is unknown), or None if there was no such sync."""
         return next((tip_s for (tip_s,) in self.book.rows("SELECT tip_s FROM synced")), None)
 
+    @property
+    def is_scan_due(self) -> bool:
+        """True from a takeover until the next sync. A standby's coins can be months old."""
+        return bool(self.book.rows("SELECT 1 FROM scan_due"))
+
     def has_indexed(self, stamp: bytes) -> bool:
         """Return True if the index has exactly the records of this `log_stamp`. This takes no lock."""
         return [Head(*row) for row in self.book.rows("SELECT height, hash FROM payment_log")] == [
@@ -146,9 +151,10 @@ class Ledger:
 
     def store_synced(self, tip_s: int) -> None:
         """Store that a sync has reached a tip with this time."""
-        if tip_s != self.synced_s:
+        if tip_s != self.synced_s or self.is_scan_due:
             with self.book.writing() as db:
                 db.execute("REPLACE INTO synced VALUES (1, ?)", (tip_s,))
+                db.execute("DELETE FROM scan_due")
 
     @contextmanager
     def locked(self, *, keep: bool = False) -> Iterator[None]:

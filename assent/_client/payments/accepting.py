@@ -322,12 +322,22 @@ class _Intake:
         """Raise ChainError unless the wallet can pay this too, once its coins are confirmed and its change is back."""
         terms = Terms(self._wallet.book.wallet, order.fee.rate_kvb or _LEAST_RATE_KVB, WalletPath(CHANGE, 0))
         needed_sats = sum(o.sats for o in order.outputs) + terms.fee(1, [o.script for o in order.outputs])
+        is_scan_due = self._is_scan_due  # before the balance, since a scan can end at any moment
         if needed_sats > (left_sats := max(0, self._free_sats - self._owed_sats)):
+            if is_scan_due:
+                raise ChainError(
+                    "the balance is unknown until this new writer has scanned the chain; try again",
+                    code="scan-unfinished",
+                )
             raise ChainError(
                 f"insufficient funds: {sats(left_sats)} is left, not counting frozen coins and queued payments; "
                 f"{sats(needed_sats - left_sats)} more needed",
                 code="insufficient-funds",
             )
+
+    @cached_property
+    def _is_scan_due(self) -> bool:
+        return self._wallet.ledger.is_scan_due
 
     @cached_property
     def _free_sats(self) -> int:

@@ -58,6 +58,7 @@ def _reset_wallet(datadir: DataDir, ledger: Ledger) -> None:
         present = {name for (name,) in book.rows("SELECT name FROM sqlite_schema")}
         for table in (*present.intersection(_STALE_TABLES), "payment_log"):
             db.execute(f"DELETE FROM {table}")  # noqa: S608
+        db.execute("REPLACE INTO scan_due VALUES (1)")
         # Merely opening a wallet must not make a standby append.
         db.execute("UPDATE unrecorded_fact SET is_due = 0")
         # A later copy of this database may have used an epoch that had not started in this one.

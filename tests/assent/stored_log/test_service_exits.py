@@ -343,3 +343,15 @@ def test_leaving_the_store_frees_other_processes_and_restarts_a_service(writer):
     assert must_keep(office) and not standby.step()
     leave_store(writer.datadir)
     assert not must_keep(writer.datadir)
+
+
+def test_a_new_writer_refuses_nothing_for_lack_of_coins_until_it_has_scanned(writer):
+    writer.depose()
+    writer.pocket.earn(9_000_000)
+    take_over(writer.datadir, writer.keys)
+    with writer.serving(writer.datadir) as api:
+        assert api.pay("small").status == 201
+        assert api.pay("large", 5_000_000).error == (503, "scan-unfinished")
+        writer.pocket("balance")
+        assert api.pay("large", 5_000_000).status == 201
+        assert api.pay("too-large", 50_000_000).error == (422, "insufficient-funds")
