@@ -8,7 +8,9 @@ from pathlib import Path
 
 import click
 
-from assent._client.members.boards import node_beside, rescuer_of
+from assent._client.keeping import may_drive
+from assent._client.members.boards import node_beside
+from assent._client.rescue.beside import rescuer_of
 from assent._client.rescue.events import CoinsLeftOut
 from assent._client.rescue.remains import other_wallets, report_channel_wallets
 from assent._client.rescue.rescue import (
@@ -47,6 +49,10 @@ __all__ = ["rescue"]
 _PATH = click.Path(path_type=Path)
 _MAX_NAMED = 20
 _BROADCAST_IT = "Signed. Broadcast this transaction with any wallet or block explorer:"
+_OLD_LOG = (
+    "warning: this is a standby, which may lack the writer's later addresses, wallets and payments; "
+    "if the state store works, run `assent client take-over` and repeat the rescue"
+)
 
 
 @click.command()
@@ -175,12 +181,16 @@ def rescue(
       assent rescue --to ADDRESS --fee-rate 5sat/vB
       assent rescue --fee-rate 5sat/vB --listen tcp://192.168.1.10:7400
     """
-    datadir = rescuer_of(call.locate("client"))
+    datadir = rescuer_of(
+        call.locate("client"), wallet, wants_node=as_node, needs_coordinator=not (listen or out or psbt_file)
+    )
     timeout_s, progress = duration_s(timeout, "--timeout"), call.output.report
     _check_options(read_config(datadir).role, scan_file is not None or bool(coins), listen, out, psbt_file)
     phones = _phone_access(datadir.network, listen, door, certificate, key, page)
     asker = _node_of(datadir, listen) if as_node else datadir
     rescued = wallet_to_rescue(datadir, wallet, needs_address=not to)
+    if not may_drive(datadir):
+        call.output.talk(_OLD_LOG, Level.WARNING)
     report_channel_wallets(datadir, rescued.name, progress)
     listener = _Listener(call, asker, rescued, listen, phones, timeout_s)
     if psbt_file is not None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from assent._client.members.known import RESTARTING, ask_or_look_up, is_served, known_members, node_beside
@@ -12,11 +11,10 @@ from assent.node import Node, process_of
 from cluster.admin.member_files import board_of, read_members_file
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
-from cluster.errors import ClusterError, StateError
+from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
 from cluster.process.config import read_config
-from cluster.process.party import own_identity_beside
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.records.log import Body
@@ -29,7 +27,6 @@ __all__ = [
     "RESCUE_WAIT_S",
     "RESTARTING",
     "barred_parties",
-    "rescuer_of",
     "catch_up",
     "known_board",
     "known_members",
@@ -67,14 +64,6 @@ def barred_parties(client: DataDir, timeout_s: float | None = None) -> frozenset
     shown = known_members(node, timeout_s)
     barred = (*shown.former, *(member for member in shown.members if member.suspended))
     return frozenset(bytes.fromhex(member.identity) for member in barred)
-
-
-def rescuer_of(client: DataDir) -> DataDir:
-    """Return the party that asks for a rescue: the client, or the node beside it if that would refuse the client."""
-    with suppress(ClusterError):  # nothing may hold up a rescue
-        if own_identity_beside(client.database) in barred_parties(client, RESCUE_WAIT_S):
-            return node_beside(client) or client
-    return client
 
 
 def store_members_file(datadir: DataDir, text: str) -> None:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import sqlite3
+from collections.abc import Iterable
 
 from msgspec import Struct
 
 from assent._client.channels.overview import stored_channel_wallets
+from assent._client.keeping import may_drive
 from assent._client.records import wallets_of_client
+from assent._client.rescue.beside import newer_wallets
 from assent._client.rescue.events import ChannelsLeftOut
 from assent._client.state import KnownWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
+from cluster.admin.status_replies import NodeWallet
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
@@ -39,9 +43,10 @@ class OtherWallet(Struct, frozen=True):
 def report_channel_wallets(datadir: DataDir, rescued: str, progress: Progress) -> None:
     """Report each channel wallet of a client or a running node, since no rescue reaches the coins in channels."""
     if read_config(datadir).role == "client":
-        names = list(stored_channel_wallets(datadir))
+        names, at_node = list(stored_channel_wallets(datadir)), list(newer_wallets(datadir).values())
     else:
-        names = [wallet.name for wallet in Node(datadir).wallets() if is_channel_scheme(wallet.scheme)]
+        names, at_node = [], list(Node(datadir).wallets())
+    names += [wallet.name for wallet in at_node if is_channel_scheme(wallet.scheme)]
     for name in names:
         progress(ChannelsLeftOut(name, is_rescued=name == rescued))
 
@@ -56,8 +61,8 @@ def other_wallets(
     """
     try:
         if read_config(datadir).role != "client":
-            held = (wallet for wallet in Node(datadir).wallets() if wallet.name != rescued)
-            return [OtherWallet(wallet.name, None, is_channel_scheme(wallet.scheme)) for wallet in held]
+            return _held_by_node(Node(datadir).wallets(), rescued)
+        newer = _held_by_node(newer_wallets(datadir).values(), rescued)
         with opened(datadir, "client") as party:
             entries = wallets_of_client(party).wallets
     except ClusterError:
@@ -68,7 +73,12 @@ def other_wallets(
             held_sats = _held_sats(datadir, KnownWallet.of(entry), progress) if syncs else None
             if held_sats != 0 or is_channel_wallet(entry.charter) or entry.charter.wallet_id in awaiting:
                 others.append(OtherWallet(name, held_sats, is_channel_wallet(entry.charter)))
-    return others
+    return others + newer
+
+
+def _held_by_node(wallets: Iterable[NodeWallet], rescued: str) -> list[OtherWallet]:
+    others = (wallet for wallet in wallets if wallet.name != rescued)
+    return [OtherWallet(wallet.name, None, is_channel_scheme(wallet.scheme)) for wallet in others]
 
 
 def _held_sats(datadir: DataDir, known: KnownWallet, progress: Progress) -> int | None:
@@ -76,6 +86,7 @@ def _held_sats(datadir: DataDir, known: KnownWallet, progress: Progress) -> int 
         with synced_wallet(progress, datadir, known) as wallet:
             held_sats = sum(wallet.book.totals()) + wallet.swaps.locked_sats()
             is_leaving = not held_sats and any(wallet.ledger.state().holders())
-            return None if wallet.source is None or is_leaving else held_sats
+            may_miss_coins = not held_sats and not may_drive(datadir)  # a standby lacks the later addresses
+            return None if wallet.source is None or is_leaving or may_miss_coins else held_sats
     except (ClusterError, sqlite3.Error):
         return None

@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from msgspec import structs
 
 from assent._client.backups.backups import export_backup
-from assent._client.members.boards import RESCUE_WAIT_S, node_beside
+from assent._client.keeping import may_drive
 from assent._client.payment_state.loop_outs import awaited_sats
 from assent._client.payment_state.model import Attempt
 from assent._client.records import wallet_of, wallets_of_client
+from assent._client.rescue.beside import wallets_beside
 from assent._client.rescue.coins import Group, RescueCoins, SentPayment
 from assent._client.rescue.events import ChainScanned, CoinsDeferred, CoinsLeftOut
 from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
-from cluster.admin.requests import ListWallets
-from cluster.admin.status_replies import NodeWallet
 from cluster.devices.sweep import (
     MATURITY,
     Listed,
@@ -33,7 +31,7 @@ from cluster.devices.sweep import (
     sweep,
     sweep_vsize,
 )
-from cluster.errors import ClusterError, StateError, UsageError
+from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
@@ -185,23 +183,16 @@ def wallet_to_rescue(datadir: DataDir, name: str, *, needs_address: bool = True)
         raise StateError(
             f"wallet {name} is still being created, so it holds no funds", code="wallet-incomplete"
         )
+    wallet, is_standby = wallet.with_acks(), not may_drive(datadir)
     if is_client:
-        addresses = _addresses_beside(datadir, name) if needs_address else ()
         with opened(datadir, "client") as party:
-            used = KnownWallet.of(wallet_of(wallets_of_client(party), name)).used
+            wallet = wallet.with_used(*KnownWallet.of(wallet_of(wallets_of_client(party), name)).used)
+        at_node = wallets_beside(datadir).get(name) if needs_address or is_standby else None
     else:
-        summary: NodeWallet = next(summary for summary in Node(datadir).wallets() if summary.name == name)
-        used, addresses = (summary.next_receive, summary.next_change), tuple(summary.rescue)
-    return RescuedWallet(name, backup, wallet.with_acks().with_used(*used), addresses)
-
-
-def _addresses_beside(client: DataDir, name: str) -> tuple[str, ...]:
-    """Return the rescue addresses in the policy of the node that runs on a client's device, if there is one."""
-    with suppress(ClusterError):  # nothing may hold up a rescue
-        if (node := node_beside(client)) is not None:
-            wallets = Node(node)._call(ListWallets(), RESCUE_WAIT_S).wallets
-            return next((tuple(each.rescue) for each in wallets if each.name == name), ())
-    return ()
+        at_node = next(summary for summary in Node(datadir).wallets() if summary.name == name)
+    if at_node is not None and (is_standby or not is_client):
+        wallet = wallet.with_used(at_node.next_receive, at_node.next_change)
+    return RescuedWallet(name, backup, wallet, () if at_node is None else tuple(at_node.rescue))
 
 
 def _default_wallet(datadir: DataDir) -> str:

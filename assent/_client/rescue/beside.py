@@ -1,0 +1,62 @@
+"""What the node beside a client adds to a rescue: its addresses, and what a standby's old log lacks."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from assent._client.keeping import may_drive
+from assent._client.members.boards import RESCUE_WAIT_S, barred_parties, node_beside
+from assent._client.records import wallets_of_client
+from assent.node import Node
+from cluster.admin.requests import ListWallets
+from cluster.admin.status_replies import NodeWallet
+from cluster.errors import ClusterError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened, own_identity_beside
+
+__all__ = ["newer_wallets", "rescuer_of", "wallets_beside"]
+
+
+def wallets_beside(client: DataDir) -> dict[str, NodeWallet]:
+    """Return by name the wallets of the node that runs on a client's device, if there is one and it answers."""
+    with suppress(ClusterError):  # nothing may hold up a rescue
+        if (node := node_beside(client)) is not None:
+            return {wallet.name: wallet for wallet in Node(node)._call(ListWallets(), RESCUE_WAIT_S).wallets}
+    return {}
+
+
+def newer_wallets(client: DataDir) -> dict[str, NodeWallet]:
+    """Return the wallets that a standby lacks and its node has. A standby reads the store only when it is told to."""
+    if may_drive(client):
+        return {}
+    known = _finished_wallets(client)
+    return {name: wallet for name, wallet in wallets_beside(client).items() if name not in known}
+
+
+def rescuer_of(client: DataDir, wallet: str, *, wants_node: bool, needs_coordinator: bool) -> DataDir:
+    """Return the party that builds a rescue: the client, or the node beside it if the client cannot.
+
+    Raise UsageError if only the node knows the wallet and the rescue `needs_coordinator`, which serves no node.
+    """
+    with suppress(ClusterError):
+        if own_identity_beside(client.database) in barred_parties(client, RESCUE_WAIT_S):
+            return node_beside(client) or client
+    if may_drive(client) or (node := node_beside(client)) is None:
+        return client
+    if wants_node:
+        return node
+    newer = newer_wallets(client)
+    is_unknown = wallet in newer if wallet else bool(newer) and not _finished_wallets(client)
+    if is_unknown and needs_coordinator:
+        raise UsageError(
+            "this standby's log is older than that wallet; run `assent client take-over` first, or without the "
+            "state store, let this device's node ask with --listen",
+            code="not-writer",
+        )
+    return node if is_unknown else client
+
+
+def _finished_wallets(client: DataDir) -> set[str]:
+    with suppress(ClusterError), opened(client, "client") as party:  # the log may be damaged
+        return {name for name, entry in wallets_of_client(party).wallets.items() if entry.wallet is not None}
+    return set()
