@@ -157,9 +157,8 @@ class _Signed(Payload, frozen=True):
 
 def addressed_to(request: PhoneRequest, client: str, roster: Roster) -> PhoneRequest:
     """Return `request` as one that only the client with this name may answer."""
-    return (
-        request if client == default_client(roster) else CALLED_CLIENT.put(request, client, [TAIL_REVISION])
-    )
+    is_implied = client == _implied_client(roster)
+    return request if is_implied else CALLED_CLIENT.put(request, client, [TAIL_REVISION])
 
 
 def addressee_of(question: bytes, roster: Roster) -> str:
@@ -167,7 +166,13 @@ def addressee_of(question: bytes, roster: Roster) -> str:
 
     Raises AuthenticationError if the request cannot be read, since it could then be meant for any client.
     """
-    return CALLED_CLIENT.get(_unverified(question)) or default_client(roster)
+    return CALLED_CLIENT.get(_unverified(question)) or _implied_client(roster)
+
+
+def _implied_client(roster: Roster) -> str:
+    """An older device names no client. Once the default one is removed, it means the one beside its coordinator."""
+    name = default_client(roster)
+    return name if clients_called(roster, name) else ""
 
 
 def answering_keys(question: bytes, roster: Roster) -> list[bytes]:

@@ -33,6 +33,7 @@ from cluster.protocol.messages.wallet_relay import (
 from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
     addressed_to,
+    addressee_of,
     open_result,
     write_phone_request,
     write_result,
@@ -326,6 +327,20 @@ def test_removing_the_first_coordinator_changes_no_devices_client(world):
     assert "client enable" not in text
     assert "node1" not in text and WEB not in text
     assert str(relay_failure("sent", HOME, roster)).startswith("cannot reach relay;")
+
+
+def test_an_older_device_keeps_its_coordinators_client_once_the_first_is_removed(
+    world, monkeypatch, tmp_path
+):
+    older = world.question()
+    roster = changed(world, world.edits(removed=[HOME]))
+    router = Router(world, monkeypatch, tmp_path)
+    router.local = WEB
+    assert (router.call(older), addressee_of(older, roster)) == (b"local", "")
+    newer = addressed_to(PhoneRequest(NO_ID, bytes(16), READ), HOME, roster)
+    with raises_code(StateError, "not-running"):
+        router.call(write_phone_request(newer, world.seats["node1"].identity, roster))
+    assert router.asked == ["local"]
 
 
 def test_a_successor_is_believed_in_place_of_the_client_that_it_replaces(world):
