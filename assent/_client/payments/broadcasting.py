@@ -51,7 +51,7 @@ class FirstBroadcasts:
     def needs_store(self, payment: Payment, signed: Attempt) -> bool:
         """Return True unless an attempt is urgent or was sent before, or the client has no store."""
         party = self._ledger.party
-        was_sent = signed.was_offered and (signed.has_evidence or signed.checked)
+        was_sent = signed.was_offered and signed.has_evidence
         if party is None or payment.is_urgent(signed) or was_sent or not must_keep(party.datadir):
             return False
         if not signed.was_offered:

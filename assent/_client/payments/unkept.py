@@ -48,20 +48,21 @@ class Unkept:
 
 
 class Resendable:
-    """Judges attempts that count as sent only because the index was rebuilt, or because they were signed elsewhere."""
+    """Judges attempts that count as sent but have no evidence, as in a rebuilt index or if signed elsewhere."""
 
     def __init__(self, datadir: DataDir, log: Store) -> None:
         self.height = log.height
         self._unkept = Unkept.of(datadir, log).transactions
-        writer = last_writer(log) if may_drive(datadir) else None
+        self._is_writer = may_drive(datadir)
+        writer = last_writer(log) if self._is_writer else None
         self._writes_since_ms = 0 if writer is None else writer.at_ms
 
     def has(self, signed: Attempt, now_ms: int) -> bool:
-        """Return False if another copy may have withdrawn the attempt as unsigned, or let it expire as unsent."""
-        is_taken_over = (
-            signed.record.at_ms < self._writes_since_ms
-        )  # then every later writer counts it as sent
-        return signed.raw not in self._unkept and (is_taken_over or now_ms < signed.deadline_ms)
+        """Return False if another copy may have stopped the attempt as unsigned, unsent or rejected."""
+        if signed.checked:  # this copy has sent it; a standby's log is too old to go on for ever
+            return self._is_writer or now_ms < signed.deadline_ms
+        # Every writer since a takeover counts the attempts from before it as sent.
+        return signed.raw not in self._unkept and signed.record.at_ms < self._writes_since_ms
 
 
 def _last_mark(datadir: DataDir) -> Mark:

@@ -28,6 +28,9 @@ _STALE_TABLES = (
 )
 """What indexing a log from its start would keep, although it may contradict that log."""
 
+_ACCEPTED = "SELECT txid, checked FROM payment_attempt WHERE has_evidence"
+"""The transactions that the network has accepted from this copy. Sending one again needs no store."""
+
 
 def reset_derived(party: Party) -> None:
     """Index the log anew, start a new epoch of events, and let the log's webhooks outrank those of service.yaml.
@@ -52,7 +55,7 @@ def _reset_wallet(datadir: DataDir, ledger: Ledger) -> None:
     ledger.labels.marker.unlink(missing_ok=True)
     # One transaction, so that a reader without the client's lock never sees a wallet that has no payments.
     with book.writing() as db:
-        labels = _label_lines(ledger)
+        labels, accepted = _label_lines(ledger), book.rows(_ACCEPTED)
         if facts := records_of_facts(book, 0, most=-1):
             set_aside(datadir, f"{book.file.stem}.unrecorded", json.encode(facts))
         present = {name for (name,) in book.rows("SELECT name FROM sqlite_schema")}
@@ -64,6 +67,7 @@ def _reset_wallet(datadir: DataDir, ledger: Ledger) -> None:
         # A later copy of this database may have used an epoch that had not started in this one.
         db.execute("UPDATE event_epoch SET id = lower(hex(randomblob(8)))")
         ledger.catch_up()
+        db.executemany("UPDATE payment_attempt SET checked = ?2 WHERE txid = ?1 AND raw <> x''", accepted)
         if dropped := labels - _label_lines(ledger):
             set_aside(datadir, f"{book.file.stem}.labels", "\n".join(sorted(dropped)).encode())
 

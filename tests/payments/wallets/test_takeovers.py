@@ -1,6 +1,6 @@
 """A standby finishes, bumps or cancels every payment, and no other copy of the client pays or calls one unpaid."""
 
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from itertools import count
 from unittest.mock import Mock
 
@@ -8,12 +8,13 @@ import pytest
 from payments.computer import Crash
 from payments.wallets.machines import SAVINGS, SUCCESSOR
 from payments.wallets.stored_history import StoredStart
+from payments.wallets.stored_machines import HOME, OFFICE
 
 import assent
 from assent._client.airgap.payments import find_wanted
 from assent._client.airgap.watching import CarriedPayment
 from assent._client.intents import make_intent
-from assent._client.keeping import NotKept
+from assent._client.keeping import NotKept, keep_all
 from assent._client.paying import queue_payment
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
@@ -21,10 +22,13 @@ from assent._client.payments.plan import following
 from assent._client.payments.waiting import expects_change
 from assent._client.psbt.sign_psbt import sign_psbt
 from assent._client.service_config import ServiceConfig
+from assent._client.stored_log.remote import Remote
 from assent._client.stored_log.uploader import forget_uploader
+from assent._client.takeover.taking import take_log
 from assent.events import ignore
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
+from chain.source import NotTaken
 from cluster.protocol.messages.signing import Request
 from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.payments import PaymentKind
@@ -423,6 +427,48 @@ def test_only_the_new_writer_sends_an_old_payment_again_without_the_store(histor
     assert not history.bitcoin.mempool
     history.take("type", "hangs", words=BALANCE)
     assert history.bitcoin.mempool
+
+
+@pytest.mark.parametrize("copy", ["standby", "restored without its index"])
+def test_an_old_copy_sends_no_payment_whose_first_broadcast_was_rejected(history, monkeypatch, copy):
+    client = history.client
+    history.take("pay", "lost answer", 3)
+    assert history.oracle.signed and not history.bitcoin.mempool
+    client.turn_to(OFFICE)
+    client.restart()
+    with closing(Remote.open(client.datadir, client.keys)) as remote:
+        take_log(remote, ignore)
+    client.turn_to(HOME)
+    client.restart()
+    keep_all(client.datadir)
+    history.take("back_up")
+    with monkeypatch.context() as patch:
+        patch.setattr(history.bitcoin, "send", Mock(side_effect=NotTaken("mempool min fee not met")))
+        assert history.take("repeat")["outcome"] == "not_paid"
+    if copy == "standby":
+        client.turn_to(OFFICE)
+    else:
+        client.restore()
+        client.lose_database()
+    client.restart()
+    client.type(*BALANCE)
+    assert not history.bitcoin.mempool
+
+
+@pytest.mark.parametrize("command", ["bump", "cancel"])
+def test_a_replacement_ends_as_asked_wherever_the_writer_dies(start, capsys, command):
+    for after in count():
+        with start.history(capsys) as history:
+            history.take("fund", coins=3)
+            history.take("pay")
+            history.take("change", "killed", after, command=command)
+            if not history.was_killed:
+                assert after >= 3
+                return
+            history.take("take_over")
+            history.take("change", command=command, rate=40)
+            history.take("repeat")
+            assert times_paid(history) == [command == "bump"], history.story
 
 
 def test_no_round_trip_begins_for_a_request_that_waits_for_the_store(history):
