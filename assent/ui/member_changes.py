@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from msgspec import to_builtins
 
-from assent._device.members.reviewing import check_fingerprint, known_policies, with_newcomers
+from assent._device.members.reviewing import check_fingerprint, dropped_client, known_policies, with_newcomers
 from assent._device.members.voters import NodeVoter, Voter
 from assent.ui.seats import Facts
 from cluster.admin.member_edits import suspended_by
@@ -43,6 +43,7 @@ class MemberChanges:
                 "words": [],
                 "asked_words": [position + 1 for position in self._asked(voter, change, review)],
                 "suspends": suspended_by(change, board),
+                "dropped_client": dropped_client(voter, board, change.body.edits),
             }
         answer = AnswerMembers.from_json(request)
         if answer.yes:

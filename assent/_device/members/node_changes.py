@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from assent._client.keeping import uses_store
 from assent._device.members.devices import node_named
 from assent._device.members.voters import NodeVoter, Voter
 from cluster.admin.member_checks import removal, spare_keys
@@ -38,7 +37,7 @@ class Cluster:
     origins: tuple[Origin, ...]
     wall_ms: int
     writer: bytes = b""
-    """The identity of the client that pays on the proposer's device, with or without a store, if there is one."""
+    """The identity of the client on the proposer's device, which pays or is a standby, if there is one."""
 
     @classmethod
     def at(cls, voter: Voter) -> Cluster:
@@ -59,7 +58,7 @@ class Cluster:
     def companions(self, node: bytes, way: Exit = Exit.RETIRED) -> tuple[Member, ...]:
         """Return the present clients and coordinators on a node's device.
 
-        A client that the proposer has taken over is no longer there, but a thief of that device has its key.
+        A client that the proposer has, or can take over, survives that device, but its thief has the key.
         """
         moved = b"" if way is Exit.STOLEN or node == self.board.me else self.writer
         present = self.board.history.current.members.keys() - {moved}
@@ -184,9 +183,4 @@ def _no_wallet(board: Board, wallet: str, wanted: Edits) -> UsageError:
 def _writer_beside(voter: Voter) -> bytes:
     if not isinstance(voter, NodeVoter):
         return b""
-    if uses_store(client := voter.node.datadir.beside("client")):
-        from assent._client.stored_log.role import Role, read_role
-
-        if read_role(client).role is not Role.WRITER:
-            return b""
-    return own_identity_beside(client.database)
+    return own_identity_beside(voter.node.datadir.beside("client").database)

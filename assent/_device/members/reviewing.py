@@ -9,8 +9,10 @@ from itertools import product
 
 from msgspec import Struct
 
+from assent._client.keeping import uses_store
 from assent._device.losses import recognise, wallet_views
 from assent._device.members.voters import NodeVoter, Voter
+from assent._device.renewal.client_plan import read_plan
 from assent.node import Node
 from cluster.admin.member_checks import member_named
 from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effects, effects
@@ -20,6 +22,7 @@ from cluster.admin.resharing_replies import NodeChange
 from cluster.errors import Refused
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.process.device_connection import now
+from cluster.process.party import own_identity_beside
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import fingerprint, lines
 from cluster.protocol.members.device_members import beside
@@ -34,6 +37,7 @@ __all__ = [
     "absent_nodes",
     "await_starting_nodes",
     "check_fingerprint",
+    "dropped_client",
     "known_policies",
     "own_fingerprint",
     "phones_of",
@@ -49,13 +53,14 @@ _POLL_S = 0.25
 class Review(Struct, frozen=True):
     """A change in words, with its effect on each wallet. `same` has the ids of others' equal open changes.
 
-    `nodes` is None unless it is a change of nodes.
+    `nodes` is None unless it is a change of nodes. `dropped_client` is the result of that function.
     """
 
     lines: tuple[str, ...]
     wallets: tuple[WalletEffect, ...]
     same: tuple[str, ...]
     nodes: NodeChange | None = None
+    dropped_client: str = ""
 
 
 def review(voter: Voter, edits: Edits) -> Review:
@@ -79,7 +84,21 @@ def review(voter: Voter, edits: Edits) -> Review:
         effects(board, edits, known, now_ms=now_ms),
         tuple(same),
         node_change(board, edits, known, named, suspended),
+        dropped_client(voter, board, edits),
     )
+
+
+def dropped_client(voter: Voter, board: Board, edits: Edits) -> str:
+    """Return the name of this device's client if it has a state store, and a change would end its history."""
+    if not (isinstance(voter, NodeVoter) and any(map(board.roster.client, edits.removed))):
+        return ""
+    client = voter.node.datadir.beside("client")
+    if not uses_store(client) or (identity := own_identity_beside(client.database)) not in edits.removed:
+        return ""
+    renewed = {member.identity for node in edits.renewed for member in beside(board, node)}
+    plan = read_plan(client)
+    is_planned = plan is not None and any(member.identity == plan.identity for member in edits.added)
+    return "" if is_planned or identity in renewed else board.roster.name_of(identity)
 
 
 def with_newcomers(

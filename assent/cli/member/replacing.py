@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.keeping import may_drive, uses_store
 from assent._client.members.boards import known_board
 from assent._device.members.devices import node_named
 from assent._device.members.node_changes import exit_of
@@ -24,11 +23,9 @@ from assent.events import Level
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import StateError
 from cluster.features.pairing.protocol.admission.inviter import Vacancy
-from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import own_identity_beside
 from cluster.protocol.members.board import Board
-from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.nodes import Exit
 
 __all__ = ["Replacement", "run_replacement"]
@@ -63,8 +60,6 @@ def run_replacement(call: Call, wish: Replacement, options: NewcomerOptions) -> 
         return
     board = known_board(call.locate())
     confirm_if_repeated(call, board, wish.names, "replace")
-    if config.role == "client" and uses_store(client):
-        _warn_of_lost_history(call, board, wish, client)
     if wish.new_words or any(node_named(board, name) for name in wish.names):
         _replace_nodes(call, board, wish, options)
     else:
@@ -97,24 +92,6 @@ def _replace_client_key(call: Call, wish: Replacement, options: NewcomerOptions)
         with suppress(StateError):  # a thief may have ruined the client's log
             confirm_if_repeated(call, known_board(call.locate()), wish.names, "replace")
     renew_client(call, call.locate("client"), stolen_ms, options.spares)
-
-
-def _warn_of_lost_history(call: Call, board: Board, wish: Replacement, client: DataDir) -> None:
-    """Warn if a newcomer would replace the client of which this computer is the writer or a standby."""
-    if (member := board.history.current.members.get(own_identity_beside(client.database))) is None:
-        return
-    nodes = {node.identity for name in wish.names if (node := node_named(board, name))}
-    leaving = nodes - {board.me} if wish.new_words else nodes
-    if (
-        may_drive(client) and not wish.stolen
-    ):  # it no longer runs beside another node; see `Cluster.companions`
-        leaving &= {board.me}
-    if member.name in wish.names or any(member in beside(board, node) for node in leaving):
-        call.output.talk(
-            f"warning: the newcomer replaces {member.name} WITHOUT its history. To keep that, stop here and first "
-            f"run `assent member replace {member.name} --new-words` (`assent pages replace-a-clients-key`)",
-            Level.WARNING,
-        )
 
 
 def _replace_nodes(call: Call, board: Board, wish: Replacement, options: NewcomerOptions) -> None:

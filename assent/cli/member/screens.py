@@ -152,6 +152,13 @@ def show_review(output: Output, review: Review) -> None:
             output.talk(f"  warning: {one_line(warning)}", Level.WARNING)
     for note in () if review.nodes is None else review.nodes.notes():
         output.talk(note, Level.WARNING)
+    if name := review.dropped_client:
+        output.talk(
+            f"warning: this removes {name} WITHOUT its history, keys and tokens, unless its writer has asked for it "
+            f"with `assent member replace {name} --new-words`. To keep them, stop here and run that first "
+            "(`assent pages replace-a-clients-key`)",
+            Level.WARNING,
+        )
 
 
 def warn_if_recovered(output: Output, shown: MembersShown, change_id: str) -> None:

@@ -93,6 +93,7 @@ export async function membership(app, { id }) {
       change.void && notice("bad", t("change.void", { name: change.proposer })),
       review.harm && notice("bad", el("p", {}, t(`error.${review.harm_code}`)), onComputer([review.harm])),
       review.wallets.map(doubt),
+      review.dropped_client && notice("bad", t("change.drops-client", { name: review.dropped_client })),
       review.nodes && shown.needs_new_words && !change.removes.includes(shown.me) && notice("bad", newWords(shown.me)),
       edits(change.lines, change.nodes).some((line) => line.endsWith("a later change has replaced that")) && notice("warn", t("change.overtaken")),
       review.nodes && terms(review.nodes),

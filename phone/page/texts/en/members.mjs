@@ -134,6 +134,7 @@ export default {
   "change.now": "Now",
   "change.after": "After",
   "change.suspends": "Approving suspends {names} on this device at once.",
+  "change.drops-client": "This removes {name} without its history, keys and tokens, unless its writer has asked for a new key. To keep them, give the client a new key first.",
   "change.ended": "The change was made or withdrawn.",
   "change.see": "See the members",
   "error.no-way-to-pay": "This cannot be approved: afterwards a wallet could no longer pay a new payee.",

@@ -38,7 +38,6 @@ from assent._device.renewal.companions import due_companions, share_board
 from assent._device.renewal.retiring import advance, is_client_due
 from assent._device.stores.logins import former_store_ids
 from assent.cli.commands import run
-from assent.cli.member import replacing
 from assent.events import ignore
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
@@ -421,20 +420,6 @@ def test_a_nodes_new_words_leave_a_client_with_a_foreign_seed_alone(tmp_path):
     board = Board.of(world.seats["node0"].disk, world.key("new1"))
     assert board.history.current.number == 2
     assert not list(due_companions(world.write_device(tmp_path / "device"), board))
-
-
-@pytest.mark.parametrize(
-    ("is_writer", "way", "warns"),
-    [(True, "--lost", False), (True, "--stolen", True), (False, "--lost", True)],
-)
-def test_the_owner_is_warned_if_a_nodes_successor_would_drop_the_history(
-    site, monkeypatch, capsys, is_writer, way, warns
-):
-    first_epoch = [record for record in site.world.seats["node1"].disk if record.kind == "roster"]
-    monkeypatch.setattr(replacing, "known_board", lambda _: Board.of(first_epoch, site.world.key("node1")))
-    monkeypatch.setattr(replacing, "invite_nodes", lambda *_: None)
-    assert site.run("member", "replace", "node0", way, at=site.device if is_writer else site.standby) == 0
-    assert ("WITHOUT its history" in capsys.readouterr().err) == warns
 
 
 def test_the_command_refuses_bad_input_and_then_finishes_the_change(site, capsys):
