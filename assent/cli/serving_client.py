@@ -7,7 +7,7 @@ import click
 from assent._client.chosen_client import choose_client, serving_client
 from assent._client.client_device import reject_node, reject_viewer
 from assent._client.device_access import DeviceAccess, allow_devices, device_access
-from assent._client.keeping import keep_change, may_drive, unlock_store
+from assent._client.keeping import keep_change, may_drive, unlock_store, uses_store
 from assent._client.members.boards import known_board
 from assent._client.takeover.starting import begin
 from assent.cli.call import Call, common, passphrase_options
@@ -90,6 +90,10 @@ def allow(call: Call, access: str | None, payers: tuple[str, ...]) -> None:
             unlock_store(datadir, party.keys(seed))
             allowed = allow_devices(party, payers, may_act=access == "payments")
             keep_change(party, "only this machine has the new setting so far")
+            if (payers or access == "reads") and not uses_store(datadir):
+                call.output.talk(
+                    "note: this client has no state store, so run this again after a recovery, which forgets it"
+                )
     call.output.give(
         {"access": "payments" if allowed.may_act else "reads", "payers": allowed.payers}, _text(allowed)
     )

@@ -37,6 +37,11 @@ from cluster.protocol.records.writers import NO_TERM
 
 __all__ = ["ClientStore", "Unsettled", "need_client", "unsettled_acts", "warn_if_left"]
 
+_OLD_BACKUPS = Caution(
+    "earlier backups of the client's folder do not know of this store, so make a new one; "
+    "after restoring an older one, run this command again before you start anything"
+)
+
 
 class Unsettled(Struct, frozen=True):
     """Something that this computer did, and that the store's log lacked."""
@@ -100,12 +105,14 @@ class ClientStore:
     def use(self, location: StoreLocation, progress: Progress) -> StoreSummary:
         """Test a store, and keep the client's log there from now on."""
         cluster_id = read_role(self.datadir).cluster_id
-        if not uses_store(self.datadir):
+        if is_new := not uses_store(self.datadir):
             with opened(self.datadir, "client") as party:
                 cluster_id = party.need_roster().cluster_id
         with self.connected(location, cluster_id) as remote:
             check_client_login(remote)
             use_store(remote, progress)
+        if is_new and read_role(self.datadir).role is Role.WRITER:
+            progress(_OLD_BACKUPS)
         warn_if_left(remote, progress)
         self._close_former(progress)
         return StoreSummary(*_summary(remote, remote.marks.read().head))

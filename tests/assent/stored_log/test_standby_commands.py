@@ -143,3 +143,22 @@ def test_a_writer_keeps_its_log_if_the_store_fails_during_a_needless_takeover(at
     at.faults.lost_answers = 1
     at.take_over("client", fails=StoreUnavailable.code)
     assert at.take_over("client")["previous"] is None
+
+
+def test_a_backup_from_before_the_store_catches_up_by_the_advised_command(at):
+    at.copy("client", "backup")
+    at("client", "store", "use", "store")
+    assert "earlier backups" in at.said
+    first = at.index("client", "order-1")
+    at.copy("backup", "client")
+    assert at("client", "store", "use", "store")["role"] == "standby"
+    at.take_over("client")
+    assert at.index("client", "order-1") == first != at.index("client", "order-2")
+
+
+def test_a_limit_on_devices_says_when_a_recovery_would_lose_it(at):
+    at("client", "client", "allow", "reads")
+    assert "after a recovery" in at.said
+    at("client", "store", "use", "store")
+    at("client", "client", "allow", "reads")
+    assert "after a recovery" not in at.said
