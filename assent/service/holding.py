@@ -144,4 +144,6 @@ class HoldWatch:
         self._hold = hold
         self.is_held = hold is not None or bool(held_payments(ledger))
         has_looked = self._has_tried and (ledger.has_read_chain or bool(self._wallet.trouble))
-        self._wallet.progress(HoldChecked(ledger.wallet_id, self.is_held, self._is_blocked, has_looked))
+        # The wait for a further coordinator ends by itself, and the service works meanwhile, as after a takeover.
+        lacks_coordinator = self._is_blocked and not self._lacks_only_some()
+        self._wallet.progress(HoldChecked(ledger.wallet_id, self.is_held, lacks_coordinator, has_looked))

@@ -17,6 +17,7 @@ from assent._client.payments.missed_requests import ask_for_missed
 from assent._client.service_config import ServiceConfig
 from assent.service.holding import HoldWatch
 from assent.service.queueing import QueueWorker
+from assent.service.status import StatusBoard
 from cluster.admin.node_queries import NodeQueries
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.heads import QuarantineRecord
@@ -136,6 +137,21 @@ def test_an_old_queue_waits_five_minutes_for_a_silent_coordinator(restored, retu
             restored.silence("relay")  # its earlier answer still counts
         assert watch.ask(ledger.state()) and ledger.has_asked
         assert (hold_of(ledger.client_wallets(), ledger.wallet_id) is not None) == returns
+
+
+@pytest.mark.parametrize(("silent", "is_healthy"), [(["coord"], True), (["coord", "relay"], False)])
+def test_the_service_is_healthy_while_its_queue_waits_only_for_a_further_coordinator(
+    restored, silent, is_healthy
+):
+    restored.silence(*silent)
+    restored.queue("19")
+    with restored.opened() as (client, wallet):
+        watch, board = HoldWatch(client, wallet), StatusBoard(lambda _: None)
+        wallet.progress = board.report
+        restored.world.advance(20_000)
+        assert watch.ask(wallet.ledger.state()) and not wallet.ledger.has_asked
+        watch.report()
+    assert board.status((), has_coordinator=True).has_coordinator == is_healthy
 
 
 @pytest.mark.parametrize("is_old", [False, True])

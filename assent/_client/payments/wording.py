@@ -138,7 +138,8 @@ def explain_queued(payment: Payment) -> str:
     return payment.queued.obstacle or (
         "it waits for its batch"
         if payment.queued.record.batch
-        else "the wallet service drafts it once it reaches the chain backend and its token may request more"
+        else "the wallet service drafts it once it reaches the chain backend and its token may request more; "
+        "after its start, it waits up to five minutes for a coordinator that is off"
     )
 
 
