@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
 from assent._client.coordinator import require_coordinator
-from assent._client.keeping import keep_change, must_keep
+from assent._client.keeping import keep_all, keep_change, must_keep
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
@@ -211,10 +211,17 @@ class PaymentCommand:
                 is_queued = error.code in _NO_COINS and (before or has_changed or self._expects_change())
                 if not is_queued or time.monotonic() > self._deadline + OVERRUN_S:
                     raise
+            if isinstance(planner, PaymentPlanner) and time.monotonic() > self._deadline:
+                self._check_store()
             if not is_announced:
                 self.wallet.progress(CoinsAwaited())
                 is_announced = True
             pause_watching(started_s)
+
+    def _check_store(self) -> None:
+        """Raise NotKept if the state store is down, since the service's payments then make no change to wait for."""
+        if (party := self.wallet.ledger.party) is not None and has_service(self.wallet):
+            keep_all(party.datadir)
 
     def _instruct_once(self, planner: Planner) -> Plan:
         refresh(self.wallet.ledger)
@@ -296,7 +303,7 @@ class PaymentCommand:
         result = self._wait(plan).settle(until_confirmed=until_confirmed)
         if result.outcome is Outcome.NOT_PAID:
             self.wallet.locks.close()
-            done = "the payment is stopped here, but do not pay another way until a repeat of this succeeds"
+            done = "the payment is stopped here, but do not pay another way until a repeat says that it has ended"
             keep_change(self.unlock().party, done, fresh=True)
         return result
 

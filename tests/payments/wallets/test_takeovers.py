@@ -187,6 +187,13 @@ def test_not_paid_is_pending_until_the_store_answers(history, end):
     assert history.take("repeat")["outcome"] == "not_paid"
 
 
+def test_a_repeated_cancellation_says_that_it_has_ended_only_once_the_store_has_it(history):
+    history.take("pay", kind="asks")
+    assert "until a repeat says that it has ended" in history.take("change", "hangs")["error"]["text"]
+    assert "has already ended" not in history.take("change", "hangs")["error"]["text"]
+    assert "has already ended" in history.take("change")["error"]["text"]
+
+
 @pytest.mark.parametrize("has_keys", [True, False])
 def test_a_list_shows_no_stop_that_the_store_lacks(history, has_keys):
     def status():
@@ -503,6 +510,18 @@ def test_a_command_expects_a_slow_services_change_for_as_long_as_another_command
         history.cluster.run(ms=35_000)
         with history.client.opened(SAVINGS) as (_, wallet):
             assert expects_change(wallet, is_patient=False) == is_expected
+
+
+def test_a_command_does_not_wait_for_change_that_waits_for_a_silent_store(start, capsys, monkeypatch):
+    with start.history(capsys) as history:
+        history.take("fund", coins=1)
+        history.take("pay", fault="down")
+        for module in ("waiting", "command"):
+            monkeypatch.setattr(f"assent._client.payments.{module}.has_service", lambda _: True)
+        pauses = Mock(side_effect=lambda _: history.cluster.run(ms=2_000))
+        monkeypatch.setattr("assent._client.payments.command.pause_watching", pauses)
+        assert history.take("pay", fault="down")["error"]["code"] == "store-pending"
+        assert pauses.call_count <= 1
 
 
 def test_a_program_is_not_shown_a_payment_that_the_store_lacks(history):
