@@ -67,7 +67,7 @@ def _check_store(client: DataDir, store: ClientStore, progress: Progress) -> Ite
                 "keep the client's folder, which has a new key, and see `assent member list`; "
                 f"only if the key was changed on another computer, {fix}"
             )
-        yield Problem(ProblemCode.STANDBY_OUTDATED, "this standby has a former key of the client", fix)
+        yield Problem(ProblemCode.STANDBY_OUTDATED, "this computer has a former key of the client", fix)
     elif store.is_failing:
         fix = "repair the store, and test it with `assent store check`; the wallet service keeps trying"
         yield Problem(ProblemCode.STORE_FAILING, store.describe(), fix)

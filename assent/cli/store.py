@@ -172,6 +172,7 @@ def check(call: Call, only: str | None) -> None:
 
     If the node is stopped, its store is compared with its database. A running node keeps its database
     locked. In that case, the store is compared with the last upload that the node knows to have succeeded.
+    A client's writer also tests that the store takes a write; a standby only reads.
     """
     stores = stores_of(call.locate(), only, call.keep_passphrase)
     results = {role: own.check(call.output.report) for role, own in stores.items()}

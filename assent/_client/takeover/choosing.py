@@ -19,7 +19,7 @@ from assent._client.stored_log.remote import Remote, has_head, last_writer, loca
 from assent._client.stored_log.role import Role, new_writer, place_of, read_role, standby_text, write_role
 from assent._client.stored_log.uploading import Uploads
 from assent._client.takeover.completing import complete_log
-from assent._client.takeover.taking import take_log
+from assent._client.takeover.taking import BECOME_STANDBY, take_log
 from assent._client.takeover.unsent_orders import lapse_unsent_orders
 from assent.events import Progress
 from cluster.errors import ClusterError, Refused, StateError
@@ -153,8 +153,10 @@ def _move(remote: Remote, progress: Progress) -> None:
         mark = _present_mark(remote)
         stored = compare(remote, mark.head)
         if stored.has_more:
-            if stored.position is None or is_proven:
+            if stored.position is None:
                 raise _has_more(remote, is_readable=False)
+            if is_proven:
+                raise _has_other_writer(remote)
             _switch(remote, Role.BEHIND, mark)
         elif is_same and stored.position is None and _has_moved_since(remote.datadir, mark):
             _upload_all(remote, stored.inventory, progress)
@@ -214,6 +216,14 @@ def _has_forked(remote: Remote) -> StateError:
         f"state store {remote.store.where} has lost records of this log, and another copy has written there since, "
         f"so nothing was changed; to keep this log, stop that copy, {_START_ANEW}; to keep the store's, run "
         "`assent client take-over --accept-loss`",
+        code="store-ahead",
+    )
+
+
+def _has_other_writer(remote: Remote) -> StateError:
+    return StateError(
+        f"state store {remote.store.where} has the log of another writer, so nothing was changed; to give up this "
+        f"computer's log, {BECOME_STANDBY}; to keep it, stop that writer, and name an empty store",
         code="store-ahead",
     )
 

@@ -42,9 +42,12 @@ from cluster.protocol.records.table import note
 from cluster.protocol.records.writers import NO_TERM, WriterRecord
 from policy.profile.wording import shown
 
-__all__ = ["begin_as_writer", "take_log", "take_over"]
+__all__ = ["BECOME_STANDBY", "begin_as_writer", "take_log", "take_over"]
 
 _ACCEPT = "`assent client take-over --accept-loss` takes this log and holds the programs"
+BECOME_STANDBY = (
+    "run `assent store leave` here and then `assent store use` with that store, to become its standby"
+)
 
 _CONFLICTS, _FAILURES = 200, 2
 """How often a takeover tries its write again: after the old writer's, and without an answer."""
@@ -128,8 +131,9 @@ def _lack(remote: Remote, download: Download) -> StateError | None:
     if download.includes(seen := remote.marks.read().head):
         return None
     return StateError(
-        f"state store {remote.store.where} lacks some of the {seen.height:,} records that this computer has seen "
-        f"there; run `assent store renew` on the writer, or else {_ACCEPT}",
+        f"this client's state store is {remote.store.where}, which lacks some of the {seen.height:,} records that "
+        f"this computer has seen in a store; run `assent store renew` on the writer. If its log differs on purpose, "
+        f"{BECOME_STANDBY}. If it is lost, {_ACCEPT}",
         code="store-stale",
     )
 

@@ -81,7 +81,7 @@ REASON_TEXTS = {
     ReasonCode.HTTP_NOT_LISTENING: "the wallet service runs without one of its listeners; see `assent doctor`",
     ReasonCode.PROGRAMS_HELD: "the client may have missed payments, so programs or payments wait; see `assent doctor`",
     ReasonCode.STANDBY: "this HTTP API belongs to a standby; send requests to the writer",
-    ReasonCode.STANDBY_OUTDATED: "this standby has a former key of the client; see `assent doctor`",
+    ReasonCode.STANDBY_OUTDATED: "this computer has a former key of the client; see `assent doctor`",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }

@@ -3,20 +3,30 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from enum import Enum, auto
 from typing import Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._client.keeping import uses_store
+from assent._client.members.known import node_beside
 from assent._client.stamps import log_stamp
+from assent._device.locating import NEXT_KEY, SUCCESSOR
 from assent._device.monitoring.service_status import StoreContact
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
 from cluster.process.config import read_config
 
-__all__ = ["ClientStore", "read_client_store"]
+__all__ = ["ClientStore", "KeyChange", "has_next_key", "read_client_store"]
+
+
+class KeyChange(Enum):
+    """How far the members have got with replacing a client's key."""
+
+    PROPOSED = auto()
+    DONE = auto()
 
 
 class ClientStore(Struct, frozen=True):
@@ -30,7 +40,7 @@ class ClientStore(Struct, frozen=True):
         is_confirmed: whether the store took the writer's last write. None without a running writer's service.
         trouble: why the wallet service's last use of the store failed, or "".
         unsettled: lines about what this computer did in a log that was set aside.
-        is_replaced: the node beside this standby knows that its key is no member's any more.
+        is_replaced: the node beside this copy knows that its key is no member's any more.
     """
 
     where: str
@@ -53,7 +63,7 @@ class ClientStore(Struct, frozen=True):
 
     def _state(self) -> str:
         if self.is_replaced:
-            return "ATTENTION: this standby has a former key of the client; see `assent doctor`"
+            return "ATTENTION: this computer has a former key of the client; see `assent doctor`"
         if self.role == "standby":
             return f"this is a standby; the last known writer is {self.writer or 'another computer'}"
         if self.role == "behind":
@@ -64,6 +74,13 @@ class ClientStore(Struct, frozen=True):
             return f"this computer was the writer, but its last write FAILED, so new payments wait: {cause}"
         unasked = "" if self.is_confirmed else " (as of the last write, since no wallet service asks it)"
         return f"this computer ({self.writer}) is the writer, and the store {lag}{unasked}"
+
+
+def has_next_key(client: DataDir) -> bool:
+    """Return True if this computer has a new seed for the client, or for the node beside it."""
+    node = node_beside(client)
+    places = client.beside(NEXT_KEY), *(() if node is None else (node.beside(SUCCESSOR),))
+    return any(place.seed_file.exists() for place in places)
 
 
 def read_client_store(client: DataDir, contact: StoreContact | None) -> ClientStore | None:

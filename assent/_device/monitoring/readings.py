@@ -13,7 +13,7 @@ from msgspec import Struct, ValidationError, convert, structs
 
 from assent._client.members.known import node_beside
 from assent._client.service_config import service_file
-from assent._device.monitoring.client_store import ClientStore, read_client_store
+from assent._device.monitoring.client_store import ClientStore, KeyChange, has_next_key, read_client_store
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin import requests
 from cluster.admin.member_requests import ListMembers
@@ -21,6 +21,7 @@ from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, WalletSh
 from cluster.errors import ClusterError, ConfigError, PeerError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
+from cluster.process.config import read_config
 from cluster.process.control_socket import control_call
 from cluster.process.device_connection import check_member
 from cluster.process.party import opened, own_identity_beside, public_file
@@ -139,18 +140,23 @@ def _with_store(reading: Reading) -> Reading:
         return reading
     contact = reading.status.store if isinstance(reading.status, ServiceStatus) else None
     store = read_client_store(reading.datadir, contact)
-    if store is not None and store.role != "writer":
-        store = structs.replace(store, is_replaced=_is_replaced(reading.datadir))
+    # A writer's service ends when its key is replaced.
+    if store is not None and (store.role != "writer" or not (contact or has_next_key(reading.datadir))):
+        store = structs.replace(store, is_replaced=key_change_of(reading.datadir) is KeyChange.DONE)
     return replace(reading, store=store)
 
 
-def _is_replaced(standby: DataDir) -> bool:
-    """Ask the running node beside a standby, whose own log ends before any change of its key."""
+def key_change_of(client: DataDir) -> KeyChange | None:
+    """Ask the running node beside a copy of the client, whose own log may end before any change of its key."""
     with suppress(ClusterError):
-        if (node := node_beside(standby)) is not None:
-            own = own_identity_beside(standby.database)
-            return any(bytes.fromhex(member.identity) == own for member in _call(node, ListMembers()).former)
-    return False
+        if (node := node_beside(client)) is not None:
+            shown, own = _call(node, ListMembers()), own_identity_beside(client.database)
+            if any(bytes.fromhex(member.identity) == own for member in shown.former):
+                return KeyChange.DONE
+            name = read_config(client).name
+            if any(name in change.removes and name in change.adds for change in shown.changes):
+                return KeyChange.PROPOSED
+    return None
 
 
 def _is_optional(reading: Reading, *, has_node: bool) -> bool:

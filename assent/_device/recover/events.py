@@ -94,7 +94,8 @@ class StandbyRestored(Event, frozen=True):
         text = (
             f"Client {self.name} has a state store, so it is a standby here. "
             "Unless another computer has taken over, run `assent client take-over`.\n"
-            "Of its service.yaml only the webhooks come back; set the HTTP API again with `assent service configure`."
+            "Of its service.yaml only the webhooks come back, at the takeover; "
+            "set the HTTP API again with `assent service configure`."
         )
         if not self.trouble:
             return text

@@ -35,7 +35,7 @@ from cluster.io.state_store.config import (
     VssLocation,
     address_of,
 )
-from cluster.io.state_store.findings import Code, Finding, StoreFault
+from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.mark import Mark
 from cluster.io.state_store.mark_file import MarkFile
 from cluster.io.state_store.reading import Found, read_chain
@@ -225,8 +225,10 @@ def recover_from_store(
                 raise store_error(fault.finding.line(where_of(location))) from None
             source = _VerifiedStore(location, store, sealer, found, summary)
             return _restore(options, source, seed, anchor, prompts, progress)
-    missing = Finding(Code.EMPTY, f"it holds no records for this seed phrase on {', '.join(candidates)}")
-    raise store_error(missing.line(where_of(location)))
+    raise store_error(
+        f"{Code.EMPTY.value}: state store {where_of(location)}: it holds no node's records for this seed phrase on "
+        f"{', '.join(candidates)}; check the seed phrase, and give the node's own store and login, not the client's"
+    )
 
 
 def _restore(

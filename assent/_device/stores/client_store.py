@@ -15,6 +15,7 @@ from assent._client.stored_log.former import close_former, forget_former
 from assent._client.stored_log.remote import Remote, has_head, last_writer, local_log
 from assent._client.stored_log.role import Role, read_role
 from assent._client.stored_log.unsettled import ActKind, read_acts, write_acts
+from assent._client.stored_log.uploading import Uploads
 from assent._client.takeover.choosing import leave_store, renew_store, use_store
 from assent._device.state_store import StoreCheck, StoreContents, StoreFinding, StoreSummary
 from assent._device.stores.events import Caution
@@ -147,7 +148,10 @@ class ClientStore:
         )
 
     def check(self, progress: Progress) -> StoreCheck:
-        """Verify every record in the store, and compare it with what this directory has written or seen."""
+        """Verify every record in the store, and compare it with what this directory has written or seen.
+
+        The writer also writes once.
+        """
         position, behind, finding = Position(), 0, None
         with self.connected() as remote:
             inventory = take_inventory(remote.store, remote.writer.sealer)
@@ -156,6 +160,9 @@ class ClientStore:
                     position = _verified(remote)
                 behind = _behind(remote, position)
                 check_client_login(remote)
+                if read_role(self.datadir).role is Role.WRITER:
+                    with explained(remote.store.where):
+                        Uploads(self.datadir).upload(remote)  # a full or read-only store can still be read
             except (ConfigError, StateError) as error:
                 if error.code not in {"store-left", "state-store-shared", *(code.value for code in Code)}:
                     raise

@@ -16,13 +16,15 @@ from assent._client.stored_log.role import Role, place_of, read_role
 from assent._client.stored_log.uploading import Uploads
 from assent._client.takeover.taking import take_over
 from assent._device.client_store_checks import api_reminder
+from assent._device.monitoring.client_store import KeyChange, has_next_key
+from assent._device.monitoring.readings import key_change_of
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.events import Caution, Step
 from assent.events import Progress
-from cluster.errors import ClusterError
+from cluster.errors import ClusterError, StateError
 from cluster.io.state_store.findings import StoreFault
 from cluster.io.state_store.protocol import StoreLoginRefused, StoreUnavailable
-from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.datadir import NEXT_KEY, DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Keys
@@ -32,6 +34,13 @@ __all__ = ["NO_NODE", "TookOver", "catch_up_wallets", "take_over_client"]
 NO_NODE = Caution(
     "there is no node beside this client, so as the writer it does not learn of `assent member suspend`, and "
     "serves a stolen device until that is removed; prefer a standby on a computer with a node"
+)
+_NEXT_KEY = Caution(
+    "a new key for this client has been proposed on another computer, and this copy stops once that change counts; "
+    "if that computer is lost, have the change withdrawn or refused (`assent member list`)"
+)
+_FORMER_KEY = Caution(
+    "this copy has a former key of the client; use the computer with the new key, and see `assent doctor` here"
 )
 
 
@@ -49,6 +58,7 @@ class TookOver(Struct, frozen=True):
 def take_over_client(client: ClientStore, progress: Progress, *, accepts_loss: bool = False) -> TookOver:
     """Make this directory the writer, with the store's log. This can be repeated."""
     datadir, previous = client.datadir, None
+    _note_key_change(datadir, progress)
     with client.connected() as remote:
         if not _is_sound_writer(remote):
             progress(Step(f"taking the client's log from {remote.store.where}"))
@@ -58,6 +68,11 @@ def take_over_client(client: ClientStore, progress: Progress, *, accepts_loss: b
     try:
         keep_all(datadir, fresh=True)
     except NotKept as error:
+        if error.code in ("not-writer", "log-replaced"):
+            raise StateError(
+                "another computer took over right after this one, so this is a standby again; use that machine",
+                code="takeover-lost",
+            ) from None
         if error.code != "store-pending":
             raise
         progress(Caution(str(error)))
@@ -89,6 +104,19 @@ def catch_up_wallets(datadir: DataDir, keys: Keys | None, progress: Progress) ->
                     wallet.online()
             except ClusterError as error:
                 progress(Caution(f"wallet {name} is not up to date yet: {error}"))
+
+
+def _note_key_change(datadir: DataDir, progress: Progress) -> None:
+    if has_next_key(datadir):
+        return
+    if (change := key_change_of(datadir)) is KeyChange.DONE:
+        progress(_FORMER_KEY)
+    elif change is KeyChange.PROPOSED:
+        # Approving it suspends the present key, which must only pause the open payments.
+        if not datadir.next_key_date_file.parent.exists():
+            datadir.beside(NEXT_KEY).create()
+        datadir.next_key_date_file.touch(0o600)
+        progress(_NEXT_KEY)
 
 
 def _is_sound_writer(remote: Remote) -> bool:

@@ -59,6 +59,7 @@ def test_a_failing_store_changes_nothing(at, server, fault):
         results = [
             at("client", "store", "use", url, fails=code),
             at("client", "store", "renew", fails=code),
+            at("client", "store", "check", fails=code),
             at("client", "receive", fails="store-pending"),
             at.take_over("office", fails=code),
         ]

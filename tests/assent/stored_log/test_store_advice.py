@@ -1,17 +1,20 @@
 """Commands and checks say what has been done without the store, and what the owner has left to do."""
 
 import threading
+import time
 from contextlib import nullcontext
 from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 from worlds.standbys import Computers
+from worlds.stored_clients import take_over
 
 import assent
 from assent._client.approver.approver import check_delivered
 from assent._client.client_device import client_device
 from assent._client.payments.request_ids import PaymentRequest
+from assent._client.payments.requesting import SENDER_REFUSED, awaits_next_key
 from assent._client.stored_log.unsettled import Act, ActKind, read_acts, unsettled_lines, write_acts
 from assent._client.stored_log.uploader import Uploader
 from assent._device import doctor
@@ -19,8 +22,11 @@ from assent._device.client_store_checks import client_store_problems
 from assent._device.monitoring import health, readings
 from assent.cli import people
 from assent.events import ignore
+from cluster.admin.member_requests import ListMembers
 from cluster.errors import Refused, Waiting
 from cluster.io.storage.datadir import NEXT_KEY
+from cluster.io.storage.files import write_private
+from cluster.process.party import unseal_seed
 
 
 @pytest.fixture
@@ -141,3 +147,65 @@ def test_a_requests_own_id_is_certain_even_if_only_the_wallet_service_knew_it():
     payment = PaymentRequest("60" * 16, "awaiting_approval", "73" * 16, "doubt")
     doubts = [payment.doubt_about(typed, payment.request_id) for typed in ("73" * 8, "73" * 4, "60" * 8)]
     assert doubts == ["", "doubt", "doubt"]
+
+
+def beside_node(at, monkeypatch, **members):
+    """Move the standby beside the node, which then lists these changes and former members."""
+    standby = at.home.datadir.beside("client")
+    (at.root / "office").rename(standby.root)
+    shown = SimpleNamespace(**{"former": [], "changes": [], **members})
+    real = readings._call
+    monkeypatch.setattr(
+        readings,
+        "_call",
+        lambda place, asked: shown if isinstance(asked, ListMembers) else real(place, asked),
+    )
+    return standby, shown
+
+
+def test_a_takeover_during_a_change_of_key_keeps_payments_open_and_says_when_it_ends(at, monkeypatch):
+    change = SimpleNamespace(adds=("client",), removes=("client",))
+    standby, shown = beside_node(at, monkeypatch, changes=[change])
+    at.take_over("node0")
+    assert "proposed on another computer" in at.said
+    refusal = Refused("suspended", code="request-suspended")
+    refusal.facts = {SENDER_REFUSED: True}
+    ledger = Mock(party=Mock(datadir=standby), now_ms=lambda: time.time() * 1000)
+    assert awaits_next_key(ledger, Mock(), refusal)
+    assert not findings(standby)
+    shown.former = [SimpleNamespace(identity=at.home.world.seats["client"].identity.public.hex())]
+    assert findings(standby) == ["standby-outdated"]
+    at.take_over("node0")
+    assert "former key" in at.said
+    (place := standby.beside(NEXT_KEY)).seed_file.touch()
+    assert place.path.exists() and not findings(standby)
+
+
+def test_a_takeover_that_is_overtaken_at_once_says_that_it_has_lost(at, monkeypatch):
+    def overtake(*_):
+        take_over(at.client("client"), at.home.world.keys["client"])
+
+    monkeypatch.setattr("assent._device.stores.takeover.catch_up_wallets", overtake)
+    at.take_over("office", fails="takeover-lost")
+
+
+def test_the_advice_makes_both_sides_of_a_fork_standbys_of_the_new_log(at):
+    at("branch", *at.hand_over())
+    at.take_over("office")
+    at.index("office", "a")
+    at("branch", "store", "use", "store")
+    at("client", "store", "leave", "--yes")
+    at("client", "store", "use", "other")
+    for name, code in (("branch", "store-stale"), ("office", "store-ahead")):
+        assert "`assent store leave` here" in at(name, "store", "use", "other", fails=code)["error"]["text"]
+        at(name, "store", "leave", "--yes")
+        assert at(name, "store", "use", "other")["role"] == "standby"
+
+
+def test_a_recovery_from_the_clients_store_does_not_say_that_the_data_is_gone(at):
+    write_private(
+        at.root / "words", " ".join(unseal_seed(at.home.datadir, b"correct horse").words()).encode()
+    )
+    words = "recover", "--words-file", "words", "--from-store", "store"
+    text = at("new", *words, fails="state-store-fault")["error"]["text"]
+    assert text.startswith("store-empty: ") and "the node's own store" in text and "renew" not in text
