@@ -181,9 +181,7 @@ def rescue(
       assent rescue --to ADDRESS --fee-rate 5sat/vB
       assent rescue --fee-rate 5sat/vB --listen tcp://192.168.1.10:7400
     """
-    datadir = rescuer_of(
-        call.locate("client"), wallet, wants_node=as_node, needs_coordinator=not (listen or out or psbt_file)
-    )
+    datadir = rescuer_of(call.locate("client"), wallet, needs_coordinator=not (listen or out or psbt_file))
     timeout_s, progress = duration_s(timeout, "--timeout"), call.output.report
     _check_options(read_config(datadir).role, scan_file is not None or bool(coins), listen, out, psbt_file)
     phones = _phone_access(datadir.network, listen, door, certificate, key, page)

@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import takewhile
 
 from assent._client.keeping import may_drive
+from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Attempt
-from assent._client.stored_log.remote import last_writer
 from cluster.io.state_store.mark import Mark, decode_mark
 from cluster.io.state_store.mark_file import MARK_NAME
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
+from cluster.process.party import Party
+from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.journal import FinalRecord
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payments import AttemptRecord, PaymentRecord, StopRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.records.tokens import TokenRevokedRecord
 
-__all__ = ["Resendable", "Unkept"]
+__all__ = ["Unkept", "may_resend"]
 
 _OWNER_TAG_BYTES = 16
 
@@ -47,22 +51,24 @@ class Unkept:
         return unkept
 
 
-class Resendable:
-    """Judges attempts that count as sent but have no evidence, as in a rebuilt index or if signed elsewhere."""
+def may_resend(ledger: Ledger, party: Party, signed: Attempt) -> bool:
+    """Return True if an attempt that counts as sent, but has no evidence, may go out without the store.
 
-    def __init__(self, datadir: DataDir, log: Store) -> None:
-        self.height = log.height
-        self._unkept = Unkept.of(datadir, log).transactions
-        self._is_writer = may_drive(datadir)
-        writer = last_writer(log) if self._is_writer else None
-        self._writes_since_ms = 0 if writer is None else writer.at_ms
-
-    def has(self, signed: Attempt, now_ms: int) -> bool:
-        """Return False if another copy may have stopped the attempt as unsigned, unsent or rejected."""
-        if signed.checked:  # this copy has sent it; a standby's log is too old to go on for ever
-            return self._is_writer or now_ms < signed.deadline_ms
-        # Every writer since a takeover counts the attempts from before it as sent.
-        return signed.raw not in self._unkept and signed.record.at_ms < self._writes_since_ms
+    A rebuilt index counts every signed attempt as sent, although another copy may have stopped it as unsigned,
+    unsent or rejected. Only the writers since a takeover stop none that was signed before it.
+    """
+    is_writer = may_drive(party.datadir)
+    if signed.checked:  # this copy has sent it, but a standby's log is too old to go on for ever
+        return is_writer or ledger.now_ms() < signed.deadline_ms
+    if not is_writer:
+        return False
+    with ledger.locked():
+        log = party.store
+        if signed.raw in Unkept.of(party.datadir, log).transactions:
+            return False
+        takeover = next(log.heights_backwards("writer", NO_WALLET), 0)
+        since = takewhile(lambda height: height > takeover, log.heights_backwards("final", ledger.wallet_id))
+        return all(decode(log.at(height)[0].body, FinalRecord).transaction != signed.raw for height in since)
 
 
 def _last_mark(datadir: DataDir) -> Mark:

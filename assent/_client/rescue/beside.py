@@ -1,16 +1,16 @@
-"""What the node beside a client adds to a rescue: its addresses, and what a standby's old log lacks."""
+"""What the node beside a client adds to a rescue: its addresses, and what an old copy of the log lacks."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 
-from assent._client.keeping import may_drive
+from assent._client.keeping import uses_store
 from assent._client.members.boards import RESCUE_WAIT_S, barred_parties, node_beside
 from assent._client.records import wallets_of_client
 from assent.node import Node
 from cluster.admin.requests import ListWallets
 from cluster.admin.status_replies import NodeWallet
-from cluster.errors import ClusterError, UsageError
+from cluster.errors import ClusterError, ConfigError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, own_identity_beside
 
@@ -26,34 +26,33 @@ def wallets_beside(client: DataDir) -> dict[str, NodeWallet]:
 
 
 def newer_wallets(client: DataDir) -> dict[str, NodeWallet]:
-    """Return the wallets that a standby lacks and its node has. A standby reads the store only when it is told to."""
-    if may_drive(client):
+    """Return the wallets that a client with a store lacks and its node has.
+
+    A standby reads the store only on command, and an old copy takes itself for the writer while the store is down.
+    """
+    if not uses_store(client):
         return {}
     known = _finished_wallets(client)
     return {name: wallet for name, wallet in wallets_beside(client).items() if name not in known}
 
 
-def rescuer_of(client: DataDir, wallet: str, *, wants_node: bool, needs_coordinator: bool) -> DataDir:
+def rescuer_of(client: DataDir, wallet: str, *, needs_coordinator: bool) -> DataDir:
     """Return the party that builds a rescue: the client, or the node beside it if the client cannot.
 
-    Raise UsageError if only the node knows the wallet and the rescue `needs_coordinator`, which serves no node.
+    Raise ConfigError if only the node knows the wallet and the rescue `needs_coordinator`, which serves no node.
     """
     with suppress(ClusterError):
         if own_identity_beside(client.database) in barred_parties(client, RESCUE_WAIT_S):
             return node_beside(client) or client
-    if may_drive(client) or (node := node_beside(client)) is None:
-        return client
-    if wants_node:
-        return node
     newer = newer_wallets(client)
     is_unknown = wallet in newer if wallet else bool(newer) and not _finished_wallets(client)
     if is_unknown and needs_coordinator:
-        raise UsageError(
-            "this standby's log is older than that wallet; run `assent client take-over` first, or without the "
-            "state store, let this device's node ask with --listen",
-            code="not-writer",
+        raise ConfigError(
+            "only this device's node knows that wallet; let it ask with --listen, or first run "
+            "`assent client take-over` on a standby, or `assent wallet take` on the writer",
+            code="unknown-wallet",
         )
-    return node if is_unknown else client
+    return (node_beside(client) or client) if is_unknown else client
 
 
 def _finished_wallets(client: DataDir) -> set[str]:

@@ -10,6 +10,7 @@ from msgspec import Struct
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payment_state.refused_coins import refusal_codes
+from assent._client.payments.broadcasting import FirstBroadcasts
 from assent._client.payments.coins import MAX_ANCESTORS, classify
 from assent._client.payments.drafting import read_payment
 from assent._client.payments.other_clients import taken_coins
@@ -74,7 +75,7 @@ class RescueCoins:
         self._outbid = self._evicted_by(_inputs(state.wanted(rescue)[-1] for rescue in self._rescues))
         # Outbidding a stopped payment or its cancellation also evicts the payments that spend their change.
         stopped = (a for p, sent in self._sent.items() if p.stop and not self._is_reserved(p) for a in sent)
-        falling = (*stopped, *self._replaced_elsewhere())
+        falling = (*stopped, *self._replaced_elsewhere(), *self._unsendable())
         self._falling = self._outbid | state.graph.with_descendants(attempt.txid for attempt in falling)
         standing = set(filter(self._stands, state.holders()))
         self._coins = classify(wallet, state, set(state.holders()) - standing)
@@ -179,6 +180,15 @@ class RescueCoins:
         taken = self.rivals.inputs
         sent = (a for p, attempts in self._sent.items() if not self._is_reserved(p) for a in attempts)
         return [attempt for attempt in sent if not attempt.has_evidence and attempt.inputs & taken]
+
+    def _unsendable(self) -> list[Attempt]:
+        """Return the attempts that this copy has never sent, and may send only once the state store answers.
+
+        Their change may not exist until then, so the rescue takes their inputs.
+        """
+        firsts = FirstBroadcasts(self._wallet.ledger)
+        payments = (payment for payment in self._sent if not self._is_reserved(payment))
+        return [a for p in payments for a in self._sent[p] if not a.checked and firsts.needs_store(p, a)]
 
     def _evicted_by(self, inputs: Set[OutPoint]) -> set[bytes]:
         rivals = (a.txid for sent in self._sent.values() for a in sent if not inputs.isdisjoint(a.inputs))

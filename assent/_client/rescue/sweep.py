@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec import structs
 
 from assent._client.backups.backups import export_backup
-from assent._client.keeping import may_drive
+from assent._client.keeping import uses_store
 from assent._client.payment_state.loop_outs import awaited_sats
 from assent._client.payment_state.model import Attempt
 from assent._client.records import wallet_of, wallets_of_client
@@ -183,14 +183,14 @@ def wallet_to_rescue(datadir: DataDir, name: str, *, needs_address: bool = True)
         raise StateError(
             f"wallet {name} is still being created, so it holds no funds", code="wallet-incomplete"
         )
-    wallet, is_standby = wallet.with_acks(), not may_drive(datadir)
+    wallet, may_be_old = wallet.with_acks(), uses_store(datadir)
     if is_client:
         with opened(datadir, "client") as party:
             wallet = wallet.with_used(*KnownWallet.of(wallet_of(wallets_of_client(party), name)).used)
-        at_node = wallets_beside(datadir).get(name) if needs_address or is_standby else None
+        at_node = wallets_beside(datadir).get(name) if needs_address or may_be_old else None
     else:
         at_node = next(summary for summary in Node(datadir).wallets() if summary.name == name)
-    if at_node is not None and (is_standby or not is_client):
+    if at_node is not None and (may_be_old or not is_client):
         wallet = wallet.with_used(at_node.next_receive, at_node.next_change)
     return RescuedWallet(name, backup, wallet, () if at_node is None else tuple(at_node.rescue))
 

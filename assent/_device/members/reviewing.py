@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from itertools import product
 
@@ -19,7 +20,7 @@ from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effe
 from cluster.admin.member_replies import MemberShown, MembersShown
 from cluster.admin.node_changes import node_change
 from cluster.admin.resharing_replies import NodeChange
-from cluster.errors import Refused
+from cluster.errors import Refused, StateError
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.process.device_connection import now
 from cluster.process.party import own_identity_beside
@@ -96,8 +97,10 @@ def dropped_client(voter: Voter, board: Board, edits: Edits) -> str:
     if not uses_store(client) or (identity := own_identity_beside(client.database)) not in edits.removed:
         return ""
     renewed = {member.identity for node in edits.renewed for member in beside(board, node)}
-    plan = read_plan(client)
-    is_planned = plan is not None and any(member.identity == plan.identity for member in edits.added)
+    is_planned = False
+    with suppress(StateError):  # a damaged plan must not hold up the answer to a theft
+        plan = read_plan(client)
+        is_planned = plan is not None and any(member.identity == plan.identity for member in edits.added)
     return "" if is_planned or identity in renewed else board.roster.name_of(identity)
 
 

@@ -202,11 +202,16 @@ class Store:
 
     def backwards(self, kind: str, wallet_id: bytes) -> Iterator[Record]:
         """Yield a wallet's records of one kind, newest first."""
+        for height in self.heights_backwards(kind, wallet_id):
+            yield self.at(height)[0]
+
+    def heights_backwards(self, kind: str, wallet_id: bytes) -> Iterator[int]:
+        """Yield the heights of the records that `backwards` yields."""
         self._check_readable()
         query = "SELECT height FROM record WHERE kind = ? AND wallet_id = ? ORDER BY height DESC"
         with self._reading():
             for (height,) in self._connection.execute(query, (kind, wallet_id)):
-                yield self.at(height)[0]
+                yield height
 
     def hash_at(self, height: int) -> bytes:
         """Return the log's hash after `height` records. Raise ValueError if the log is shorter."""

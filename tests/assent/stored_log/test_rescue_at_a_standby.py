@@ -6,6 +6,7 @@ from worlds.standbys import PAYEE, Computers
 
 from assent._client.rescue import beside
 from assent._client.rescue.sweep import wallet_to_rescue
+from assent._client.stored_log.role import read_role, write_role
 from taproot import WalletPath
 
 
@@ -28,13 +29,20 @@ def rescue(at, wallet, *more, fails=""):
 def test_the_node_rescues_a_wallet_that_its_standby_lacks(at):
     result = rescue(at, at.newer, "--wallet", "newer", "--out", "sweep.psbt")
     assert (result["wallet"], result["coins"]) == ("newer", 1)
-    rescue(at, at.newer, "--wallet", "newer", fails="not-writer")
+    rescue(at, at.newer, "--wallet", "newer", fails="unknown-wallet")
 
 
 def test_a_standby_names_the_wallets_that_it_lacks(at):
     result = rescue(at, at.home.wallet, "--out", "sweep.psbt")
     assert [other["wallet"] for other in result["other_wallets"]] == ["newer"]
     assert "this is a standby" in at.said
+
+
+def test_an_old_copy_that_takes_itself_for_the_writer_hides_no_wallet(at):
+    write_role(at.client("node0"), read_role(at.client("client")))
+    result = rescue(at, at.home.wallet, "--out", "old.psbt")
+    assert [other["wallet"] for other in result["other_wallets"]] == ["newer"]
+    assert rescue(at, at.newer, "--wallet", "newer", "--out", "newer.psbt")["coins"] == 1
 
 
 def test_the_node_asks_without_the_standbys_log(at):

@@ -16,6 +16,7 @@ from assent._client.airgap.watching import CarriedPayment
 from assent._client.intents import make_intent
 from assent._client.keeping import NotKept, keep_all
 from assent._client.paying import queue_payment
+from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import following
@@ -436,22 +437,40 @@ def test_only_the_new_writer_sends_an_old_payment_again_without_the_store(histor
     assert history.bitcoin.mempool
 
 
-@pytest.mark.parametrize("copy", ["standby", "restored without its index"])
-def test_an_old_copy_sends_no_payment_whose_first_broadcast_was_rejected(history, monkeypatch, copy):
-    client = history.client
-    history.take("pay", "lost answer", 3)
-    assert history.oracle.signed and not history.bitcoin.mempool
+def update_standby(client):
+    """Let the standby take the store's log, as `store use` does there."""
     client.turn_to(OFFICE)
     client.restart()
     with closing(Remote.open(client.datadir, client.keys)) as remote:
         take_log(remote, ignore)
     client.turn_to(HOME)
     client.restart()
-    keep_all(client.datadir)
+
+
+def reject_after_a_backup(history, monkeypatch):
+    assert history.oracle.signed and not history.bitcoin.mempool
+    keep_all(history.client.datadir)
     history.take("back_up")
     with monkeypatch.context() as patch:
         patch.setattr(history.bitcoin, "send", Mock(side_effect=NotTaken("mempool min fee not met")))
         assert history.take("repeat")["outcome"] == "not_paid"
+
+
+@pytest.mark.parametrize("copy", ["standby", "restored", "restored after a takeover"])
+def test_an_old_copy_sends_no_payment_whose_first_broadcast_was_rejected(history, monkeypatch, copy):
+    client = history.client
+    if copy == "restored after a takeover":
+        history.take("pay", kind="asks")
+        history.take("wait", hours=1)
+        history.take("take_over")
+        history.take("answer")
+        with monkeypatch.context() as patch:
+            patch.setattr(Broadcaster, "_begin", Mock(side_effect=NotKept("down", code="store-pending")))
+            history.take("repeat")
+    else:
+        history.take("pay", "lost answer", 3)
+        update_standby(client)
+    reject_after_a_backup(history, monkeypatch)
     if copy == "standby":
         client.turn_to(OFFICE)
     else:
@@ -460,6 +479,22 @@ def test_an_old_copy_sends_no_payment_whose_first_broadcast_was_rejected(history
     client.restart()
     client.type(*BALANCE)
     assert not history.bitcoin.mempool
+
+
+@pytest.mark.parametrize("copy", ["standby", "writer without its index"])
+def test_a_rescue_takes_the_coins_of_a_payment_that_this_copy_may_not_send(history, copy):
+    client = history.client
+    history.take("pay", "lost answer", 3)
+    if copy == "standby":
+        update_standby(client)
+        client.turn_to(OFFICE)
+    else:
+        keep_all(client.datadir)
+        client.lose_database()
+    client.restart()
+    history.take("rescue", "down")
+    assert times_paid(history) == [0]
+    assert not history.oracle.coins(history.cluster.wallets[SAVINGS])
 
 
 @pytest.mark.parametrize("command", ["bump", "cancel"])

@@ -65,6 +65,8 @@ def test_the_writers_own_new_key_drops_nothing(world, home):
     assert dropped_client(voter_at(home), world.board("node1"), successor)
     plan_seed(home.beside("client"), seed_of("new0").beside("client"), PASSPHRASE)
     assert not dropped_client(voter_at(home), world.board("node1"), successor)
+    next(home.root.rglob("plan.json")).write_text("damaged")
+    assert dropped_client(voter_at(home), world.board("node1"), successor)
 
 
 def test_a_client_without_a_store_gets_no_warning(world, tmp_path):
