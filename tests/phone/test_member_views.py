@@ -1,5 +1,6 @@
 """The phone's screens for members. The test of the built page runs only with ASSENT_PHONE_NEWCOMER=1."""
 
+import json
 import os
 from contextlib import ExitStack, closing
 
@@ -9,6 +10,7 @@ from e2e.test_newcomers import NODES, TREASURERS, Office, invitation_on
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from handset.holding import create_key, exchange_codes, listed_words, skip_paper, unlock
+from handset.standin import encode_json
 from handset.viewer import SOLO
 from worlds.forging import Forger
 from worlds.members import DAY_MS
@@ -64,6 +66,21 @@ def test_a_change_is_approved_twice_and_a_member_is_suspended(handler, looked):
     phone.press("Suspend ann")
     phone.reads("Suspended here")
     looked(phone, "members")
+
+
+def test_a_change_that_drops_this_devices_client_says_so(handler, looked, monkeypatch):
+    def with_client(encoded):
+        shown = json.loads(encode_json(encoded))
+        return json.dumps(shown | {"dropped_client": "home-client"} if "harm" in shown else shown).encode()
+
+    at = handler()
+    monkeypatch.setattr("handset.standin.encode_json", with_client)
+    edits = at.world.edits(at.world.newcomer("ann", "person", roles=("treasurer",)), spares=["offline"])
+    at.worker.goes_on(lambda: at.world.propose_members("home", edits))
+    at.phone.reads("home wants to change the members")
+    at.phone.press("home wants to change the members")
+    at.phone.reads("This removes home-client without its history")
+    looked(at.phone, "members-dropped-client")
 
 
 def test_a_phone_that_confirmed_a_losing_change_offers_to_confirm_the_winner(handler):
