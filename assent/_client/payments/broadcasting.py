@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
+from typing import TYPE_CHECKING
 
 from assent._client.events import Broadcast
 from assent._client.keeping import NotKept, is_kept, keep, must_keep
@@ -22,6 +23,9 @@ from cluster.errors import ChainError, ClusterError
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from taproot import OutPoint
+
+if TYPE_CHECKING:
+    from assent._client.payments.unkept import Resendable
 
 __all__ = ["Broadcaster", "FirstBroadcasts", "forget_evicted", "state_version"]
 
@@ -40,6 +44,7 @@ class FirstBroadcasts:
 
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
+        self._resendable: Resendable | None = None
         self._heights: dict[tuple[bytes, bytes], int] = {}
         """The height at which each attempt was first seen signed. A busy log's head is never confirmed."""
 
@@ -51,9 +56,11 @@ class FirstBroadcasts:
             return False
         if not signed.was_offered:
             return True
-        from assent._client.payments.unkept import may_resend
+        if self._resendable is None:
+            from assent._client.payments.unkept import Resendable
 
-        return not may_resend(self._ledger, party, signed)
+            self._resendable = Resendable(self._ledger, party)
+        return not self._resendable.has(signed)
 
     def allows(self, payment: Payment, signed: Attempt) -> bool:
         """Return True if an attempt may be sent now. Start the upload of its signature, without waiting."""

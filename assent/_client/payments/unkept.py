@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import dataclass, field
 from itertools import takewhile
 
@@ -20,7 +21,7 @@ from cluster.protocol.records.payments import AttemptRecord, PaymentRecord, Stop
 from cluster.protocol.records.table import read
 from cluster.protocol.records.tokens import TokenRevokedRecord
 
-__all__ = ["Unkept", "may_resend"]
+__all__ = ["Resendable", "Unkept"]
 
 _OWNER_TAG_BYTES = 16
 
@@ -51,24 +52,39 @@ class Unkept:
         return unkept
 
 
-def may_resend(ledger: Ledger, party: Party, signed: Attempt) -> bool:
-    """Return True if an attempt that counts as sent, but has no evidence, may go out without the store.
+class Resendable:
+    """Judges attempts that count as sent but have no evidence. It searches the log once for each.
 
     A rebuilt index counts every signed attempt as sent, although another copy may have stopped it as unsigned,
     unsent or rejected. Only the writers since a takeover stop none that was signed before it.
     """
-    is_writer = may_drive(party.datadir)
-    if signed.checked:  # this copy has sent it, but a standby's log is too old to go on for ever
-        return is_writer or ledger.now_ms() < signed.deadline_ms
-    if not is_writer:
-        return False
-    with ledger.locked():
-        log = party.store
-        if signed.raw in Unkept.of(party.datadir, log).transactions:
+
+    def __init__(self, ledger: Ledger, party: Party) -> None:
+        self._ledger = ledger
+        self._party = party
+        self._takeover_height: int | None = None
+        self._is_taken_over: dict[bytes, bool] = {}
+
+    def has(self, signed: Attempt) -> bool:
+        """Return True if an attempt may go out without the store."""
+        is_writer = may_drive(self._party.datadir)
+        if signed.checked:  # this copy has sent it, but a standby's log is too old to go on for ever
+            return is_writer or self._ledger.now_ms() < signed.deadline_ms
+        if is_writer and signed.txid not in self._is_taken_over:
+            with self._ledger.locked():
+                self._is_taken_over[signed.txid] = self._precedes_takeover(self._party.store, signed.raw)
+        return is_writer and self._is_taken_over[signed.txid]
+
+    def _precedes_takeover(self, log: Store, raw: bytes) -> bool:
+        if raw in Unkept.of(self._party.datadir, log).transactions:
             return False
-        takeover = next(log.heights_backwards("writer", NO_WALLET), 0)
-        since = takewhile(lambda height: height > takeover, log.heights_backwards("final", ledger.wallet_id))
-        return all(decode(log.at(height)[0].body, FinalRecord).transaction != signed.raw for height in since)
+        # An open cursor would keep the database locked after the client's lock is released.
+        if (takeover := self._takeover_height) is None:
+            with closing(log.heights_backwards("writer", NO_WALLET)) as writers:
+                takeover = self._takeover_height = next(writers, 0)
+        with closing(log.heights_backwards("final", self._ledger.wallet_id)) as finals:
+            since = takewhile(lambda height: height > takeover, finals)
+            return all(decode(log.at(height)[0].body, FinalRecord).transaction != raw for height in since)
 
 
 def _last_mark(datadir: DataDir) -> Mark:

@@ -32,7 +32,7 @@ def newer_wallets(client: DataDir) -> dict[str, NodeWallet]:
     """
     if not uses_store(client):
         return {}
-    known = _finished_wallets(client)
+    known = _finished_wallets(client) or ()
     return {name: wallet for name, wallet in wallets_beside(client).items() if name not in known}
 
 
@@ -44,18 +44,23 @@ def rescuer_of(client: DataDir, wallet: str, *, needs_coordinator: bool) -> Data
     with suppress(ClusterError):
         if own_identity_beside(client.database) in barred_parties(client, RESCUE_WAIT_S):
             return node_beside(client) or client
-    newer = newer_wallets(client)
-    is_unknown = wallet in newer if wallet else bool(newer) and not _finished_wallets(client)
+    if not uses_store(client) or (node := node_beside(client)) is None:
+        return client
+    if (known := _finished_wallets(client)) is None:
+        return client if needs_coordinator else node
+    is_lacking = wallet not in known if wallet else not known
+    is_unknown = is_lacking and (not needs_coordinator or wallet in wallets_beside(client))
     if is_unknown and needs_coordinator:
         raise ConfigError(
             "only this device's node knows that wallet; let it ask with --listen, or first run "
             "`assent client take-over` on a standby, or `assent wallet take` on the writer",
             code="unknown-wallet",
         )
-    return (node_beside(client) or client) if is_unknown else client
+    return node if is_unknown else client
 
 
-def _finished_wallets(client: DataDir) -> set[str]:
-    with suppress(ClusterError), opened(client, "client") as party:  # the log may be damaged
+def _finished_wallets(client: DataDir) -> set[str] | None:
+    """Return None if the log cannot be read."""
+    with suppress(ClusterError), opened(client, "client") as party:
         return {name for name, entry in wallets_of_client(party).wallets.items() if entry.wallet is not None}
-    return set()
+    return None

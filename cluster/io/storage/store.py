@@ -9,7 +9,7 @@ to catch attacks.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from types import TracebackType
@@ -205,7 +205,7 @@ class Store:
         for height in self.heights_backwards(kind, wallet_id):
             yield self.at(height)[0]
 
-    def heights_backwards(self, kind: str, wallet_id: bytes) -> Iterator[int]:
+    def heights_backwards(self, kind: str, wallet_id: bytes) -> Generator[int, None, None]:
         """Yield the heights of the records that `backwards` yields."""
         self._check_readable()
         query = "SELECT height FROM record WHERE kind = ? AND wallet_id = ? ORDER BY height DESC"

@@ -45,7 +45,8 @@ def test_an_old_copy_that_takes_itself_for_the_writer_hides_no_wallet(at):
     assert rescue(at, at.newer, "--wallet", "newer", "--out", "newer.psbt")["coins"] == 1
 
 
-def test_the_node_asks_without_the_standbys_log(at):
+def test_the_node_asks_without_the_standbys_log(at, monkeypatch):
+    monkeypatch.setattr(beside, "wallets_beside", lambda _: {})  # as if the node were slow to answer
     at.client("node0").database.write_bytes(b"ruined")
     listen = "--listen", f"tcp://127.0.0.1:{free_port()}", "--timeout", "1s"
     rescue(at, at.home.wallet, "--wallet", "vault", "--node", *listen, fails="no-quorum")

@@ -1,6 +1,7 @@
 """A standby finishes, bumps or cancels every payment, and no other copy of the client pays or calls one unpaid."""
 
 from contextlib import closing, contextmanager
+from inspect import GEN_CLOSED, getgeneratorstate
 from itertools import count
 from unittest.mock import Mock
 
@@ -16,7 +17,7 @@ from assent._client.airgap.watching import CarriedPayment
 from assent._client.intents import make_intent
 from assent._client.keeping import NotKept, keep_all
 from assent._client.paying import queue_payment
-from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.broadcasting import Broadcaster, FirstBroadcasts
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import following
@@ -30,6 +31,7 @@ from assent.events import ignore
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
 from chain.source import NotTaken
+from cluster.io.storage.store import Store
 from cluster.protocol.messages.signing import Request
 from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.payments import PaymentKind
@@ -495,6 +497,20 @@ def test_a_rescue_takes_the_coins_of_a_payment_that_this_copy_may_not_send(histo
     history.take("rescue", "down")
     assert times_paid(history) == [0]
     assert not history.oracle.coins(history.cluster.wallets[SAVINGS])
+
+
+def test_a_rebuilt_index_searches_the_log_once_for_a_payment_and_leaves_no_cursor(history, monkeypatch):
+    for _ in range(2):
+        history.take("pay")
+    history.client.lose_database()
+    searches, real = [], Store.heights_backwards
+    with history.client.opened(SAVINGS) as (_, wallet):
+        state, firsts = wallet.ledger.state(), FirstBroadcasts(wallet.ledger)
+        monkeypatch.setattr(
+            Store, "heights_backwards", lambda *given: searches.append(real(*given)) or searches[-1]
+        )
+        assert [firsts.needs_store(p, p.attempts[-1]) for p in [*state.holders()] * 3] == [True] * 6
+    assert [getgeneratorstate(search) for search in searches] == [GEN_CLOSED] * 3
 
 
 @pytest.mark.parametrize("command", ["bump", "cancel"])
