@@ -144,7 +144,9 @@ class _TerminalPrompts:
     ),
 )
 @click.option(
-    "--name", default="", help="Name of the member to restore, as in the roster (optional with --from-store)."
+    "--name",
+    default="",
+    help="Refuse any seed phrase but this member's (default: restore the member that the phrase belongs to).",
 )
 @click.option(
     "--next-receive",
@@ -207,9 +209,9 @@ def recover(
 
     \b
     Examples:
-      assent recover --name home --backup savings.json
+      assent recover --backup savings.json
       assent recover --from-store /mnt/nas/assent-store
-      assent recover --role client --name laptop --backup savings.json
+      assent recover --role client --backup savings.json
     """
     options = RecoveryOptions(
         root=call.datadir,
@@ -260,7 +262,6 @@ def _node(options: RecoveryOptions, given: _Sources, prompts: Prompts, progress:
     anchor = "" if given.anchor is None else str(given.anchor)
     if anchor:
         check_anchor_path(anchor)
-    _require_name(options, "node")
     return recover_from_backups(options, given.backups, anchor, prompts, progress)
 
 
@@ -276,7 +277,6 @@ def _coordinator(
             "a coordinator needs no backup, because the nodes send it the wallets and requests; "
             "omit --backup, --next-receive and --next-change"
         )
-    _require_name(options, "coordinator")
     if given.roster_file is None:
         raise UsageError(
             "the roster is needed: pass --roster with any party's roster file or a wallet's backup",
@@ -298,17 +298,11 @@ def _client(
         raise _conflict(
             "--role person needs only the seed phrase and --roster; omit --backup, --next-receive and --next-change"
         )
-    _require_name(options, role)
     return recover_client(options, role, given.roster_file, given.backups, prompts, progress)
 
 
 def _location(given: _Sources) -> StoreLocation:
     return store_location(given.from_store, given.store_id, given.store_token_file, given.store_ca_file)
-
-
-def _require_name(options: RecoveryOptions, role: str) -> None:
-    if not options.name:
-        raise UsageError(f"--name is required: the name of this {role} in the roster", code="missing-option")
 
 
 def _conflict(text: str) -> UsageError:

@@ -12,9 +12,9 @@ from assent._device.recover.common import (
     Prompts,
     Recovered,
     RecoveryOptions,
+    check_name,
     check_network,
     confirm_roster,
-    entry_named,
     entry_of_seed,
     now_ms,
     recovered_fields,
@@ -73,11 +73,12 @@ def recover_client(
         "person": roster.people,
     }
     entries = by_role[role]
-    entry = entry_named(roster, entries, role, options.name)
+    check_name(roster, entries, role, options.name)
     datadir = unused_datadir(options.root, roster.network)
-    config = Config(role, entry.name, roster.network)
     seed = prompts.seed()
-    part = verified_part(roster, config, seed, entry_of_seed(roster, entries, entry, seed))
+    entry = entry_of_seed(roster, entries, options.name, seed, progress)
+    config = Config(role, entry.name, roster.network)
+    part = verified_part(roster, config, seed, entry)
     try:
         records = client_records(history, backups, options, role) + birthdays(backup_files, wallets, now_ms())
     except BackupError as error:

@@ -10,7 +10,7 @@ from typing import Protocol, TypeVar
 from msgspec import Struct
 
 from assent._device.datadir import make_part
-from assent._device.recover.events import AcknowledgementsMissing
+from assent._device.recover.events import AcknowledgementsMissing, MemberFound
 from assent._device.roster import fingerprint_of
 from assent.events import Progress
 from cluster.devices.taking import Read
@@ -37,9 +37,9 @@ __all__ = [
     "Prompts",
     "Recovered",
     "RecoveryOptions",
+    "check_name",
     "check_network",
     "confirm_roster",
-    "entry_named",
     "entry_of_seed",
     "now_ms",
     "part_of_entry",
@@ -61,7 +61,7 @@ class RecoveryOptions(Struct, frozen=True, kw_only=True):
     Attributes:
         root: the new `--datadir`, or None for the default location.
         network: the network that the user expects, or None to take the roster's.
-        name: the party's name in the roster.
+        name: the party's name in the roster, or "" for the one that the seed phrase belongs to.
         cost: the key derivation cost for the new passphrase.
         next_receive: the first receive index known to be unused, or 0 if unknown.
         next_change: the first change index known to be unused, or 0 if unknown.
@@ -113,34 +113,58 @@ def check_network(expected: str | None, roster: Roster) -> None:
         )
 
 
-def entry_named(
-    roster: Roster, entries: Sequence[E], role: str, name: str, sharings: Sharings | None = None
-) -> E:
-    """Return the entry called `name`. Raise ConfigError if it was removed, or UsageError if there never was one."""
-    for entry in entries:
-        if entry.name == name:
-            return entry
+def check_name(
+    roster: Roster, entries: Sequence[Reachable], role: str, name: str, sharings: Sharings | None = None
+) -> None:
+    """Raise ConfigError if the member `name` was removed, or UsageError if there never was one. "" is any member."""
+    if not name or any(entry.name == name for entry in entries):
+        return
     for former in roster.former:
         if former.name == name and roster.has_left(former.identity):
             raise removed(roster, former.identity, sharings)
     names = ", ".join(entry.name for entry in entries) or "none"
-    later = f"; if it joined after epoch {roster.epoch}, use a newer backup, on paper with its LINKS codes"
     raise UsageError(
-        f"--name: the roster has no {role} {name} (it has: {names}){later}", code="not-in-roster"
+        f"--name: the roster has no {role} {name} (it has: {names}); {_if_joined_later(roster)}",
+        code="not-in-roster",
     )
 
 
 def entry_of_seed(
-    roster: Roster, entries: Sequence[E], named: E, seed: Seed, sharings: Sharings | None = None
+    roster: Roster,
+    entries: Sequence[E],
+    name: str,
+    seed: Seed,
+    progress: Progress,
+    sharings: Sharings | None = None,
 ) -> E:
-    """Return the seed's own entry of that name, or else `named`. Raise ConfigError if the seed's owner was removed.
+    """Return the seed's own entry. Raise ConfigError if it is not among `entries`, or `name` is another member's.
 
-    A successor can have the name of its predecessor, which a wallet with a high threshold may still keep.
+    A wrong name is refused, not corrected: the phrase's own device may still run, and must not get a second copy.
     """
     identity = seed.keys(roster.network).identity().public
     if roster.has_left(identity):
         raise removed(roster, identity, sharings)
-    return next((entry for entry in entries if (entry.name, entry.identity) == (named.name, identity)), named)
+    role, owner = roster.role_of(identity), roster.name_of(identity)
+    if not role:
+        raise ConfigError(
+            "this seed phrase belongs to no member in this backup or roster; check that both are of the same "
+            f"wallet, and {_if_joined_later(roster)}",
+            code="wrong-seed",
+        )
+    entry = next((entry for entry in entries if entry.identity == identity), None)
+    if entry is None or name not in {"", owner}:
+        raise ConfigError(
+            f"this seed phrase belongs to {role} {owner}; use another phrase, or if {owner} is the lost one, pass "
+            f"--role {role} --name {owner}",
+            code="wrong-seed",
+        )
+    if not name:
+        progress(MemberFound(role, owner))
+    return entry
+
+
+def _if_joined_later(roster: Roster) -> str:
+    return f"if it joined after epoch {roster.epoch}, use a newer backup, on paper with its LINKS codes"
 
 
 def removed(roster: Roster, identity: bytes, sharings: Sharings | None = None) -> ConfigError:
@@ -171,9 +195,7 @@ def verified_part(roster: Roster, config: Config, seed: Seed, entry: Reachable) 
         own_entry(roster, part)
     except RosterError as error:
         raise ConfigError(
-            f"this seed phrase does not belong to {config.role} {config.name}: {error}; "
-            "a successor of that name needs a backup made after it joined",
-            code="wrong-seed",
+            f"this seed phrase does not belong to {config.role} {config.name}: {error}", code="wrong-seed"
         ) from None
     return part
 

@@ -9,9 +9,9 @@ from assent._device.recover.common import (
     Prompts,
     Recovered,
     RecoveryOptions,
+    check_name,
     check_network,
     confirm_roster,
-    entry_named,
     entry_of_seed,
     now_ms,
     recovered_fields,
@@ -37,13 +37,14 @@ def recover_coordinator(
     """Write a new data directory for a coordinator. `bind` is where it listens, if not at the roster's endpoint."""
     _, history, roster = known_epochs((), roster_file, options.epoch)
     check_network(options.network, roster)
-    entry = entry_named(roster, roster.coordinators, "coordinator", options.name)
+    check_name(roster, roster.coordinators, "coordinator", options.name)
     if bind:
         check_endpoint(bind, listen=True)
     datadir = unused_datadir(options.root, roster.network)
-    config = Config("coordinator", entry.name, roster.network, bind=bind)
     seed = prompts.seed()
-    part = verified_part(roster, config, seed, entry_of_seed(roster, roster.coordinators, entry, seed))
+    entry = entry_of_seed(roster, roster.coordinators, options.name, seed, progress)
+    config = Config("coordinator", entry.name, roster.network, bind=bind)
+    part = verified_part(roster, config, seed, entry)
     confirm_roster(prompts, roster)
     passphrase = prompts.new_passphrase()
     make_datadir(datadir, config, seed, part, passphrase, options.cost, records=coordinator_records(history))

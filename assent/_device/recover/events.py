@@ -15,6 +15,7 @@ __all__ = [
     "CompanionRestored",
     "CoordinatorRestored",
     "EpochRestored",
+    "MemberFound",
     "NewWordsNeeded",
     "OtherSharings",
     "OtherWallets",
@@ -254,6 +255,18 @@ class AnchorSuggested(Event, frozen=True):
     def describe(self) -> str:
         """Return a message with the command that configures an anchor file (rollback detection)."""
         return f"To keep an anchor on this disk, as `assent join` does, run: {self.command}"
+
+
+class MemberFound(Event, frozen=True):
+    """No name was given, and the seed phrase belongs to this member. Nothing has been written yet."""
+
+    level = Level.WARNING
+    role: str
+    name: str
+
+    def describe(self) -> str:
+        """Return the member's name, so that the user can stop if that device is not the lost one."""
+        return f"This seed phrase belongs to {self.role} {self.name}. Go on only if that device never runs again."
 
 
 class StoreVerified(Event, frozen=True):

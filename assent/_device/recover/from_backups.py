@@ -16,9 +16,9 @@ from assent._device.recover.common import (
     Prompts,
     Recovered,
     RecoveryOptions,
+    check_name,
     check_network,
     confirm_roster,
-    entry_named,
     entry_of_seed,
     now_ms,
     recovered_fields,
@@ -81,11 +81,12 @@ def recover_from_backups(
     backups, history, roster = known_epochs(backup_files, None, options.epoch) if options.epoch else newest
     sharings = partial(other_sharings, whole_history, [wallet for _, wallet in backups])
     check_network(options.network, roster)
-    entry = entry_named(roster, roster.nodes, "node", options.name, sharings)
+    check_name(roster, roster.nodes, "node", options.name, sharings)
     datadir = unused_datadir(options.root, roster.network)
-    config = Config("node", entry.name, roster.network, anchor=new_anchor(anchor, "node", datadir))
+    anchor = new_anchor(anchor, "node", datadir)
     seed = prompts.seed()
-    entry = entry_of_seed(roster, roster.nodes, entry, seed, sharings)
+    entry = entry_of_seed(roster, roster.nodes, options.name, seed, progress, sharings)
+    config = Config("node", entry.name, roster.network, anchor=anchor)
     part = verified_part(roster, config, seed, entry)
     confirm_roster(prompts, roster)
     records = recovery_records(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)

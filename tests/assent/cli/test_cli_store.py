@@ -300,7 +300,6 @@ def test_a_node_comes_back_only_into_an_empty_place_and_under_its_own_name(owner
         (["store", "show", "--datadir", "relay"], 3, "no-state-store", "`state_store:`"),
         (["recover", "--name", "x"], 2, "conflicting-options", "--from-store"),
         (["recover", "--from-store", "s", "--backup", "b"], 2, "conflicting-options", "--backup"),
-        (["recover", "--backup", "b"], 2, "missing-option", "--name"),
         (["recover", "--backup", "b", "--name", "x", "--anchor", "a"], 2, "invalid-anchor-path", "--anchor"),
         (
             ["recover", "--role", "coordinator", "--name", "x", "--from-store", "s"],

@@ -19,7 +19,6 @@ from assent.cli.commands import run
         ("init --role node --name c --quorum-role a --quorum-role b", "invalid-roles"),
         ("init --role node --name c --anchor a/b", "invalid-anchor-path"),
         ("init --role node --name c --kdf-memory 18", "kdf-memory-out-of-range"),
-        ("recover --backup b", "missing-option"),
         ("recover --backup b --name c --roster r", "conflicting-options"),
         ("recover --backup b --name c --bind tcp://127.0.0.1:1", "conflicting-options"),
         ("recover --from-store s --store-id a/b", "invalid-store-id"),

@@ -13,7 +13,7 @@ from worlds.seeded import datadir_in, recovered, seed_of
 from worlds.spends import RESCUE, sweep
 
 from assent._client.backups.backups import BackupShares, CopyHasOldShares, verify_copy
-from assent._device.recover.events import NewWordsNeeded
+from assent._device.recover.events import MemberFound, NewWordsNeeded
 from assent._device.recover.from_store import store_location
 from assent.cli.commands import run
 from cluster.devices.taking import is_common
@@ -96,6 +96,35 @@ def test_who_cannot_be_recovered_from_which_backup(kept, tmp_path):
     assert error_of(tmp_path, "node", "node0", final, epoch=3).code == "unknown-epoch"
     assert not (tmp_path / "new").exists()
     assert recovered(tmp_path, "node", "office", first, final, linked).wallets == ("vault",)
+
+
+@pytest.mark.parametrize(
+    ("role", "seat", "name"),
+    [
+        ("node", "node2", "node2"),
+        ("node", "new1", "node1"),
+        ("client", "client", "client"),
+        ("coordinator", "coord", "coord"),
+    ],
+)
+def test_without_a_name_the_seed_phrase_finds_its_member(kept, tmp_path, role, seat, name):
+    events = []
+    assert recovered(tmp_path, role, "", kept.files["final"], seat=seat, progress=events.append).name == name
+    assert events[0] == MemberFound(role, name)
+
+
+def test_a_phrase_that_is_not_the_wanted_members_is_refused_and_its_owner_is_named(kept, tmp_path):
+    final = kept.files["final"]
+    for role, name, seat, advice in (
+        ("node", "node0", "node2", "--role node --name node2"),
+        ("node", "", "client", "--role client --name client"),
+        ("client", "", "office", "--role node --name office"),
+        ("node", "", "stranger", "no member"),
+    ):
+        error = error_of(tmp_path, role, name, final, seat=seat)
+        assert error.code == "wrong-seed" and advice in str(error)
+    assert error_of(tmp_path, "node", "", final, seat="node1").code == "member-removed"
+    assert not (tmp_path / "new").exists()
 
 
 def stored(world, folder, seat, disk):
