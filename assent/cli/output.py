@@ -16,7 +16,6 @@ from msgspec import Struct, to_builtins
 from assent.cli.terminal import coloured, with_btc
 from assent.events import Event, Level
 from cluster.errors import ClusterError, Waiting, one_line
-from cluster.protocol.members.limit import LIMIT
 
 __all__ = ["Facts", "Output", "foreign", "report_bug", "report_error", "words_table"]
 
@@ -32,14 +31,12 @@ class Output:
         self.verbose = verbose
         self.given = False
         self.interruption_advice = ""
-        self._has_stated_limit = False
 
     def talk(self, text: str = "", level: Level = Level.INFO) -> None:
         """Print a message for the user on stderr."""
         if level is Level.DETAIL and not self.verbose:
             return
-        if (rest := self._with_limit_once(text)) or not text:
-            print(coloured(with_btc(rest, sys.stderr), level, sys.stderr), file=sys.stderr, flush=True)
+        print(coloured(with_btc(text, sys.stderr), level, sys.stderr), file=sys.stderr, flush=True)
 
     def report(self, event: Event) -> None:
         """Print a progress event on stderr. Commands pass this method to workflows as their `Progress` callback."""
@@ -63,16 +60,7 @@ class Output:
         if self.as_json:
             print(json.dumps(facts, default=to_builtins), flush=True)
         elif text:
-            print(self._with_limit_once(text), flush=True)
-
-    def _with_limit_once(self, text: str) -> str:
-        """Drop repeats of `LIMIT`. Each text about new shares carries it, and a command may print several."""
-        first, *rest = text.split(LIMIT)
-        if rest and not self._has_stated_limit:
-            first, self._has_stated_limit = first + LIMIT + rest.pop(0), True
-        for part in rest:
-            first = first.rstrip() + part
-        return first
+            print(text, flush=True)
 
 
 def report_error(output: Output, error: ClusterError) -> int:

@@ -11,6 +11,7 @@ from assent.cli.owner import confirm, owner_signer
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.status_replies import Heads, PeerShown
+from cluster.errors import StateError
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.records.log import NO_ANCHOR
 
@@ -19,6 +20,8 @@ __all__ = ["head_lines", "quarantine"]
 _OWN_WARNING = """\
 By ending the quarantine, you accept that records are lost. Every budget counts as used up until its window has passed.
 Afterwards, check the policy (assent policy show), grants and freezes: changes in the lost records are not restored."""
+
+_NOTHING_TO_END = "this node is not in quarantine, and signs already; go on with your next step"
 
 _PEER_WARNING = (
     "End this only if you know that a single process of that node runs, "
@@ -77,10 +80,17 @@ def end(call: Call, *, peer: str, yes: bool) -> None:
     it again.
     """
     node = Node(call.locate())
-    node.status()  # a node that does not run is reported before the question
+    if node.status().heads.settled and not peer:
+        raise StateError(_NOTHING_TO_END, code="command-not-applicable")
     call.output.talk(_PEER_WARNING if peer else _OWN_WARNING, Level.WARNING)
     confirm(call, "End the quarantine?", "the quarantine was not ended", skip=yes)
-    reply = node.end_quarantine(owner_signer(call, node), peer=peer)
+    signer = owner_signer(call, node)
+    heads = node.status().heads
+    if heads.settled and not peer:  # a restored node goes on by itself after some seconds
+        text = "the node has resumed signing by itself meanwhile"
+        call.output.give({"peer": peer, "ended": True, "lineage": heads.lineage}, text)
+        return
+    reply = node.end_quarantine(signer, peer=peer)
     text = f"ended for {peer}" if peer else f"ended: the records go on as lineage {reply.lineage}"
     call.output.give({"peer": peer, "ended": True, "lineage": reply.lineage}, text)
 

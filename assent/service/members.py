@@ -207,7 +207,7 @@ def _resharing_notices(shown: MembersShown, skipped: set[tuple[str, int]]) -> It
         is_stuck = bool(resharing.failed or resharing.declined)
         state = "stuck" if is_stuck else resharing.stage
         if state in _RESHARING_TEXTS and _sharing(resharing) not in skipped:
-            text = f"{_RESHARING_TEXTS[state]} For details, run: assent member list\n{shown.limit}"
+            text = f"{_RESHARING_TEXTS[state]} For details, run: assent member list"
             key = (*_sharing(resharing), resharing.changes, state)
             yield _MemberNotice(key, resharing, text, needs_reply=is_stuck)
 

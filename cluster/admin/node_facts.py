@@ -41,6 +41,7 @@ from cluster.signer.node.node import MISSING_ADVICE, Node
 from cluster.signer.node.wallet_proposals import WalletProposal
 from cluster.signer.peers.heads import ROLLBACK
 from cluster.signer.peers.heartbeats import PEER_HIDDEN, Peer
+from cluster.signer.peers.lives import ROLLED_BACK
 from policy.profile.spend_words import Earlier
 from taproot import script_to_address
 
@@ -161,7 +162,9 @@ def _quarantine(node: Node) -> Quarantined | None:
 def _peer(node: Node, identity: bytes, peer: Peer, now: Now) -> PeerShown:
     beat, doubt = peer.beat, "" if peer.doubt is None else peer.doubt.code
     heard_s = None if peer.fresh_ms is None else (now.monotonic_ms - peer.fresh_ms) // 1000
-    shown = PeerShown(node.roster.name_of(identity), heard_s, peer.hidden, doubt)
+    was_restored = doubt == ROLLED_BACK or any(statement.lineage for statement in peer.lives.statements)
+    was_restored &= identity not in node.members.board.history.removed  # its successor may have the same name
+    shown = PeerShown(node.roster.name_of(identity), heard_s, peer.hidden, doubt, was_restored=was_restored)
     if beat is None:
         return shown
     names = {wallet.wallet_id: wallet.charter.name for wallet in node.keygen.wallets.values()}

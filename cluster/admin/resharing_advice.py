@@ -52,6 +52,15 @@ def for_hold(hold: str, wallet: str, node: str) -> Iterator[str]:
         yield _HOLDS[hold].format(wallet=wallet, node=node)
 
 
+def for_restored(node: str) -> str:
+    """Return what to do before a change that deals to a node which may have lost records."""
+    return (
+        f"{node} was recovered, or a quarantine was ended there. If it lost records, it can receive no share, and "
+        f"this change CANNOT FINISH. First run `assent member replace {node} --new-words` there, naming any lost node "
+        "too, with --lost; replace a phone with `--lost --phone`"
+    )
+
+
 def too_few_dealers(wallet: str, count: int, t: int) -> str:
     """Return the way out of a change that calls too many holders lost or stolen."""
     return (
@@ -101,12 +110,14 @@ def for_receivers(names: Sequence[str], wallet: str) -> str:
     )
 
 
-def for_absent(newcomers: Sequence[str], holders: KeyHolders) -> str:
-    """Return how to go on without newcomers that never come."""
+def for_absent(newcomers: Sequence[str], holders: KeyHolders) -> Iterator[str]:
+    """Yield how to go on without newcomers that never come, unless too few nodes would be left for a wallet."""
     left = len(holders.after) - len(newcomers)
-    lower = f" --threshold {min(holders.t_before, left)}" if holders.t_after >= left >= 2 else ""
+    if not newcomers or left < 2:
+        return
+    lower = f" --threshold {min(holders.t_before, left)}" if holders.t_after >= left else ""
     names = " ".join(newcomers)
-    return (
+    yield (
         f"only if {' and '.join(newcomers)} will never come, run `assent member remove {names} --lost{lower}`, which "
         f"leaves {left} nodes"
     )

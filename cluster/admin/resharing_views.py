@@ -166,8 +166,7 @@ def _for_receivers(shown: ResharingShown, attempt: Attempt, board: Board) -> Ite
         yield advice.for_receivers(silent, shown.holders.wallet)
     elif not shown.not_certified:  # all have signed, but not one transcript
         yield from advice.for_hold("outnumbered", shown.holders.wallet, "the nodes")
-    if newcomers:
-        yield advice.for_absent(newcomers, shown.holders)
+    yield from advice.for_absent(newcomers, shown.holders)
 
 
 def _awaits_handover(board: Board, wallet_id: bytes) -> bool:

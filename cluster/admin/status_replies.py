@@ -108,6 +108,8 @@ class PeerShown(Struct, frozen=True, omit_defaults=True):
     clock_off_ms: int | None = None
     policies: dict[str, str] | None = None
     frozen: tuple[str, ...] | None = None
+    was_restored: bool = False
+    """True if it has signed that its log began anew, as after a recovery, or if it was caught with an old log."""
 
 
 class Alarm(Struct, frozen=True):

@@ -60,7 +60,7 @@ def test_a_client_from_the_first_backup_rescues_with_the_present_holders(tmp_pat
             ended = cluster.run(name, "quarantine", "end", "--yes", passphrase=True)
             assert ended.code == 0 or "not in quarantine" in str(ended.facts)
         shown = cluster.run("office", "backup", "show")
-        assert json.loads(shown.need()["backup"])["shares"]["epoch"] == 2 and LIMIT in shown.talk
+        assert json.loads(shown.need()["backup"])["shares"]["epoch"] == 2 and LIMIT not in shown.talk
         assert cluster.run("office", "backup", "check", str(final)).need()["shares"]["final"]
         assert "restores only earlier shares" in cluster.run("office", "backup", "check", str(first)).talk
         datadir, wallet_id = DataDir(cluster.datadir("office"), NETWORK), world.wallet.wallet_id.hex()

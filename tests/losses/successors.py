@@ -91,7 +91,7 @@ def propose_and_approve(owners: Owners, lost: str) -> None:
     fingerprint, screen = introduce(
         owners, inviter, host, join, SUCCESSOR, is_node=True, is_unlocked=is_recovered
     )
-    assert LIMIT in inviter.screen and LIMIT in screen
+    assert (inviter.screen.count(LIMIT), screen.count(LIMIT)) == (1, 1)
     if is_first:
         [owners.called["COORDINATOR"]] = re.findall(r"assent member connect (\S+)\n", screen)
         for name in (*owners.running[1:], *owners.treasurers):

@@ -85,7 +85,6 @@ class ExportedBundle:
             without a request asks about them.
         dealings: what new shares need from the signer. Only a bundle without a request lets it do that.
         acknowledgements: the new shares that its answer to this bundle acknowledges, in words.
-        concerns_nodes: True if any of these belongs to a change of nodes.
         statements: the oracles' coin statements, or None if the coordinator sought none for this signer.
         refusals: a warning for each node on which the payment, or one of its payees, was refused.
         approvers: the online nodes whose nonces it carries.
@@ -101,7 +100,6 @@ class ExportedBundle:
     member_changes: tuple[str, ...] = ()
     dealings: tuple[str, ...] = ()
     acknowledgements: tuple[str, ...] = ()
-    concerns_nodes: bool = False
     statements: CarriedStatements | None = None
     cooldowns: tuple[Cooldown, ...] = ()
     approvers: tuple[str, ...] = ()
@@ -293,7 +291,6 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
         tuple(summary(change, board) for change in changes),
         dealings,
         acknowledgements,
-        bool(dealings or acknowledgements or any(change.body.edits.wallets for change in changes)),
         statements,
         cooldowns,
         tuple(roster.name_of(report.header.sender) for report in reports if _has_nonces(report)),

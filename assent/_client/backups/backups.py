@@ -25,7 +25,6 @@ from cluster.protocol.members.copies import copied_links, history_of, open_backu
 from cluster.protocol.members.effective import chain_of
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.history import History, acknowledgements_last, id_of
-from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.share_chain import ShareChain, is_share_link
 from cluster.protocol.records.journal import WalletCreationTime
 from cluster.protocol.records.log import Body, Record
@@ -160,14 +159,14 @@ class BackupShares(Event, frozen=True):
     is_outdated: bool = False
 
     def describe(self) -> str:
-        """Return the share epoch with its holders, and the limit of replacing nodes."""
+        """Return the share epoch with its holders."""
         shares = self.shares
         state = (
             "final" if shares.final else "a change of nodes is unfinished, so make a new copy once it is done"
         )
         return (
             f"This backup of wallet {self.wallet} has share epoch {shares.epoch}: {shares.threshold} of "
-            f"{', '.join(shares.holders)} ({'outdated' if self.is_outdated else state}).\n{LIMIT}"
+            f"{', '.join(shares.holders)} ({'outdated' if self.is_outdated else state})."
         )
 
 

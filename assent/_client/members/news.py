@@ -94,9 +94,7 @@ def _resharing_news(shown: MembersShown) -> Iterator[News]:
             is_stuck = resharing.failed or resharing.declined
             text = f"new shares of wallet {resharing.holders.wallet} are unfinished: {resharing.summary}"
             do = "; ".join((*resharing.next_steps, "see `assent member list`"))
-            yield News(
-                "resharing-stuck" if is_stuck else "resharing-unfinished", text, f"{do}. {shown.limit}"
-            )
+            yield News("resharing-stuck" if is_stuck else "resharing-unfinished", text, do)
 
 
 def older_releases(shown: MembersShown) -> Iterator[News]:

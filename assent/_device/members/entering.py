@@ -35,7 +35,6 @@ from cluster.process.control_socket import process_at
 from cluster.process.party import own_identity_beside
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import lines
-from cluster.protocol.members.holders import LIMIT
 
 __all__ = ["Applicant", "EnterOptions", "NewcomerOwner", "applicant_at", "enter_cluster", "offered"]
 
@@ -76,7 +75,6 @@ class Applicant:
     fingerprint: tuple[str, ...]
     is_proposed: bool
     address: str
-    limit: str = ""
     has_channel_policy: bool = False
 
 
@@ -103,7 +101,6 @@ def applicant_at(datadir: DataDir) -> Applicant | None:
         pending.fingerprint(),
         pending.proposal is not None,
         address,
-        LIMIT if isinstance(plan, NodePlan) else "",
         isinstance(plan, NodePlan) and any(profile_in(policy).channel_rules for policy in plan.policies),
     )
 

@@ -20,6 +20,7 @@ from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effe
 from cluster.admin.member_replies import MemberShown, MembersShown
 from cluster.admin.node_changes import node_change
 from cluster.admin.resharing_replies import NodeChange
+from cluster.admin.status_replies import Heads
 from cluster.errors import Refused, StateError
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.process.device_connection import now
@@ -27,7 +28,7 @@ from cluster.process.party import own_identity_beside
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import fingerprint, lines
 from cluster.protocol.members.device_members import beside
-from cluster.protocol.members.holders import epoch_after
+from cluster.protocol.members.holders import epoch_after, targets_of
 from cluster.protocol.members.statements import Edits, NodeEdits
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.roster import digest
@@ -42,6 +43,7 @@ __all__ = [
     "known_policies",
     "own_fingerprint",
     "phones_of",
+    "restored_holders",
     "review",
 ]
 
@@ -54,7 +56,8 @@ _POLL_S = 0.25
 class Review(Struct, frozen=True):
     """A change in words, with its effect on each wallet. `same` has the ids of others' equal open changes.
 
-    `nodes` is None unless it is a change of nodes. `dropped_client` is the result of that function.
+    `nodes` is None unless it is a change of nodes. `dropped_client` and `restored` are the results of
+    `dropped_client` and `restored_holders`.
     """
 
     lines: tuple[str, ...]
@@ -62,6 +65,7 @@ class Review(Struct, frozen=True):
     same: tuple[str, ...]
     nodes: NodeChange | None = None
     dropped_client: str = ""
+    restored: tuple[str, ...] = ()
 
 
 def review(voter: Voter, edits: Edits) -> Review:
@@ -86,7 +90,18 @@ def review(voter: Voter, edits: Edits) -> Review:
         tuple(same),
         node_change(board, edits, known, named, suspended),
         dropped_client(voter, board, edits),
+        restored_holders(voter.node.status().heads, board, edits) if isinstance(voter, NodeVoter) else (),
     )
+
+
+def restored_holders(heads: Heads, board: Board, edits: Edits) -> tuple[str, ...]:
+    """Return the nodes that must receive new shares, but may have lost records. Only a node knows of them."""
+    restored = {peer.name for peer in heads.peers if peer.was_restored}
+    if heads.lineage or heads.quarantine is not None:
+        restored.add(board.roster.name_of(board.me))
+    holders = {key for _, after in targets_of(board, edits) for key in after.holders}
+    present = board.history.current.nodes.present
+    return tuple(node.name for key, node in present.items() if key in holders and node.name in restored)
 
 
 def dropped_client(voter: Voter, board: Board, edits: Edits) -> str:

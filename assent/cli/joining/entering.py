@@ -98,7 +98,6 @@ def _show(output: Output, applicant: Applicant) -> None:
     if applicant.address:
         rows += ["", "If no other coordinator is left, they first run:", ""]
         rows += [f"    assent member connect {applicant.address}"]
-    rows += ["", applicant.limit] if applicant.limit else []
     facts = {
         "member": False,
         "name": applicant.name,

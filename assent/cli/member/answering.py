@@ -35,7 +35,7 @@ def approve_change(
     if not any(shown.me in resharing.not_dealt for resharing in shown.resharings):
         check_changeable(shown)  # a node that has left the roster may still have to deal
     change, changes = change_to_approve(shown, prefix), voter.board().open
-    call.output.talk(change_text(change, with_advice=False, with_limit=False))
+    call.output.talk(change_text(change, with_advice=False))
     if change.void or (proposal := changes.get(bytes.fromhex(change.id))) is None:
         why = change.void or "it has just been made or withdrawn"
         raise Refused(f"the change cannot be approved, because {why}", code="member-change-void")

@@ -35,7 +35,6 @@ def forget_old_words(call: Call, *, moved: tuple[str, ...], yes: bool) -> None:
     from assent._device.renewal.old_node import stop_retired
     from assent._device.renewal.renewal import check_forgettable, delete_retired
     from assent.cli.owner import confirm
-    from cluster.protocol.members.holders import LIMIT
 
     datadir = call.locate()
     check_forgettable(datadir, moved)
@@ -48,4 +47,4 @@ def forget_old_words(call: Call, *, moved: tuple[str, ...], yes: bool) -> None:
     stop_retired(datadir)
     delete_retired(datadir)
     call.output.give({"deleted": True}, "the old node has been deleted from this device")
-    call.output.talk(f"Now {_NEXT}\n{LIMIT}")
+    call.output.talk(f"Now {_NEXT}")

@@ -10,7 +10,7 @@ from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.end_words import end_lines
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
-from cluster.admin.resharing_advice import for_hold
+from cluster.admin.resharing_advice import for_hold, for_restored
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.errors import one_line
 from policy.profile.wording import duration
@@ -44,9 +44,7 @@ def members_text(shown: MembersShown) -> str:
     rows += [_member_row(member, width, is_me=member.name == shown.me) for member in shown.members]
     if shown.former:
         rows += ["removed:", *(_member_row(member, width, is_member=False) for member in shown.former)]
-    changes = (change_text(change, with_limit=not shown.limit) for change in shown.changes)
-    blocks = ("\n".join(rows), *changes, *_resharing_blocks(shown), shown.limit)
-    return "\n\n".join(filter(None, blocks))
+    return "\n\n".join(("\n".join(rows), *map(change_text, shown.changes), *_resharing_blocks(shown)))
 
 
 def _resharing_blocks(shown: MembersShown) -> Iterator[str]:
@@ -89,8 +87,8 @@ def _member_row(member: MemberShown, width: int, *, is_me: bool = False, is_memb
     return f"  {member.name:<{width}}  {member.kind:<11}  {'; '.join(filter(None, notes))}".rstrip()
 
 
-def change_text(change: MemberChange, *, with_advice: bool = True, with_limit: bool = True) -> str:
-    """Return one open change: its edits, the answers, what it waits for, and the limit of a change of nodes."""
+def change_text(change: MemberChange, *, with_advice: bool = True) -> str:
+    """Return one open change: its edits, the answers, and what it waits for."""
     rows = [f"change of members {change.id[:16]}, proposed by {change.proposer}"]
     rows += [f"  {one_line(line)}" for line in change.lines]
     rows += [f"  {row}" for row in _progress(change)]
@@ -98,8 +96,6 @@ def change_text(change: MemberChange, *, with_advice: bool = True, with_limit: b
         rows.append(f"  {_spare_advice(change)}")
     if change.needs_answer and with_advice:
         rows.append(f"  to answer: `assent member approve {change.id[:16]}` or `assent member refuse`")
-    if change.nodes is not None and with_limit:
-        rows.append(f"  {change.nodes.limit}")
     return "\n".join(rows)
 
 
@@ -152,6 +148,8 @@ def show_review(output: Output, review: Review) -> None:
             output.talk(f"  warning: {one_line(warning)}", Level.WARNING)
     for note in () if review.nodes is None else review.nodes.notes():
         output.talk(note, Level.WARNING)
+    for name in review.restored:
+        output.talk(f"warning: {for_restored(name)}", Level.WARNING)
     if name := review.dropped_client:
         output.talk(
             f"warning: this removes {name} WITHOUT its history, keys and tokens, unless its writer has asked for it "

@@ -157,8 +157,8 @@ def report_outcome(call: Call, voter: Voter, change_id: str, answer: str) -> Non
     dealt = [r for r in shown.resharings if change_id in r.changes and r.stage != "approving"]
     rows = [f"{answer} {change_id}"]
     rows += [f"the change is in force: epoch {shown.epoch}"] if in_force else []
-    rows += [] if change is None else [change_text(change, with_limit=not dealt)]
-    rows += [*map(resharing_text, dealt), shown.limit] if dealt else []
+    rows += [] if change is None else [change_text(change)]
+    rows += map(resharing_text, dealt)
     rows += [f"suspended at this node: {', '.join(shown.suspended_names)}"] if shown.suspended else []
     facts = {"id": change_id, "answer": answer, "in_force": in_force, "change": change, "roster": shown}
     call.output.give(facts, "\n".join(rows))

@@ -19,7 +19,6 @@ from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
 from assent.events import Level
 from cluster.errors import UsageError, one_line
-from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.subject import request_number
 
@@ -181,5 +180,3 @@ def _member_lines(bundle: ExportedBundle) -> Iterator[str]:
     elif bundle.member_changes:
         yield "  this bundle asks about that; one round trip after the delay is enough (`assent member list`)"
     yield from (f"  with this bundle, {signer} will {step}" for step in bundle.acknowledgements)
-    if bundle.concerns_nodes:
-        yield LIMIT

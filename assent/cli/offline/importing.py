@@ -26,7 +26,6 @@ from cluster.features.airgap.device.envelope import (
     ParticipantEnvelope,
     unwrap,
 )
-from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.messages.kinds import SignedMessage
 
 
@@ -148,9 +147,7 @@ def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
         finish_payment(call, result.signed, was_broadcast=was_broadcast)
     else:
         if result.concerns_nodes:
-            call.output.talk(
-                f"`assent member list` says whether the change is done, or whom it waits for.\n{LIMIT}"
-            )
+            call.output.talk("`assent member list` says whether the change is done, or whom it waits for.")
         facts = {"state": "taken", "from": result.signer, "drill": result.drill}
         call.output.give(facts, f"the answer of {result.signer} is taken")
     result.check_drill()

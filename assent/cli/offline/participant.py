@@ -63,7 +63,5 @@ def answer_inviter(
         talk(
             f"\nWhoever approves it is asked for words of this fingerprint:\n\n{words_table(applicant.fingerprint)}\n"
         )
-        talk(
-            f"After the approvals and the delay, one more bundle brings this device its share.\n{applicant.limit}\n"
-        )
+        talk("After the approvals and the delay, one more bundle brings this device its share.\n")
     return answer, facts

@@ -134,7 +134,7 @@ export async function shares(app) {
     title: t(`shares.title.${mustUnlock ? "locked" : open.length ? "open" : "done"}`),
     lead: t(mustUnlock ? "shares.lead.locked" : "shares.lead"),
     back: app.home,
-    body: [stillHolds(shown), listed.map((one) => progress(app, shown, one)), limit()],
+    body: [stillHolds(shown), listed.map((one) => progress(app, shown, one))],
     acts: [mustUnlock ? button(t("shares.unlock"), unlock, "yes key") : !open.length && button(t("do.done"), app.home)],
   };
 }

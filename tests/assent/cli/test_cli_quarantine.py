@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -10,6 +11,8 @@ from worlds.codes import has_code
 from worlds.older_disks import lived, put_back, quarantine
 
 from assent._client.cluster_status import node_report
+from assent.cli.call import Call
+from assent.cli.commands import run
 from assent.cli.quarantine import head_lines
 from assent.cli.status import _node_line
 from cluster.admin.node_facts import heads_facts
@@ -117,3 +120,16 @@ def test_a_client_believes_no_heartbeat_that_the_coordinator_made_up() -> None:
     }
     assert all(one is not None for one in beats.values())
     assert len({one.chain_head for one in beats.values() if one is not None}) == 3
+
+
+@pytest.mark.parametrize(("settled", "code", "questions"), [([True], 3, 0), ([False, True], 0, 1)])
+def test_ending_a_quarantine_that_is_over_never_fails_after_its_questions(
+    settled: list[bool], code: int, questions: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    statuses = (SimpleNamespace(heads=SimpleNamespace(settled=each, lineage=7)) for each in settled)
+    asked = []
+    monkeypatch.setattr(Call, "locate", lambda call: None)
+    monkeypatch.setattr("assent.cli.quarantine.Node", lambda _: SimpleNamespace(status=statuses.__next__))
+    monkeypatch.setattr("assent.cli.quarantine.confirm", lambda *words, skip: asked.append(words))
+    monkeypatch.setattr("assent.cli.quarantine.owner_signer", lambda call, node: None)
+    assert (run(["quarantine", "end"]), len(asked)) == (code, questions)

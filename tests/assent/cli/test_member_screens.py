@@ -9,11 +9,12 @@ from msgspec.structs import replace
 from worlds.controlled import call, cluster_at, propose, shown
 from worlds.members import HOUR_MS
 from worlds.nodes import OPEN, started
-from worlds.seeded import SeededNodeWorld
+from worlds.seeded import SeededNodeWorld, datadir_in, recovered
 
 from assent._client.backups.backups import report_epoch, report_shares
 from assent._client.members.news import member_news
 from assent._device.members.node_changes import refreshment
+from assent._device.members.reviewing import restored_holders
 from assent._device.members.thefts import Secured
 from assent.cli import freeze, status
 from assent.cli.call import Call
@@ -24,6 +25,7 @@ from assent.cli.member.screens import change_text, members_text
 from assent.cli.member.theft import _way_out
 from assent.cli.output import Output
 from cluster.admin.member_checks import check_proposal
+from cluster.admin.node_facts import heads_facts
 from cluster.admin.requests import GetBackup, ListWallets
 from cluster.errors import UsageError
 from cluster.protocol.members.copies import open_backup
@@ -150,8 +152,8 @@ def test_a_backup_speaks_of_shares_only_if_they_changed_and_calls_only_the_prese
         return " ".join(event.describe() for event in events)
 
     assert said_of(backup_at(replaced, "later")) == ""
-    assert "(final)" in said_of(replaced.done_backup) and LIMIT in said_of(replaced.done_backup)
-    assert "(outdated)" in said_of(replaced.first_backup) and LIMIT in said_of(replaced.first_backup)
+    assert "(final)" in said_of(replaced.done_backup) and LIMIT not in said_of(replaced.done_backup)
+    assert "(outdated)" in said_of(replaced.first_backup)
     events, copied = [], replaced.done_backup.sharing
     report_shares("vault", copied, events.append, replace(copied, final=False))
     assert "unfinished" in events[0].describe()
@@ -235,9 +237,24 @@ def test_a_node_that_is_not_connected_is_not_called_lost():
     assert "air-gapped" in advice and "spare" not in command and "--lost" in command
 
 
-def test_a_text_with_several_wallets_states_the_limit_once(capsys):
-    Output(as_json=False).give({}, f"one. {LIMIT}\ntwo. {LIMIT}\nthree")
-    assert capsys.readouterr().out == f"one. {LIMIT}\ntwo.\nthree\n"
+def test_the_proposer_is_told_first_of_a_recovered_holder_even_if_that_is_off(tmp_path):
+    world = SeededNodeWorld()
+    assert restored(world, "node0", refreshment(cluster_at(world))) == ()
+    (tmp_path / "copy.json").write_bytes(world.backup("node2"))
+    recovered(tmp_path, "node", "node2", tmp_path / "copy.json")
+    world.take_disk("node2", datadir_in(tmp_path))
+    world.settle(60_000)
+    world.stop("node2")
+    world.restart("node0")
+    assert restored(world, "node0", replacement(world, Exit.RETIRED)) == ("node2",)
+    renewal = world.node_edits("node0", world.new_node("new2", replaces="node2"), node2=Exit.RENEWED)
+    assert restored(world, "node0", renewal) == ()
+    world.restart("node2")
+    assert restored(world, "node2", refreshment(cluster_at(world))) == ("node2",)
+
+
+def restored(world, seat, edits):
+    return restored_holders(heads_facts(world.node(seat), world.now), world.board(seat), edits)
 
 
 @pytest.mark.parametrize("is_needed", [False, True])

@@ -223,11 +223,12 @@ def test_a_lost_newcomer_leaves_with_its_client_by_the_earlier_quorum(world):
     assert any("the approval of 1 more" in wait for wait in view.waits_for)
 
 
-def test_every_screen_about_an_open_change_of_nodes_states_the_limit(world):
+def test_the_list_of_an_open_change_of_nodes_leaves_the_limit_to_the_approval(world):
     propose(world, removal_of(cluster_at(world), ["node2"]))
     world.wait(HOUR_MS)
     view = shown(world, "node1")
-    assert members_text(view).count(LIMIT) == 1 and LIMIT in change_text(view.changes[0])
+    assert LIMIT not in members_text(view) + change_text(view.changes[0])
+    assert view.limit == view.changes[0].nodes.limit == LIMIT
 
 
 @pytest.mark.parametrize(

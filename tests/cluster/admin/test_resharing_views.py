@@ -19,6 +19,7 @@ from assent.service.members import MemberFollower
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
 from cluster.admin.requests import FreezeWallet, ListWallets, ThawWallet
+from cluster.admin.resharing_advice import for_absent
 from cluster.protocol.members.dealing_statements import Contributed
 from cluster.protocol.members.exchange import Offer
 from cluster.protocol.members.holders import LIMIT
@@ -78,12 +79,11 @@ def test_a_change_is_called_done_only_once_the_leaving_node_has_acknowledged():
     for _ in range(2):
         follower._notify(shown(world))
     assert (newest(world).stage, newest(world).share_epoch, codes(world)) == ("done", 2, [])
-    assert "copy the new backup" in advice(world) and LIMIT in members_text(shown(world))
+    assert "copy the new backup" in advice(world) and LIMIT not in members_text(shown(world))
     [wallet] = call(world, "node0", ListWallets()).wallets
     assert (wallet.t, wallet.n, wallet.share_epoch, wallet.is_resharing) == (2, 3, 2, False)
-    assert ["is done" in text for text in told] == [False, False, True] and all(
-        LIMIT in text for text in told
-    )
+    assert ["is done" in text for text in told] == [False, False, True]
+    assert [LIMIT in text for text in told] == [True, False, False]
 
 
 def test_a_retired_node_that_never_acknowledges_can_be_called_lost():
@@ -209,3 +209,10 @@ def test_a_node_that_has_left_the_roster_can_still_approve_in_order_to_deal(monk
     approve(command, typed_id=change.id, words="", accept_unreviewed=False, yes=True)
     world.settle(20_000)
     assert (newest(world).stage, newest(world).holders.after) == ("done", ("node0", "node1"))
+
+
+@pytest.mark.parametrize(("newcomers", "hints"), [((), 0), (("home",), 1), (("home", "phone"), 0)])
+def test_no_hint_removes_newcomers_that_a_wallet_cannot_do_without(newcomers, hints):
+    nodes = ("home", "phone", "offline")
+    holders = SimpleNamespace(after=nodes, t_before=2, t_after=2)
+    assert len(list(for_absent(newcomers, holders))) == hints

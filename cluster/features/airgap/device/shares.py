@@ -10,7 +10,6 @@ from cluster.admin.resharing_views import OwnPart, resharings_shown
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import SignerRun
 from cluster.protocol.members.attempt import Attempt
-from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.share_chain import ShareChain
 from cluster.signer.node.dealing import Hold
 
@@ -30,9 +29,8 @@ _HOLDS: dict[str, str] = {
 
 
 def report_shares(run: SignerRun, owner: Owner) -> None:
-    """Describe each resharing that is unfinished or that this run has acknowledged, and then state the limit."""
-    lines = list(_report(run))
-    for line in (*lines, LIMIT) if lines else ():
+    """Describe each resharing that is unfinished or that this run has acknowledged."""
+    for line in _report(run):
         owner.tell(line)
 
 

@@ -86,6 +86,11 @@ def coordinators_to_ask(party: Party, pending: Pending, board: Board) -> list[Co
 def still_pending(datadir: DataDir, why: str = "") -> Waiting:
     """Return the error that every command gives on a newcomer's device. `why` says what could not be checked."""
     pending = load_pending(datadir)
+    if not datadir.pending_file.exists():  # another process of this device has just deleted it
+        return Waiting(
+            "this device has just become a member, and is starting; repeat the command in a few seconds",
+            code="member-pending",
+        )
     if pending is None:
         return Waiting(
             "this device has not finished joining; ask for a new invitation, and run `assent join` with it",

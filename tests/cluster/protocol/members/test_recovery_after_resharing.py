@@ -22,7 +22,6 @@ from cluster.io.state_store.batches import Position
 from cluster.io.state_store.writing import Writer
 from cluster.process.state_mirror import open_store, sealer_of
 from cluster.protocol.members.copies import open_backup
-from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.requests.drills import copy_digest
 from cluster.protocol.wallets.backup_paper import qr_parts
@@ -66,7 +65,7 @@ def test_a_first_member_a_successor_and_an_added_node_sign_after_every_disk_is_g
     world.settle(20_000)
     assert world.signers(world.wallet) == {"node2", "new1", "office"}
     assert NewWordsNeeded("node1") in events and world.node("new1").dealing.book.has_forgotten
-    assert any(isinstance(event, BackupShares) and LIMIT in event.describe() for event in events)
+    assert any(isinstance(event, BackupShares) for event in events)
 
 
 @pytest.mark.parametrize("step", ["first", "linked"])

@@ -47,7 +47,7 @@ def test_one_round_trip_replaces_a_lost_node_and_a_payment_acknowledges_it(world
     world.loses_node1()
     assert world.epochs("node0") == {1}
     screen = world.trip()
-    assert "has dealt its share" in screen and "checked its new share" in screen and LIMIT in screen
+    assert "has dealt its share" in screen and "checked its new share" in screen and LIMIT not in screen
     assert "waits for node0, node1 to receive" in screen and "done" not in screen
     world.admit_node("new1", POLICY)
     world.settle(12_000)
@@ -76,7 +76,7 @@ def test_a_holder_that_only_receives_is_told_and_not_asked(world):
     assert awaited(world) == ["receive"]
     screen = world.trip()
     assert not world.keepers[SPARE].asked
-    assert "new shares for node0, node1, node2; any 2 of them" in screen and LIMIT in screen
+    assert "new shares for node0, node1, node2; any 2 of them" in screen and LIMIT not in screen
     assert world.is_final("node0", world.wallet) and awaited(world) == []
 
 
