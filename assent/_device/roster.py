@@ -21,6 +21,7 @@ from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.roster.file import read_roster_file, write_roster_file
 from cluster.protocol.roster.public_part import PublicPart, own_entry, read_public_part, roster_of
 from cluster.protocol.roster.roster import Roster, RosterError, match_words
+from cluster.protocol.wallets.backup_codes import BackupError, has_codes
 
 __all__ = [
     "accept_roster",
@@ -67,10 +68,8 @@ def read_history(path: Path) -> History:
     try:
         return verified_history(read_roster_file(data))
     except RosterError as error:
-        if b"ASSENT1/" not in data and b"assent-backup" not in data:
+        if not has_codes(data) and b"assent-backup" not in data:
             raise ConfigError(f"{path}: {error}", code="invalid-roster") from None
-    from cluster.protocol.wallets.backup import BackupError
-
     try:
         return history_of(open_backup(data)[0])
     except BackupError as error:

@@ -9,6 +9,7 @@ import click
 from msgspec.structs import asdict
 
 from assent._client.backups.backups import export_backup, report_shares, verify_copy, verify_written
+from assent._client.backups.sheet import write_sheet
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level
@@ -22,6 +23,11 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["backup"]
+
+_PRINT_IT = (
+    "print {sheet} from a browser, and keep a copy with every seed phrase, if possible with these files on a stick. "
+    "Then scan the printout into a text file, and verify that with `assent backup check FILE`"
+)
 
 
 @click.group()
@@ -46,13 +52,24 @@ def backup() -> None:
         "the backup file instead."
     ),
 )
-def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
-    """Print a wallet's backup, or write it to a file.
+@click.option(
+    "--sheet",
+    type=click.Path(path_type=Path),
+    metavar="FILE.html",
+    help=(
+        "Write a sheet to print, with the QR codes and the steps for an heir. Beside it go leave.py, SPEC.md and "
+        "english.txt, which move the coins without Assent."
+    ),
+)
+def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool, sheet: Path | None) -> None:
+    """Print a wallet's backup, or write it to a file or a sheet.
 
-    The backup alone cannot spend funds, but it reveals all of the wallet's addresses.
+    Keep a copy with every seed phrase, because the phrases restore nothing without it. The backup alone cannot
+    spend funds, but it reveals all of the wallet's addresses.
 
     \b
     Examples:
+      assent backup show --sheet vault.html
       assent backup show --out /media/usb/vault.json
       assent backup show --qr
     """
@@ -60,30 +77,31 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
     exported = export_backup(datadir, wallet)
     copy, opened = open_backup(exported.content)
     parts = qr_parts(copy) if qr else ()
-    files = [] if out is None else _write_files(out, exported.content, parts)
-    call.output.talk(f"wallet {exported.name}: {_next_step(datadir, out, exported.content, opened)}")
+    files = [] if sheet is None else list(map(str, write_sheet(datadir, exported.content, sheet)))
+    if sheet is not None:
+        call.output.talk(f"wallet {exported.name}: {_PRINT_IT.format(sheet=sheet)}")
+    if out is not None:
+        files += _write_files(out, exported.content, parts)
+    if out is not None or sheet is None:
+        call.output.talk(f"wallet {exported.name}: {_next_step(datadir, out, exported.content, opened)}")
     report_shares(exported.name, copy.sharing, call.output.report)
     _say_if_client(call, datadir)
-    if is_channel_wallet(opened.charter) and (qr or read_config(datadir).role != "node"):
+    if is_channel_wallet(opened.charter) and (qr or sheet or read_config(datadir).role != "node"):
         call.output.talk("Only the backup file from a member recovers the coins in channels; keep that too.")
     if copy.sharing and parts:
         call.output.talk(
             "Keep the ASSENT1/LINKS codes too: without them, the others restore only the first shares."
         )
-    if out is not None:
-        text = "\n".join(files)
-    elif qr:
-        text = "\n".join(
-            f"part {number} of {len(parts)}\n{qr_text(part)}" for number, part in enumerate(parts, 1)
-        )
-    else:
-        text = exported.content.decode().rstrip()
+    lines = list(files)
+    if out is None:
+        lines += [f"part {number} of {len(parts)}\n{qr_text(part)}" for number, part in enumerate(parts, 1)]
+    text = "\n".join(lines) or exported.content.decode().rstrip()
     call.output.give(
         {
             "wallet": exported.name,
             "stage": exported.stage,
             "files": files,
-            "backup": None if out is not None else exported.content.decode(),
+            "backup": None if files else exported.content.decode(),
             "qr": list(parts),
             **_shares_field(copy.sharing),
         },
@@ -92,7 +110,7 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
 
 
 def _next_step(datadir: DataDir, out: Path | None, content: bytes, wallet: Wallet) -> str:
-    advice = "store a copy off this device, then verify it with `assent backup check FILE`"
+    advice = "keep a copy with every seed phrase, and verify it with `assent backup check FILE`"
     # A member needs a new file for each channel. An unfinished wallet still needs the owner's acknowledgement.
     is_member = is_channel_wallet(wallet.charter) and read_config(datadir).role == "node"
     if not (out and is_member and wallet.may_receive):

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 
-from cluster.protocol.wallets.backup_codes import BackupError
+from cluster.protocol.wallets.backup_codes import BackupError, has_codes
 from cluster.protocol.wallets.backup_contents import (
     MAX_FILE_BYTES,
     VERSION,
@@ -63,8 +63,13 @@ __all__ = [
 
 
 def decode_backup(data: bytes) -> Decoded:
-    """Parse a JSON file, or the texts of a backup's QR codes in any order. Raise BackupError if it is damaged."""
-    if not re.match(rb"\s*ASSENT1/", data):
+    """Parse a JSON file, or any text that has a backup's QR codes in it. Raise BackupError if it is damaged."""
+    if not has_codes(data):
+        if not re.match(rb"\s*\{", data):
+            raise BackupError(
+                "this is not a backup: it is no JSON file, and has no ASSENT1/ code; for a printout, scan its QR "
+                "codes into a text file, as with `zbarimg page.png > scan.txt`"
+            )
         return from_file(data)
     from cluster.protocol.wallets.backup_paper import from_parts  # imported late: a node reads only files
 

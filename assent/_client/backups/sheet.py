@@ -1,0 +1,78 @@
+"""Write a wallet's sheet, with the files that move its coins without Assent."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from assent._client.backups.leaving_files import leaving_files, script_sha256
+from cluster.devices.backup_sheet import sheet_html
+from cluster.errors import StateError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.process.config import read_config
+from cluster.process.party import own_identity_beside
+from cluster.protocol.members.copies import open_backup
+
+__all__ = ["write_first_sheet", "write_sheet"]
+
+
+def write_sheet(datadir: DataDir, backup_file: bytes, path: Path) -> list[Path]:
+    """Write the sheet to `path` and the leaving files beside it, and return all their paths.
+
+    Raises:
+        StateError: this is a node that the backup does not restore, or a different file has one of these names.
+            Nothing is written then.
+    """
+    if path.suffix.lower() not in {".html", ".htm"}:
+        raise UsageError(
+            f"{path}: the sheet is a web page, so its name must end in .html; a browser prints it, also to PDF",
+            code="invalid-path",
+        )
+    _require_own_share(datadir, backup_file)
+    files = _files(backup_file, path)
+    new = {file: content for file, content in files.items() if not _exists_with(file, content)}
+    for file, content in new.items():
+        write_private(file, content, replace=False)
+    return list(files)
+
+
+def write_first_sheet(datadir: DataDir, backup_file: Path) -> Path:
+    """Write a new wallet's sheet and the leaving files into the data directory, and return the sheet's path."""
+    folder = datadir.backup_dir / "first-sheet"  # no change of members updates it
+    folder.mkdir(mode=0o700, exist_ok=True)
+    path = folder / f"{backup_file.stem}.html"
+    for file, content in _files(backup_file.read_bytes(), path).items():
+        write_private(file, content)
+    return path
+
+
+def _files(backup_file: bytes, path: Path) -> dict[Path, bytes]:
+    beside = {path.with_name(name): content for name, content in leaving_files().items()}
+    return {path: sheet_html(backup_file, script_sha256()).encode(), **beside}
+
+
+def _require_own_share(datadir: DataDir, backup_file: bytes) -> None:
+    config = read_config(datadir)
+    charter = open_backup(backup_file)[1].charter
+    if config.role == "node" and charter.participant(own_identity_beside(datadir.database)) is None:
+        raise StateError(
+            f"{config.name} has no share of wallet {charter.name}, so a sheet would not serve its seed phrase; a "
+            "newcomer prints its sheet once `assent member list` shows that it has its share",
+            code="not-a-member",
+        )
+
+
+def _exists_with(path: Path, content: bytes) -> bool:
+    """Return True if `path` has this content, and False if it does not exist. Raise StateError otherwise."""
+    try:
+        size = path.lstat().st_size
+    except OSError:
+        return False  # writing it names any other fault
+    with suppress(OSError):
+        if size == len(content) and path.is_file() and path.read_bytes() == content:
+            return True
+    raise StateError(
+        f"{path} exists with other content, so nothing was written; move it away, or choose another folder",
+        code="file-exists",
+    )
