@@ -41,13 +41,13 @@ class ChecklistItem(Struct, frozen=True):
 
 def checklist(wallet: str) -> tuple[ChecklistItem, ...]:
     """Return the steps to take before the wallet called `wallet` holds more than a small amount."""
-    copy = f"/media/stick/{wallet}.json"
+    copy = f"/media/stick/{wallet}"
     return (
         ChecklistItem(Check.BACKEND, "Test the chain backend", ("assent chain test",)),
         ChecklistItem(
             Check.BACKUP,
-            "Copy the backup to another disk",
-            (f"assent backup show --out {copy}", f"assent backup check {copy}"),
+            "Copy the backup to a stick, and print its sheet for every seed phrase",
+            (f"assent backup show --sheet {copy}.html --out {copy}.json", f"assent backup check {copy}.json"),
         ),
         ChecklistItem(Check.DRILL, "Have every device pass a drill", ("assent drill",)),
         ChecklistItem(Check.RECEIVE, "Receive a small amount", ("assent receive", "assent balance")),

@@ -15,6 +15,7 @@ from assent._client.backups.copies import (
     has_copy_outside,
     has_shares_outside,
     may_lack_channels,
+    no_copy_warning,
 )
 from assent._client.held_programs import HoldReason
 from assent._client.hold.notices import held_wallets
@@ -270,13 +271,10 @@ def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
     for wallet in status.wallets:
         if wallet.stage == Stage.COMPLETE and not has_copy_outside(datadir, wallet.wallet_id):
             has_channels = status.channels and channels_in(Node(datadir).backup(wallet.name).file.encode())[0]
-            yield Problem(
-                ProblemCode.NO_BACKUP_ELSEWHERE,
-                f"no backup of wallet {wallet.name} has been verified on another disk"
-                + (", and a copy from before a channel opened cannot recover it" if has_channels else ""),
-                f"run `assent backup show --wallet {wallet.name} --out /media/stick/{wallet.name}.json`, then "
-                "`assent backup check` on that file; keep it with a seed phrase, away from all devices",
-            )
+            missing, advice = no_copy_warning(wallet.name)
+            if has_channels:
+                missing += ", and a copy from before a channel opened cannot recover it"
+            yield Problem(ProblemCode.NO_BACKUP_ELSEWHERE, missing, advice)
         elif wallet.stage == Stage.COMPLETE and not has_complete_copy_outside(datadir, wallet.wallet_id):
             yield Problem(
                 ProblemCode.BACKUP_COPY_OUTDATED,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import click
@@ -27,6 +28,11 @@ __all__ = ["backup"]
 _PRINT_IT = (
     "print {sheet} from a browser, and keep a copy with every seed phrase, if possible with these files on a stick. "
     "Then scan the printout into a text file, and verify that with `assent backup check FILE`"
+)
+
+_WHERE_TO_TYPE = (
+    "Type a seed phrase only on its own device, or on an offline computer that holds no share. A device that has "
+    "seen enough phrases can take the coins. If this is neither, press Ctrl-C."
 )
 
 
@@ -146,8 +152,20 @@ def _write_files(out: Path, content: bytes, parts: Sequence[str]) -> list[str]:
 @backup.command("check")
 @common
 @click.argument("file", type=click.Path(path_type=Path))
-def backup_check(call: Call, *, file: Path) -> None:
+@click.option(
+    "--words",
+    is_flag=True,
+    help="Instead, test one seed phrase against FILE. This needs no data directory, and stores nothing.",
+)
+@click.option(
+    "--words-file",
+    type=click.Path(path_type=Path),
+    help="Like --words, but read the seed phrase from this file, which must have mode 600.",
+)
+def backup_check(call: Call, *, file: Path, words: bool, words_file: Path | None) -> None:
     """Verify that FILE is an intact copy of a wallet's backup.
+
+    FILE is a backup file, a sheet, or any text with the scanned QR codes of a printout.
 
     On a running node, this also records that you have a backup. A new wallet shows no address until the owner
     of every node has run this check.
@@ -157,7 +175,11 @@ def backup_check(call: Call, *, file: Path) -> None:
     \b
     Examples:
       assent backup check /media/usb/vault.json
+      assent backup check scan.txt --words
     """
+    if words or words_file is not None:
+        _check_words(call, file, words_file)
+        return
     datadir = call.locate()
     copy = verify_copy(datadir, file, call.output.report)
     _say_if_client(call, datadir)
@@ -182,4 +204,19 @@ def backup_check(call: Call, *, file: Path) -> None:
         },
         f"{file}: a whole copy of wallet {name}"
         + (" as it was, but it lacks present channels; make a new one" if copy.lacks_channels else ""),
+    )
+
+
+def _check_words(call: Call, file: Path, words_file: Path | None) -> None:
+    from assent._device.recover.phrase_check import check_phrase
+    from assent.cli.seed_phrase import read_words
+
+    call.output.talk(_WHERE_TO_TYPE, Level.WARNING)
+    checked = check_phrase(file, call.network, partial(read_words, words_file))
+    restores = "that member, which holds no share"
+    if checked.has_share:
+        restores = f"its share of wallet {checked.wallet}, whose threshold is {checked.threshold}"
+    call.output.give(
+        {"file": str(file), **asdict(checked)},
+        f"this seed phrase belongs to {checked.role} {checked.name}, and with {file} it restores {restores}",
     )

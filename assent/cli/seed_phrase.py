@@ -19,10 +19,16 @@ from cluster.io.storage.files import read_private
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.keys.seed_phrase import WORD_COUNT, SeedPhrase, SeedWordsError
 
-__all__ = ["CLEAR", "read_words", "show_words"]
+__all__ = ["CLEAR", "NEEDS_BACKUP", "read_words", "show_words"]
 
 CLEAR = "\x1b[H\x1b[2J\x1b[3J"
 """Move the cursor home, clear the screen, and clear the scrollback."""
+
+NEEDS_BACKUP = (
+    "They restore nothing without the wallet's backup. Once this device has its\n"
+    "wallet, print the backup as a sheet, and keep that with these words."
+)
+"""What every screen with a seed phrase says."""
 
 _SHOW = "?"
 
@@ -41,7 +47,7 @@ def show_words(call: Call, seed: Seed) -> None:
         "\nThis is your seed phrase. Write the 24 words on paper, in order. They cannot be shown again:\n"
     )
     call.output.talk(words_table(seed.words()))
-    call.output.talk("")
+    call.output.talk(f"\n{NEEDS_BACKUP}\n")
     if call.passphrase.asks and sys.stdin.isatty() and sys.stdout.isatty():
         # `pause` discards earlier input, so that a stray Enter cannot clear the phrase before it was read.
         click.pause("Press any key when you have written them down. The screen will be cleared...", err=True)

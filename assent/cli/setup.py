@@ -97,7 +97,7 @@ def init(call: Call, *, kdf_memory: int | None, **options: Any) -> None:
     """Create the data directory and keys for one cluster member.
 
     This also writes the member's public keys to public.json, which `assent roster build` needs. The seed phrase
-    is shown only once. Write it down: it is the only secret that you must back up.
+    is shown only once. Write it down, and keep each wallet's backup with it, or it restores nothing.
 
     \b
     Examples:

@@ -150,8 +150,8 @@ def for_handover(wallet: str) -> str:
 def for_new_backup(wallet: str) -> str:
     """Return the request to replace the copies of a wallet's backup."""
     return (
-        f"copy the new backup (`assent backup show --wallet {wallet}`) to every place that has the old one, BEFORE you "
-        "destroy any old seed phrase"
+        f"copy the new backup (`assent backup show --wallet {wallet} --sheet {wallet}.html`) and keep it with each new "
+        "seed phrase, or with all if the threshold is lower, BEFORE you destroy any old seed phrase"
     )
 
 

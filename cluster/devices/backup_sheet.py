@@ -6,8 +6,7 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from html import escape
 
-import segno
-
+from cluster.errors import StateError
 from cluster.protocol.members.copies import history_of, open_backup, sharing_in
 from cluster.protocol.wallets.backup import Backup, Sharing, made_ms_in
 from cluster.protocol.wallets.backup_paper import qr_parts
@@ -15,7 +14,7 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import RECEIVE, WalletPath
 
-__all__ = ["is_sheet", "sheet_html"]
+__all__ = ["is_sheet", "require_share", "sheet_html"]
 
 _START = '<!doctype html>\n<html lang="en">'
 
@@ -71,7 +70,8 @@ Then follow A or B, in a terminal in that folder.</p>
 <ol>
 <li>Restore each seed phrase into a folder of its own: d1, then d2 and so on.
 Note the node's name that is shown for d1.
-Answer yes about the fingerprint, decline any policy that is offered, and choose a passphrase.
+Answer yes about the fingerprint, decline any policy that is offered, choose a passphrase, and ignore the advice
+that follows.
 <pre>assent recover --backup scan.txt --datadir d1</pre>
 <li>Save these lines as <code>rescue.yaml</code>, with an address of your new wallet for ADDRESS:
 <pre>schema: 1
@@ -134,6 +134,17 @@ def sheet_html(backup_file: bytes, script_sha256: str) -> str:
     )
 
 
+def require_share(backup_file: bytes, node: bytes) -> None:
+    """Raise StateError unless the backup has a share for the node with this identity key."""
+    charter = open_backup(backup_file)[1].charter
+    if charter.participant(node) is None:
+        raise StateError(
+            f"this node has no share of wallet {charter.name}, so a sheet would not serve its seed phrase; a newcomer "
+            "prints its sheet once it has its share",
+            code="not-a-member",
+        )
+
+
 def is_sheet(data: bytes) -> bool:
     """Return True for the sheet's own file, as opposed to a scan of its printout."""
     return data.startswith(_START.encode())
@@ -184,8 +195,11 @@ def _warnings(wallet: Wallet, shares: Sharing) -> Iterator[str]:
 
 def _figures(codes: Sequence[str], label: str) -> Iterator[str]:
     """Draw the codes. Each figure also has its text, so that the HTML file itself serves as a backup."""
+    import segno
+
     for code in codes:
-        image = segno.make(code, error="m", micro=False).svg_inline(omitsize=True)
+        # The data looks random under any mask, and choosing the best would keep a phone busy for seconds.
+        image = segno.make(code, error="m", micro=False, mask=0).svg_inline(omitsize=True)
         _, *series, number, count, _, _ = code.split("/")
         caption = escape(f"{''.join(series) or 'Code'} {number} of {count}: {label}")  # as an error names it
         yield f'<figure data-code="{escape(code)}">{image}<figcaption>{caption}</figcaption></figure>'

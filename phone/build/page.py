@@ -12,6 +12,7 @@ from importlib.metadata import distribution
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from assent._client.backups.leaving_files import script_sha256
 from cluster.features.pairing.protocol.set_ups import READY_NAMES
 from phone.build.inputs import HERE, ROOT, BuildError, Inputs, cache, run, whole
 
@@ -110,6 +111,7 @@ def lay_out(inputs: Inputs, tree: Path) -> None:
     ready.mkdir()
     for name in READY_NAMES:
         shutil.copyfile(ROOT / "configs" / f"{name}.yaml", ready / f"{name}.yaml")
+    (ready.parent / "leave.sha256").write_text(script_sha256(), encoding="ascii")
 
 
 def install(pure: tuple[str, ...], wheels: Path, tree: Path) -> None:

@@ -58,10 +58,17 @@ class Terminal:
 
     def see(self, pattern: str, patience_s: float = PATIENCE_S) -> re.Match[str]:
         """Wait until the text appears on the screen, after the previous match."""
+        found = self.see_or_end(pattern, patience_s)
+        assert found, f"ended without {pattern!r}:\n{self.screen}"
+        return found
+
+    def see_or_end(self, pattern: str, patience_s: float = PATIENCE_S) -> re.Match[str] | None:
+        """Like `see`, but return None if the command ends first."""
         end = time.monotonic() + patience_s
         while (found := re.search(pattern, self.screen[self.seen :])) is None:
             assert time.monotonic() < end, f"no {pattern!r} on the screen:\n{self.screen}"
-            assert self._read(1), f"ended without {pattern!r}:\n{self.screen}"
+            if not self._read(1):
+                return None
         self.seen += found.end()
         return found
 

@@ -100,6 +100,20 @@ def recover(owners: Owners, name: str) -> None:
     assert at.end() == 0, at.screen
 
 
+def warns_until_a_copy_is_verified(owners: Owners, name: str) -> None:
+    [doctors] = (
+        found for found in owners(name, "doctor", exits=3)["found"] if found["code"] == "no-copy-outside"
+    )
+    warning = "no backup of wallet savings has been verified"
+    assert warning in str(doctors)
+    backup, scan = owners.datadir(name).backup_file("savings"), owners.root / "scan.txt"
+    scan.write_text("\n".join(owners(name, "backup", "show", "--qr")["qr"]))
+    for copy, warns in ((backup, True), (scan, False)):  # the first is on the node's own disk
+        owners(name, "backup", "check", str(copy))
+        received = owners.run(name, "receive")
+        assert (received.stdout[:4], warning in received.stderr) == ("bc1p", warns), received.stderr
+
+
 def test_a_mainnet_wallet_receives_pays_and_outlives_the_first_devices_client(owners: Owners) -> None:
     with MainnetCore() as core:
         core.coins[address_to_script(set_up(owners, core), Network.MAINNET)] = 150_000
@@ -112,6 +126,9 @@ def test_a_mainnet_wallet_receives_pays_and_outlives_the_first_devices_client(ow
         owners("desk", "pay", PAYEE, "--all", "--wait", "0s")
         [output] = Tx.parse(core.sent[0]).vout
         assert output.script_pub_key.address == PAYEE
+
+        warns_until_a_copy_is_verified(owners, "desk")
+        warns_until_a_copy_is_verified(owners, "home")
 
         owners("home", "stop")
         assert owners("desk", "client", "enable", "--yes", *QUICK)["client"] == "desk-client"

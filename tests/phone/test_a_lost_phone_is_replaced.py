@@ -17,14 +17,17 @@ from e2e.joined import ASKED, FRIEND, OWN, QUICK, Devices, root_of
 from e2e.terminals import Person
 from e2e.tour import free_port
 from handset.holding import STARTS_S, create_key, exchange_codes, listed_words, skip_paper, unlock
+from handset.saving import saved_sheet
 from losses.clock.sitecustomize import BEHIND_NS
 from losses.set_ups import CLOCK
 from worlds.btcd import FAUCET, Btcd, program
 from worlds.phone_owner import PhoneOwner, SocketWorld
 
+from assent._client.backups.leaving_files import script_sha256
 from cluster.errors import PeerError
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.protocol.machine.step import Now
+from cluster.protocol.members.copies import open_backup
 
 pytestmark = [
     pytest.mark.slow,
@@ -184,6 +187,15 @@ def test_a_new_phone_spends_a_coin_from_before_the_loss(browser, host, tmp_path,
         phone.reads("2\u202f000\u202f000")
         phone.faults()  # the gateway restarts with the new shares
         looked(phone, "new-node-home")
+        phone.press("Print the sheet of")
+        phone.at("backup")
+        looked(phone, "new-node-backup")
+        sheet = saved_sheet(phone)
+        assert open_backup(sheet.encode())[0].sharing.epoch == 2
+        assert solo.address in sheet and script_sha256() in sheet
+        phone.run("document.querySelector('#back').click()")
+        phone.at("home")
+        assert "Print the sheet" not in phone.text
         assert solo.devices.run("offline", "stop").returncode == 0
 
         phone.press("Receive")

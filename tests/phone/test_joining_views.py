@@ -135,6 +135,7 @@ def fault_at(phone, field):
 
 def writes_the_seed_phrase_down(phone, looked):
     words = create_key(phone)
+    phone.reads("They restore nothing without the wallet's backup")
     looked(phone, "join-words")
     phone.press("I have written them down")
     first = type_asked_words(phone, words)

@@ -14,6 +14,7 @@ from assent._client.backups.swaps import clients_swaps, give_client, swaps_of_fi
 from assent._client.records import wallet_of, wallets_of_client
 from assent.events import Event, Level, Progress
 from assent.node import Node, process_of
+from cluster.devices.backup_sheet import is_sheet
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.taking import import_records
 from cluster.errors import ConfigError, UsageError
@@ -40,6 +41,7 @@ from cluster.protocol.wallets.backup import (
     write_backup,
 )
 from cluster.protocol.wallets.backup_channels import channels_in, settings_in
+from cluster.protocol.wallets.backup_codes import has_codes
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [
@@ -97,9 +99,12 @@ class CopyLacksSettings(Event, frozen=True):
 
     level = Level.WARNING
     file: str
+    is_paper: bool = False
 
     def describe(self) -> str:
         """Return the advice to make the copy again."""
+        if self.is_paper:
+            return "paper restores the shares; only a file (`assent backup show --out`) has this node's settings too"
         return (
             f"{self.file} restores the shares, but not this node's present suspensions, chain backends and payers; "
             "make a new copy on this node with `assent backup show`"
@@ -248,23 +253,28 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     copy, wallet = read_backup_file(path)
     swaps = swaps_of_file(progress, path)
     role, name, stage = read_config(datadir).role, wallet.charter.name, "verified"
-    lacks_channels = False
+    given, lacks_channels = read_user_file(path, max_bytes=MAX_FILE_BYTES), False
     if role in {"client", "viewer"}:
         name = _import_wallet(datadir, path, copy, wallet, progress)
         give_client(swaps, wallet, datadir)
     else:
         original, _ = open_backup(content := export_backup(datadir, name).content)
         check_copy(path, copy, original)
-        given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
         if lacks_channels := not set(channels_in(content)[0]) <= set(channels_in(given)[0]):
             progress(CopyLacksChannels(str(path)))
         if settings_in(content) not in {b"", settings_in(given)}:
-            progress(CopyLacksSettings(str(path)))
+            progress(CopyLacksSettings(str(path), has_codes(given)))
         report_epoch(path, copy, history_of(original), progress)
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
+    if role in {"node", "client"}:
         store_copy(
-            datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive, holders=wallet.holders
+            datadir,
+            wallet.wallet_id.hex(),
+            path,
+            is_complete=wallet.may_receive,
+            holders=wallet.holders,
+            is_scan=has_codes(given) and not is_sheet(given),
         )
     if not wallet.may_receive:
         progress(CopyIncomplete(str(path)))

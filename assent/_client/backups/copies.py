@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from assent._client.members.known import node_beside
 from cluster.errors import ClusterError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
+from cluster.process.config import read_config
 from cluster.protocol.roster.roster import Holders
 from cluster.protocol.wallets.backup import MAX_FILE_BYTES
 from cluster.protocol.wallets.backup_channels import channels_in
@@ -17,19 +19,27 @@ __all__ = [
     "has_complete_copy_outside",
     "has_copy_outside",
     "has_shares_outside",
+    "lacks_copy",
     "may_lack_channels",
+    "no_copy_warning",
     "store_copy",
 ]
 
 
 def store_copy(
-    datadir: DataDir, wallet_id: str, copy: Path, *, is_complete: bool, holders: Holders | None
+    datadir: DataDir,
+    wallet_id: str,
+    copy: Path,
+    *,
+    is_complete: bool,
+    holders: Holders | None,
+    is_scan: bool = False,
 ) -> bool:
-    """Record the path of a verified backup copy, and return True, if it is on another disk than `datadir`.
+    """Record the path of a verified copy, and return True, if it `is_scan` of paper or on another disk than `datadir`.
 
     `is_complete` says that the copy has every owner's acknowledgement, and `holders` which later shares it restores.
     """
-    if copy.exists() and os.stat(copy).st_dev != os.stat(datadir.path).st_dev:
+    if is_scan or (copy.exists() and os.stat(copy).st_dev != os.stat(datadir.path).st_dev):
         kinds = ["outside", "complete"] if is_complete else ["outside"]
         for kind in kinds + ([_shares_kind(holders)] if holders else []):
             write_private(_marker(datadir, wallet_id, kind), f"{copy.absolute()}\n".encode())
@@ -38,8 +48,25 @@ def store_copy(
 
 
 def has_copy_outside(datadir: DataDir, wallet_id: str) -> bool:
-    """Return True if a copy of the wallet's backup was ever verified on another disk."""
+    """Return True if a copy of the wallet's backup was ever verified on paper or on another disk."""
     return _marker(datadir, wallet_id, "outside").exists()
+
+
+def no_copy_warning(name: str) -> tuple[str, str]:
+    """Return what is missing while `has_copy_outside` is False for the wallet `name`, and what to do."""
+    copy = f"/media/stick/{name}"
+    return (
+        f"no backup of wallet {name} has been verified on paper or on another disk",
+        f"run `assent backup show --wallet {name} --sheet {copy}.html --out {copy}.json`, then "
+        f"`assent backup check {copy}.json`; keep a copy with every seed phrase, which restores nothing without it",
+    )
+
+
+def lacks_copy(datadir: DataDir, wallet_id: str) -> bool:
+    """Return True unless this party or the node beside it has verified a copy. A viewer needs none."""
+    if read_config(datadir).role == "viewer":
+        return False
+    return not any(has_copy_outside(party, wallet_id) for party in (datadir, node_beside(datadir)) if party)
 
 
 def has_complete_copy_outside(datadir: DataDir, wallet_id: str) -> bool:

@@ -6,13 +6,12 @@ from contextlib import suppress
 from pathlib import Path
 
 from assent._client.backups.leaving_files import leaving_files, script_sha256
-from cluster.devices.backup_sheet import sheet_html
+from cluster.devices.backup_sheet import require_share, sheet_html
 from cluster.errors import StateError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
 from cluster.process.party import own_identity_beside
-from cluster.protocol.members.copies import open_backup
 
 __all__ = ["write_first_sheet", "write_sheet"]
 
@@ -29,7 +28,8 @@ def write_sheet(datadir: DataDir, backup_file: bytes, path: Path) -> list[Path]:
             f"{path}: the sheet is a web page, so its name must end in .html; a browser prints it, also to PDF",
             code="invalid-path",
         )
-    _require_own_share(datadir, backup_file)
+    if read_config(datadir).role == "node":
+        require_share(backup_file, own_identity_beside(datadir.database))
     files = _files(backup_file, path)
     new = {file: content for file, content in files.items() if not _exists_with(file, content)}
     for file, content in new.items():
@@ -37,10 +37,11 @@ def write_sheet(datadir: DataDir, backup_file: bytes, path: Path) -> list[Path]:
     return list(files)
 
 
-def write_first_sheet(datadir: DataDir, backup_file: Path) -> Path:
-    """Write a new wallet's sheet and the leaving files into the data directory, and return the sheet's path."""
-    folder = datadir.backup_dir / "first-sheet"  # no change of members updates it
-    folder.mkdir(mode=0o700, exist_ok=True)
+def write_first_sheet(backup_file: Path) -> Path:
+    """Write a new wallet's sheet, with the leaving files, into a folder beside its backup, and return its path."""
+    folder = backup_file.with_name("first-sheet")  # no change of members updates it
+    with suppress(OSError):  # writing the files names the fault
+        folder.mkdir(mode=0o700)
     path = folder / f"{backup_file.stem}.html"
     for file, content in _files(backup_file.read_bytes(), path).items():
         write_private(file, content)
@@ -50,17 +51,6 @@ def write_first_sheet(datadir: DataDir, backup_file: Path) -> Path:
 def _files(backup_file: bytes, path: Path) -> dict[Path, bytes]:
     beside = {path.with_name(name): content for name, content in leaving_files().items()}
     return {path: sheet_html(backup_file, script_sha256()).encode(), **beside}
-
-
-def _require_own_share(datadir: DataDir, backup_file: bytes) -> None:
-    config = read_config(datadir)
-    charter = open_backup(backup_file)[1].charter
-    if config.role == "node" and charter.participant(own_identity_beside(datadir.database)) is None:
-        raise StateError(
-            f"{config.name} has no share of wallet {charter.name}, so a sheet would not serve its seed phrase; a "
-            "newcomer prints its sheet once `assent member list` shows that it has its share",
-            code="not-a-member",
-        )
 
 
 def _exists_with(path: Path, content: bytes) -> bool:

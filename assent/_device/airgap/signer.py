@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from assent._client.backups.backups import read_backup_file
+from assent._client.backups.sheet import write_sheet
 from assent.events import Event, Level, Progress, ignore
 from cluster.admin.facts import called
 from cluster.admin.node_facts import backup_file_of
@@ -119,8 +120,14 @@ class AirGappedSigner:
 
     def export_backup(self, wallet_name: str, file: Path) -> str:
         """Write a wallet's backup to a new file, and return the wallet's name."""
-        plan = called(wallet_name, [plan for plan in self.premises.node.keygen.plans.values() if plan.sealed])
-        self._write_backup(plan, file, replace=False)
+        plan = self._plan_called(wallet_name)
+        write_private(file, self._backup_file(plan), replace=False)
+        return plan.charter.name
+
+    def export_sheet(self, wallet_name: str, file: Path) -> str:
+        """Write a wallet's sheet to a new file, with the leaving files beside it, and return the wallet's name."""
+        plan = self._plan_called(wallet_name)
+        write_sheet(self.party.datadir, self._backup_file(plan), file)
         return plan.charter.name
 
     def store_backup(self, plan: WalletProposal) -> tuple[Path, bytes]:
@@ -130,7 +137,7 @@ class AirGappedSigner:
         proves that an intact backup exists.
         """
         file = self.party.datadir.backup_file(plan.charter.name)
-        self._write_backup(plan, file, replace=True)
+        write_private(file, self._backup_file(plan))
         return file, read_backup_file(file)[1].acknowledgement
 
     def refresh_backups(self, progress: Progress) -> None:
@@ -173,9 +180,12 @@ class AirGappedSigner:
             )
         return wallet
 
-    def _write_backup(self, plan: WalletProposal, file: Path, *, replace: bool) -> None:
+    def _plan_called(self, wallet_name: str) -> WalletProposal:
+        return called(wallet_name, [plan for plan in self.premises.node.keygen.plans.values() if plan.sealed])
+
+    def _backup_file(self, plan: WalletProposal) -> bytes:
         backup = backup_file_of(self.premises.node, self.premises.judge, self.party.roster_exact, plan)
-        write_private(file, backup.file.encode(), replace=replace)
+        return backup.file.encode()
 
 
 @contextmanager

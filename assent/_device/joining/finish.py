@@ -9,6 +9,7 @@ from pathlib import Path
 from threading import Thread
 
 from assent._client.backups.backups import read_backup_file
+from assent._client.backups.sheet import write_first_sheet
 from assent._client.keygen import make_wallet
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
@@ -60,6 +61,8 @@ class PairedWallet:
     """The wallet's backup file, or None on an approver's device."""
     set_up: str = ""
     """The kind of set-up on the device that ran `assent start`, and "" on the others."""
+    sheet: Path | None = None
+    """The backup as a page to print, or None on an approver's device."""
 
 
 def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, proposes: bool) -> PairedWallet:
@@ -139,7 +142,10 @@ def _follow_keygen(device: Device, plan: CheckedPlan, report: Progress) -> Paire
                 node.confirm_copy(wallet.wallet_id, wallet.acknowledgement)
             case Finish():
                 address = first_address(_store_backup(node, keygen, backup))
-                return PairedWallet(keygen.wallet_name, device.name, device.datadir, address, backup)
+                sheet = write_first_sheet(backup)
+                return PairedWallet(
+                    keygen.wallet_name, device.name, device.datadir, address, backup, sheet=sheet
+                )
 
 
 def _view(node: Node, keygen: Keygen) -> NodeView:

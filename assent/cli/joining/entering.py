@@ -23,7 +23,10 @@ _FIRST_COMMAND = {
     "person": "`assent pending` lists what waits for your answer",
     "client": "`assent wallet take` fetches the wallets",
     "viewer": "`assent receive` shows an address",
-    "node": "it gets its share by itself, and `assent member list` says when that is done",
+    "node": (
+        "it gets its share by itself. Once `assent member list` says so, print its sheet from `assent backup show "
+        "--sheet sheet.html` and keep that with its seed phrase, which no older backup serves"
+    ),
     "coordinator": "it serves the cluster while it runs",
 }
 

@@ -59,6 +59,14 @@ _TIERS = (
     "For the limits per day, a device counts all that it has signed. If {signer} is lost, the other two still "
     "pay any amount, after the wait. A rescue needs any two devices, and no wait."
 )
+_SHEET = """
+Now print the wallet's backup, and keep a copy with EVERY seed phrase. Without
+it, they restore nothing. It cannot spend, but it reveals the addresses.
+Open this sheet in a browser, or copy its folder to a stick:
+
+    {sheet}
+
+`assent backup show --sheet {wallet}.html` writes it again."""
 _RESCUE = (
     "A rescue sends ALL coins to this address, which the first device chose. Compare every character with the "
     "wallet that it belongs to, and type no if it differs:"
@@ -299,17 +307,17 @@ def show_wallet(output: Output, wallet: PairedWallet) -> None:
     if wallet.backup is None:
         output.talk("This device approves or rejects payments and changes: `assent pending` lists them.")
     else:
-        facts["backup"] = str(wallet.backup)
+        facts |= {"backup": str(wallet.backup), "sheet": str(wallet.sheet)}
         output.talk(
             "This device keeps running in the background, so that approved payments finish by themselves.\n"
-            "After a reboot, run `assent run --background`.\n"
-            "Keep a copy of this backup away from all devices, ideally with a seed phrase.\n"
-            f"It cannot spend, but it reveals the wallet's addresses:\n\n    {wallet.backup}"
+            "After a reboot, run `assent run --background`."
         )
     if wallet.address:
         output.talk("\nIts first address. Send funds only once every device shows the same one:\n")
     steps = checklist(wallet.wallet) if datadir.network == MAINNET else ()
     output.give({**facts, "checklist": steps} if steps else facts, wallet.address)
+    if wallet.sheet is not None:
+        output.talk(_SHEET.format(sheet=wallet.sheet, wallet=wallet.wallet))
     if steps:
         output.talk("\n".join(_checklist_lines(steps, is_first=bool(wallet.set_up))))
 

@@ -14,7 +14,7 @@ from assent.cli.call import Call
 from assent.cli.joining.screen import code_lines, custom_policy_lines, invite_lines, plan_lines, warning_lines
 from assent.cli.mainnet import typed_acknowledgement
 from assent.cli.output import Output, words_table
-from assent.cli.seed_phrase import CLEAR
+from assent.cli.seed_phrase import CLEAR, NEEDS_BACKUP
 from assent.cli.terminal import btc_and_sat
 from assent.events import Level
 from cluster.errors import UsageError
@@ -135,8 +135,8 @@ class TerminalOwner:
         """Show the seed phrase, clear the screen, and ask for two of its words. Repeat until both are right."""
         while True:
             self._talk(
-                f"\nWrite these 24 words on paper, in order. They are the seed phrase that restores\n`{name}`, and "
-                f"they cannot be shown again:\n\n{words_table(words)}\n"
+                f"\nWrite these 24 words on paper, in order. They are the seed phrase of `{name}`,\n"
+                f"and they cannot be shown again:\n\n{words_table(words)}\n\n{NEEDS_BACKUP}\n"
             )
             click.pause("Press any key when you have written them down; that clears the screen...", err=True)
             sys.stderr.write(CLEAR)

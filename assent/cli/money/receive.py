@@ -5,12 +5,14 @@ from __future__ import annotations
 import click
 
 from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
+from assent._client.backups.copies import lacks_copy, no_copy_warning
 from assent._client.labels import set_label
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import is_relayed, wallet_option
 from assent.events import Level
+from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.wallets.backup_paper import qr_text
 
@@ -39,6 +41,7 @@ def receive(call: Call, *, wallet: str, name: str, key: str | None, qr: bool, no
     """Show a new receiving address.
 
     It is one that no client has handed out, and that comes after every address that the chain shows as paid.
+    On mainnet, this warns until `assent backup check` has verified a copy of the backup on this device.
 
     \b
     Examples:
@@ -64,6 +67,7 @@ def receive(call: Call, *, wallet: str, name: str, key: str | None, qr: bool, no
     address = new.address
     if name:
         set_label(datadir, known_wallet(datadir, wallet).wallet, address, name)
+    _warn_of_no_copy(call, datadir, wallet)
     if qr:
         call.output.talk(qr_text(f"bitcoin:{address}"))
     call.output.give(
@@ -81,3 +85,11 @@ def hand_out(call: Call, datadir: DataDir, wallet: str, *, sync: bool, strict: b
 def _warn(call: Call, new: NewAddress) -> None:
     for warning in filter(None, (new.warning, new.theft)):
         call.output.talk(warning, Level.WARNING)
+
+
+def _warn_of_no_copy(call: Call, datadir: DataDir, name: str) -> None:
+    if datadir.network != MAINNET:
+        return
+    charter = known_wallet(datadir, name).wallet.charter
+    if lacks_copy(datadir, charter.wallet_id.hex()):
+        call.output.talk("warning: " + "; ".join(no_copy_warning(name or charter.name)), Level.WARNING)

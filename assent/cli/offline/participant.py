@@ -63,5 +63,8 @@ def answer_inviter(
         talk(
             f"\nWhoever approves it is asked for words of this fingerprint:\n\n{words_table(applicant.fingerprint)}\n"
         )
-        talk("After the approvals and the delay, one more bundle brings this device its share.\n")
+        talk(
+            "After the approvals and the delay, one more bundle brings this device its share. Then print the sheet "
+            "from `assent offline backup --sheet sheet.html`, and keep it with this device's seed phrase.\n"
+        )
     return answer, facts

@@ -173,7 +173,8 @@ class OwnerPrompts:
         """
         file, acknowledgement = self.signer.store_backup(plan)
         self.tell(
-            f"wrote the wallet's backup to {one_line(str(file))}; `assent offline backup` writes more copies"
+            f"wrote the wallet's backup to {one_line(str(file))}. This device's seed phrase restores nothing without "
+            "it, so keep the wallet's sheet with the phrase; `assent offline backup --sheet sheet.html` writes one"
         )
         return acknowledgement
 

@@ -56,13 +56,17 @@ def address(call: Call, *, wallet: str, shown: str, index: int | None, qr: bool)
 @passphrase_options
 @_wallet_option
 @click.argument("file", type=click.Path(path_type=Path))
-def backup(call: Call, *, wallet: str, file: Path) -> None:
+@click.option(
+    "--sheet", is_flag=True, help="Write FILE as a sheet to print, as `assent backup show --sheet` does."
+)
+def backup(call: Call, *, wallet: str, file: Path, sheet: bool) -> None:
     """Write the wallet's backup to FILE.
 
-    With this backup and a device's seed phrase, `assent recover` restores that device.
+    With this backup and a device's seed phrase, `assent recover` restores that device. Keep a copy with every seed
+    phrase, which restores nothing without it.
     """
     with open_signer(call.locate(may_be_pending=True), call.unlock, call.output.report) as signer:
-        name = signer.export_backup(wallet, file)
+        name = signer.export_sheet(wallet, file) if sheet else signer.export_backup(wallet, file)
     call.output.give({"wallet": name, "file": str(file)}, str(file))
 
 

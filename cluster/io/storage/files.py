@@ -176,9 +176,21 @@ def move(source: Path, target: Path, *, replace: bool) -> None:
     if replace:
         os.replace(source, target)
     else:
-        os.link(source, target)
-        source.unlink()
+        _move_to_new_name(source, target)
     fsync_directory(target.parent)
+
+
+def _move_to_new_name(source: Path, target: Path) -> None:
+    try:
+        os.link(source, target)
+    except OSError as error:
+        if error.errno not in {errno.EPERM, errno.ENOTSUP}:
+            raise
+        # FAT, the usual file system of a stick, has no links. Creating the name fails just as well if it exists.
+        os.close(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600))
+        os.replace(source, target)
+    else:
+        source.unlink()
 
 
 def _reason(error: OSError) -> str:

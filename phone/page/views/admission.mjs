@@ -4,6 +4,7 @@ import { make, unlock } from "../passkey.mjs";
 import { t } from "../text.mjs";
 import { coins, names, sentence, short } from "../words.mjs";
 import { approvers } from "./approvers.mjs";
+import { remindOfSheets } from "./backup.mjs";
 import { addressWarning, admissionSteps, codes, explained, forgetLink, waitingView } from "./joining.mjs";
 import { edit } from "./membership.mjs";
 import { firstPaper, missedPaper } from "./paper.mjs";
@@ -130,6 +131,7 @@ const review = (app, found, shown) => show({
 
 export async function admission(app, { badLink }, isOld) {
   const found = await app.phone.act("admitted");
+  if (app.state.role === "node") remindOfSheets();
   if (found.admitted) {
     await app.known();
     if (!isOld()) await app.go("locked", { opens: true }, { replace: true });

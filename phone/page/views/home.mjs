@@ -5,6 +5,7 @@ import { subscribe } from "../ringing.mjs";
 import { t } from "../text.mjs";
 import { asker, firstDevice, grouped, until } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
+import { sheetBanner } from "./backup.mjs";
 import { balance, holdings, isKnown } from "./balance.mjs";
 import { tripRows } from "./carry.mjs";
 import { channelBanners, channelsCard, channelWallets } from "./channels.mjs";
@@ -116,6 +117,7 @@ export async function home(app) {
         channelBanners(app, lightning),
         !app.state.desk && !app.state.rescuer && upkeep(app, members),
         paperBanner(app),
+        status.wallets.map((one) => sheetBanner(app, one)),
         app.newer && banner("info", t("update.title"), t("update.banner"), () => app.go("update"))),
       app.state.trips?.length > 0 && rows(await tripRows(app)),
       held && [buttons(app, wallet.name), await lastPayments(app, wallet.name, held, opened, asked)],

@@ -77,7 +77,7 @@ function fromWords(app, kept, bring) {
     back: app.back,
     body: [
       !kept && command("assent phone link NAME", t("recover.link.how")),
-      card(!kept && field("file", t("recover.file"), t("recover.file.hint"), { type: "file", accept: ".json,application/json" }), wordsField(words)),
+      card(!kept && field("file", t("recover.file"), t("recover.file.hint"), { type: "file", accept: ".json,.txt,.html,application/json,text/plain,text/html" }), wordsField(words)),
       addressWarning(),
       consequences(app, kept.name),
     ],

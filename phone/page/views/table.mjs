@@ -3,7 +3,7 @@ import { address, button, card, el, notice, qr, show } from "../dom.mjs";
 import { unlock } from "../passkey.mjs";
 import { t } from "../text.mjs";
 import { names } from "../words.mjs";
-import { save } from "./backup.mjs";
+import { save, saveSheet } from "./backup.mjs";
 import { PAIRING, codes, connecting, explained, forgetLink, waitingView } from "./joining.mjs";
 import { mainnet } from "./mainnet.mjs";
 import { plan } from "./plan.mjs";
@@ -103,9 +103,13 @@ async function ready(app, { wallet, backup }) {
     lead: t("pair.ready.lead"),
     body: [
       app.state.network === "mainnet" && notice("warn", t("pair.ready.small")),
-      card(qr(found.qr, t("pair.ready.qr")), address(found.address)),
       el("p", {}, t("pair.ready.backup")),
+      card(qr(found.qr, t("pair.ready.qr")), address(found.address)),
     ],
-    acts: [button(t("pair.ready.save"), () => save(backup, wallet)), button(t("do.done"), app.home, "quiet")],
+    acts: [
+      button(t("backup.sheet"), () => saveSheet(app, wallet)),
+      button(t("pair.ready.save"), () => save(backup, wallet), "no"),
+      button(t("do.done"), app.home, "quiet"),
+    ],
   });
 }

@@ -61,6 +61,7 @@ def test_init_makes_a_private_directory_and_shows_the_words_once(
     seed = unseal_seed(datadir, b"correct horse")
     words = seed.words()
     assert all(f"{at}. {word}" in err for at, word in enumerate(words, 1))
+    assert "They restore nothing without the wallet's backup" in err
     assert not any(f" {word} " in out for word in words)
     for path in datadir.path.rglob("*"):
         if path.is_file():

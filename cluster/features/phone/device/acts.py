@@ -74,6 +74,7 @@ ACTS: dict[str, Callable[[Phone, Call], Awaitable[dict[str, object]]]] = {
         call["link"], call["file"], call["words"], call.passkey, call.proof
     ),
     "keep": lambda phone, call: phone.keep(),
+    "sheet": lambda phone, call: phone.sheet(call["wallet"]),
     "ready": lambda phone, call: phone.ready(),
     "upgrades": lambda phone, call: phone.upgrades(call["wallet"]),
     "subscribe": lambda phone, call: phone.subscribe(call["subscription"]),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -41,6 +42,9 @@ __all__ = ["Phone"]
 
 OPEN_MS = 10 * 60_000
 """How long after the last passkey use the phone locks itself and its worker ends."""
+
+SCRIPT_HASH_FILE = Path(__file__).with_name("leave.sha256")
+"""The file in which the build puts the hash of `leave.py`, for the sheet."""
 
 Facts = dict[str, object]
 
@@ -192,6 +196,14 @@ class Phone(PhoneSetup):
             await self._call("/keep", parcel)
             self._uploaded = parcel
         return {}
+
+    async def sheet(self, wallet: str) -> Facts:
+        """Return a wallet's backup as a page to print."""
+        from cluster.devices.backup_sheet import require_share, sheet_html
+
+        backup_file = str((await self.ask({"do": "backup", "wallet": wallet}, None))["file"]).encode()
+        require_share(backup_file, self._need_running().identity.public)
+        return {"sheet": sheet_html(backup_file, SCRIPT_HASH_FILE.read_text(encoding="ascii"))}
 
     async def subscribe(self, subscription: str) -> Facts:
         """Register a Web Push subscription, if one is given, and return the public key to subscribe with."""

@@ -72,7 +72,7 @@ export default {
   "recover.file.lead": "The easiest way is a restore link from your first device. Without one, you need the wallet's backup and the lost phone's seed phrase.",
   "recover.link.how": "Run this on your first device, with the lost phone's name. Open its link here, or go back and scan it like an invitation.",
   "recover.file": "The wallet's backup",
-  "recover.file.hint": "Any device of the wallet can save one.",
+  "recover.file.hint": "Any device of the wallet can save one. A text file with the scanned codes of its sheet works too.",
   "recover.file.missing": "Choose the wallet's backup file.",
   "recover.words": "Seed phrase",
   "recover.words.hint": "All 24 words, in order.",

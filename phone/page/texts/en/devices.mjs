@@ -113,9 +113,13 @@ export default {
   "frozen.advice": "If you do not know who asked, freeze all devices.",
 
   "backup.title": "Save the backup of “{wallet}”",
-  "backup.lead": "With your seed phrase, this file restores your key share, even if the first device is gone too.",
-  "backup.private": "Keep it somewhere other than the wallet's devices. It cannot spend anything by itself, but whoever has it can see every payment.",
+  "backup.lead": "Your seed phrase restores nothing without this backup. Together they restore your key share, even if the first device is gone too.",
+  "backup.private": "Keep a copy with every seed phrase, printed or on a stick. It cannot spend anything by itself, but whoever has it can see every payment.",
   "backup.save": "Save a copy",
+  "backup.due": "Print the sheet of “{wallet}”",
+  "backup.due.lead": "Your seed phrase restores nothing without this new backup.",
+  "backup.sheet": "Save the sheet to print",
+  "backup.sheet.command": "For a sheet to print, run `assent backup show --wallet {wallet} --sheet {wallet}.html`.",
 
   "signed.title": "Signed with this device",
   "signed.lead": "From this device's own records. Payments that other devices signed without it are not listed.",

@@ -78,7 +78,7 @@ export default {
   "pair.ready.lead": "This is its first address. Check that your other devices show the same one before you send bitcoin to it.",
   "pair.ready.qr": "QR code of the first address",
   "pair.ready.small": "Send only a small amount until you have finished the checklist that your first device shows.",
-  "pair.ready.backup": "If all devices are lost, you need the wallet's backup as well as the seed phrases. Keep a copy elsewhere. It cannot spend, but it reveals your payments.",
+  "pair.ready.backup": "Print the sheet with the wallet's backup, and keep it with your seed phrase, which restores nothing without it. It cannot spend, but it reveals your payments.",
   "pair.ready.save": "Save the backup",
 
   "admit.lead.node": "You are joining an existing wallet for {coins}. This phone gets a key share and its own seed phrase, and the wallet keeps its addresses.",
@@ -100,7 +100,7 @@ export default {
   "admit.change": "What changes",
   "admit.wait.title": "Waiting for the others' approval",
   "admit.wait.lead": "This can take days. You can close the app, and open it again later.",
-  "admit.wait.lead.node": "This can take days, and you get no notification. You can close the app, but open it again later: only then does this phone get its key share.",
+  "admit.wait.lead.node": "This can take days, and you get no notification. You can close the app, but open it again later: only then does this phone get its key share. Then save the wallet's sheet, and keep it with your seed phrase.",
   "admit.fingerprint": "Words for the others to check",
   "admit.fingerprint.hint": "Show or read this fingerprint to everybody who approves. It is not your seed phrase, and not secret.",
   "admit.id": "Id of the change",

@@ -194,7 +194,7 @@ export default {
   "shares.do.keep": "Destroy no old seed phrase or backup yet.",
   "shares.do.deal": "Approve the change on {names}, and keep the wallet unfrozen.",
   "shares.do.reach": "Switch on or unlock {names}. Every device must take part.",
-  "shares.do.backup": "Save the new backup to every place that has the old one, before you destroy any old seed phrase.",
+  "shares.do.backup": "Print the new backup's sheet for each new seed phrase, or for all if fewer devices must now sign, before you destroy any old seed phrase.",
   "shares.hold.unapproved": "Approve the change on this device, and let its wait pass.",
   "shares.hold.unseen": "Several changes add up to holders that you have not approved. Check them, and approve again.",
   "shares.hold.outnumbered": "This device took part in a rival change. Start again on a computer.",

@@ -1,8 +1,8 @@
 // The seed phrase. A key that ends in ".person" is for a treasurer's phone, which has no key share.
 export default {
   "paper.title": "Write down your seed phrase",
-  "paper.lead": "These 24 words restore this phone's key share if you lose the phone. Write them on paper, in order.",
-  "paper.lead.person": "These 24 words restore your right to approve if you lose this phone. Write them on paper, in order.",
+  "paper.lead": "Write these 24 words on paper, in order, in case you lose this phone. They restore nothing without the wallet's backup, so keep its printed sheet with them.",
+  "paper.lead.person": "Write these 24 words on paper, in order, to get back your right to approve if you lose this phone. They restore nothing without the wallet's backup, so ask for its sheet.",
   "paper.secret": "Whoever has these words can act as this phone. Take no photo, and tell them to nobody.",
   "paper.written": "I have written them down",
   "paper.later": "Do this later",
@@ -27,7 +27,7 @@ export default {
   "paper.show": "Show the words",
   "paper.done.title": "Your seed phrase is written down",
   "paper.done": "Your paper has passed the check. This phone will not show the words again.",
-  "paper.done.keep": "Keep it in a safe place, away from this phone and from the seed phrases of the other devices.",
+  "paper.done.keep": "Keep it with the wallet's printed sheet in a safe place, away from this phone and from the seed phrases of the other devices.",
   "paper.lost": "I have lost the paper",
 
   "paper.unknown.title": "Do you have your seed phrase?",

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import errno
 import os
 import subprocess
 import sys
@@ -179,3 +180,16 @@ def test_reading_what_is_no_file(tmp_path: Path) -> None:
             read_private(path)
     with pytest.raises(StateError, match="larger than 10", check=has_code("file-too-large")):
         read_private(tmp_path / "large", max_bytes=10)
+
+
+def test_a_new_file_is_written_to_a_stick_without_hard_links_and_overwrites_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def link(source: Path, target: Path) -> None:
+        raise OSError(errno.EPERM, "as link(2) answers on FAT")
+
+    monkeypatch.setattr(os, "link", link)
+    write_private(tmp_path / "backup", b"first", replace=False)
+    with pytest.raises(StateError, check=lambda error: error.code == "file-exists"):
+        write_private(tmp_path / "backup", b"second", replace=False)
+    assert {file.name: file.read_bytes() for file in tmp_path.iterdir()} == {"backup": b"first"}
