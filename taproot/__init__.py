@@ -62,6 +62,7 @@ from taproot.weights import most_input_weight
 if TYPE_CHECKING:
     from taproot.build import DUST_SATS, Coin, Payment, build_psbt, least_sats, name_places
     from taproot.describe_psbt import PsbtFacts, inspect_psbt
+    from taproot.plain_keys import without_musig
     from taproot.previous import MAX_WITH_PREVIOUS_BYTES, without_previous
 
 __all__ = [
@@ -142,6 +143,7 @@ __all__ = [
     "check_own_descriptor",
     "WalletPolicy",
     "wallet_policy",
+    "without_musig",
     "most_input_weight",
     "script_to_address",
     "script_type",
@@ -150,6 +152,7 @@ __all__ = [
 _LOADED_ON_USE = {
     "build": ("DUST_SATS", "Coin", "Payment", "build_psbt", "least_sats", "name_places"),
     "describe_psbt": ("PsbtFacts", "inspect_psbt"),
+    "plain_keys": ("without_musig",),
     "previous": ("MAX_WITH_PREVIOUS_BYTES", "without_previous"),
 }
 

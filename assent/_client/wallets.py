@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from pathlib import Path
 
 from assent._client.records import wallet_of, wallets_of_client
@@ -15,7 +16,7 @@ from cluster.process.party import opened
 from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.wallets.backup import MAX_FILE_BYTES, Backup
+from cluster.protocol.wallets.backup import MAX_FILE_BYTES, Backup, made_ms_in
 from cluster.protocol.wallets.channel_wallet import is_channel_scheme, meant
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import same_wallet
@@ -25,6 +26,7 @@ __all__ = [
     "require_complete",
     "running_channel_wallets",
     "running_wallet",
+    "scan_advice",
     "shown_wallet",
     "verify_descriptor",
 ]
@@ -79,6 +81,21 @@ def known_thresholds(datadir: DataDir) -> dict[bytes, int]:
         with opened(datadir, "client") as party:
             return wallets_of_client(party).thresholds
     return {bytes.fromhex(summary.wallet_id): summary.t for summary in process_of(datadir).wallets()}
+
+
+def scan_advice(datadir: DataDir, wallet: Wallet) -> str:
+    """Return the line that says how other software must scan for this wallet's coins, which no descriptor says."""
+    name = wallet.charter.name
+    if read_config(datadir).is_client_or_viewer:
+        with opened(datadir, "client") as party:
+            made_ms = wallet_of(wallets_of_client(party), name).made_ms
+    else:
+        made_ms = made_ms_in(process_of(datadir).backup(name).file.encode())
+    day = f" ({datetime.fromtimestamp(made_ms / 1000, UTC).date()} UTC)" if made_ms else ""
+    return (
+        f"In other software, scan from the wallet's first day{day} with a gap limit of at least "
+        f"{wallet.public.gap_limit:,}, or it can miss coins."
+    )
 
 
 def verify_descriptor(wallet: Wallet, file: Path) -> None:

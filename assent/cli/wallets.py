@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.wallets import known_thresholds, shown_wallet, verify_descriptor
+from assent._client.wallets import known_thresholds, scan_advice, shown_wallet, verify_descriptor
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.wallet_list import wallets
 from assent.cli.wallet_move import move
@@ -16,7 +16,7 @@ from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
 from cluster.protocol.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
 from cluster.protocol.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
-from taproot import RECEIVE, PublicWallet, WalletPath, WalletPolicy, wallet_policy
+from taproot import RECEIVE, PublicWallet, WalletPath, WalletPolicy, wallet_policy, without_musig
 
 __all__ = ["descriptor", "wallet"]
 
@@ -26,16 +26,35 @@ _FORMATS = ("words", "core", "descriptor", "bip388")
 @click.command()
 @common
 @click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
-def descriptor(call: Call, *, wallet: str) -> None:
+@click.option(
+    "--plain",
+    is_flag=True,
+    help=(
+        "Write each `musig()` key as its BIP 328 xpub, and the receive and change descriptors on a line each, "
+        "for software such as BDK. The addresses are the same."
+    ),
+)
+def descriptor(call: Call, *, wallet: str, plain: bool) -> None:
     """Print the wallet's output descriptor, with key origin and checksum.
 
     Import it into Bitcoin Core or Sparrow to create a watch-only wallet. Set the gap limit there (Core's `range`) to
     at least 1,000, or it can miss coins, since Assent's devices skip addresses. Sparrow cannot watch a MuSig2 wallet.
     `assent pages your-own-node` has the steps for Sparrow.
     """
-    public = shown_wallet(call.locate(), wallet)[0].public
-    text = public.descriptor()
-    call.output.give({"descriptor": text, "fingerprint": public.fingerprint.hex(), "xpub": public.xpub}, text)
+    datadir = call.locate()
+    selected, _ = shown_wallet(datadir, wallet)
+    public = without_musig(selected.public) if plain else selected.public
+    branches = [public.descriptor(branch=branch) for branch in (0, 1)]
+    call.output.talk(scan_advice(datadir, selected))
+    call.output.give(
+        {
+            "descriptor": public.descriptor(),
+            "descriptors": branches,
+            "fingerprint": public.fingerprint.hex(),
+            "xpub": public.xpub,
+        },
+        "\n".join(branches) if plain else public.descriptor(),
+    )
 
 
 @click.group()
@@ -210,6 +229,8 @@ def show(call: Call, *, name: str, form: str) -> None:
             )
         ),
     }[form]
+    if form != "words":
+        call.output.talk(scan_advice(datadir, selected))
     call.output.give(
         {
             "wallet": charter.name,
