@@ -146,8 +146,13 @@ $(PEERS)/alby/ready:
 build/caddy/usr/bin/caddy:
 	@mkdir -p build/caddy && cd build/caddy && apt-get -qq download caddy && dpkg-deb -x caddy_*.deb . && rm caddy_*.deb
 
+# BDK, which sweeps wallets without Assent.
+$(PEERS)/bdk/ready: | $(READY)
+	@$(PY) -m venv --clear --without-pip "$(@D)"
+	@.venv/bin/uv pip install --quiet --python "$(@D)" "bdkpython == 3.1.1" && touch "$@"
+
 # And LDK, which takes minutes too. Only TIER=all and TIER=soak run its tests, and those of the apps.
-peers: peers-ci $(APPS) $(PEERS)/alby/ready
+peers: peers-ci $(APPS) $(PEERS)/alby/ready $(PEERS)/bdk/ready
 	@command -v caddy > /dev/null || $(MAKE) --silent build/caddy/usr/bin/caddy || echo "no Caddy: its tests are skipped" >&2
 	@if command -v cargo > /dev/null; then tests/peers/ldk/build; else echo "no cargo: LDK is not built" >&2; fi
 
@@ -220,6 +225,7 @@ docs: $(READY)
 	@$(PY) -m tools.metrics_doc > docs/reference/metrics.md.new && mv docs/reference/metrics.md.new docs/reference/metrics.md
 	@$(PY) -m tools.man_page > docs/assent.1.new && mv docs/assent.1.new docs/assent.1
 	@$(PY) -m tools.deploy_units
+	@$(PY) -m tools.leave_hash
 
 # The site's generator has an environment of its own, so that its libraries stay out of Assent's locks.
 build/site-env/ready: tools/site.lock

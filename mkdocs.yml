@@ -91,6 +91,7 @@ nav:
           - guides/all-devices-lost.md
           - guides/a-restored-disk.md
           - guides/move-to-a-new-wallet.md
+          - guides/leave-assent.md
           - guides/rescue-everything.md
           - guides/recover-channels.md
   - Reference:

@@ -54,5 +54,6 @@ jobs:
         run: test -f "dist/assent-${GITHUB_REF_NAME#v}-py3-none-any.whl"
       - name: Attach it to the release
         run: |
-          gh release view "$GITHUB_REF_NAME" > /dev/null || gh release create "$GITHUB_REF_NAME" --verify-tag --notes ""
+          notes="SHA-256 of leave.py: $(sha256sum < dist/leave.py | cut -d ' ' -f 1)"
+          gh release view "$GITHUB_REF_NAME" > /dev/null || gh release create "$GITHUB_REF_NAME" --verify-tag --notes "$notes"
           gh release upload "$GITHUB_REF_NAME" dist/*

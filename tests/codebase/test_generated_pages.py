@@ -6,11 +6,12 @@ import pytest
 
 from cluster.process.config import parse_config
 from policy.profile.tree import Fields
-from tools import commands_doc, config_doc, errors_doc, man_page, metrics_doc, python_doc
+from tools import commands_doc, config_doc, errors_doc, leave_hash, man_page, metrics_doc, python_doc
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = {
     "assent.1": man_page,
+    "guides/leave-assent.md": leave_hash,
     "reference/commands.md": commands_doc,
     "reference/config.md": config_doc,
     "reference/error-codes.md": errors_doc,

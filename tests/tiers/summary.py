@@ -20,6 +20,8 @@ INPUTS = {
     "lnd's Taproot vectors": r"Taproot vectors",
     "lnd": r"needs lnd",
     "LDK": r"needs LDK",
+    "BDK": r"needs BDK",
+    "poppler": r"needs pdftoppm",
     "lnurl": r"needs the lnurl",
     "Lightning apps": r"needs the Lightning apps",
     "PostgreSQL": r"needs PostgreSQL",

@@ -22,7 +22,7 @@ def server() -> Path:
 class ElectrumX:
     """An ElectrumX process, used as a context manager."""
 
-    def __init__(self, root: Path, core: CoreDouble) -> None:
+    def __init__(self, root: Path, core: CoreDouble, *, throttles: bool = True) -> None:
         (root / "db").mkdir(parents=True)
         self.port, self.log = free_port(), root / "log"
         settings = {
@@ -36,6 +36,8 @@ class ElectrumX:
             "PEER_ANNOUNCE": "",
             "ALLOW_ROOT": "1",
         }
+        if not throttles:
+            settings |= {"COST_SOFT_LIMIT": "0", "COST_HARD_LIMIT": "0"}
         with self.log.open("w") as log:
             self.process = subprocess.Popen(
                 [server().with_name("python"), server()],

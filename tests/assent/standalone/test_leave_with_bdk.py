@@ -1,0 +1,180 @@
+"""BDK sweeps every shape of wallet by the guide's program, from a printed and scanned sheet and seed phrases alone."""
+
+import re
+import shutil
+import subprocess
+from functools import cache
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from worlds.btcd import FAUCET, MINER, Btcd, peers, program
+from worlds.core_double import CoreDouble
+from worlds.electrumx import ElectrumX, server
+from worlds.leaving import (
+    CASES,
+    HEIR_XPUB,
+    LOCK_BLOCKS,
+    SPENDERS,
+    XPRVS,
+    codes_in,
+    file_of,
+    secrets_of,
+    wallet_in,
+)
+from worlds.seeded import datadir_in, recovered
+
+from assent.cli.commands import run
+from taproot import WalletPath
+
+BDK = peers() / "bdk"
+GUIDE = (Path(__file__).parents[3] / "docs/guides/leave-assent.md").read_text()
+PROGRAM = re.search(r"```python\n(.*?)```", GUIDE, re.DOTALL)[1]
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not (BDK / "ready").exists(), reason="needs BDK: make peers"),
+    pytest.mark.skipif(not (program().exists() and server().exists()), reason="needs btcd: make peers"),
+    pytest.mark.skipif(not shutil.which("chromium"), reason="needs chromium"),
+    pytest.mark.skipif(not shutil.which("pdftoppm"), reason="needs pdftoppm"),
+    pytest.mark.skipif(not shutil.which("zbarimg"), reason="needs zbarimg"),
+]
+
+
+@pytest.fixture(scope="module")
+def chain(tmp_path_factory):
+    root = tmp_path_factory.mktemp("bdk")
+    with Btcd(root / "btcd", FAUCET) as btcd:
+        btcd.mine(450)  # Taproot is active from block 432 on
+        with CoreDouble(btcd) as core, ElectrumX(root / "electrumx", core, throttles=False) as electrum:
+            yield SimpleNamespace(btcd=btcd, electrum=electrum, server=f"tcp://127.0.0.1:{electrum.port}")
+
+
+@pytest.fixture(scope="module")
+def at_client(tmp_path_factory):
+    """Return a function that gives the options for a shape's wallet, at a client that has it."""
+
+    @cache
+    def options(shape):
+        root = tmp_path_factory.mktemp("client")
+        (root / "backup.json").write_bytes(file_of(shape))
+        recovered(root, "client", "client", root / "backup.json")
+        return "--wallet", wallet_in(file_of(shape)).charter.name, "--datadir", str(datadir_in(root).root)
+
+    return options
+
+
+@pytest.fixture(scope="module")
+def envelope(tmp_path_factory, at_client):
+    """Return a function that gives a folder with only a shape's scanned pages, the script and its word list."""
+
+    @cache
+    def folder(shape):
+        printed, kept = tmp_path_factory.mktemp("printed"), tmp_path_factory.mktemp("kept")
+        assert run(["backup", "show", "--sheet", str(printed / "sheet.html"), *at_client(shape)]) == 0
+        offline = ["--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND"]
+        chromium = [
+            "chromium",
+            "--headless",
+            "--no-sandbox",
+            f"--user-data-dir={printed / 'profile'}",
+            *offline,
+        ]
+        command = [*chromium, "--print-to-pdf=sheet.pdf", "sheet.html"]
+        subprocess.run(command, cwd=printed, check=True, capture_output=True)
+        for name in ("leave.py", "english.txt"):
+            shutil.copy(printed / name, kept)
+        # zbar can miss one code of a full page, and the script then asks for another resolution.
+        for dpi in ("300", "250", "400"):
+            subprocess.run(
+                ["pdftoppm", "-r", dpi, "-gray", "-png", printed / "sheet.pdf", kept / "page"], check=True
+            )
+            assert typed(kept, "zbarimg", is_checked=False).returncode in {
+                0,
+                4,
+            }  # 4: the first page has no code
+            scanned = (kept / "scanned.txt").read_text()
+            if all(code in scanned for code in codes_in(file_of(shape))):
+                break
+        return kept
+
+    return folder
+
+
+def typed(folder, start, *, secrets="", is_checked=True, **values):
+    """Run the guide's one command that starts so. Its `python3` has only BDK."""
+    [command] = re.findall(rf"^    \$ ({re.escape(start)}.*)$", GUIDE, re.MULTILINE)
+    for name, value in values.items():
+        command = command.replace(name, str(value))
+    environment = {"PATH": f"{BDK / 'bin'}:/usr/bin:/bin"}
+    done = subprocess.run(
+        command,
+        shell=True,
+        cwd=folder,
+        env=environment,
+        input=secrets,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0 or not is_checked, done.stderr
+    return done
+
+
+def sweep(chain, folder, shape, path, gap=20):
+    """Fund a wallet, and have BDK move all its coins by `public.txt` and `private.txt`.
+
+    A scan with the guide's gap limit is slow, so most tests lower it.
+    """
+    places = (WalletPath(0, 0), WalletPath(0, gap), WalletPath(1, 3))
+    btcd, public = chain.btcd, wallet_in(file_of(shape)).public
+    funded = {btcd.give(public.address(place), 1_000_000) for place in places}
+    btcd.mine(LOCK_BLOCKS)
+    chain.electrum.await_height(btcd("getblockcount"))
+    (folder / "sweep.py").write_text(PROGRAM.replace("1000, 100", f"{gap}, {gap // 10}"))
+    drafted = typed(folder, "python3 sweep.py draft", SERVER=chain.server, ADDRESS=MINER, PATH=path)
+    assert f"first address: {public.address(places[0])}" in drafted.stderr
+    assert f"sat to {MINER}" in typed(folder, "python3 sweep.py sign").stderr
+    txid = typed(folder, "python3 sweep.py send", SERVER=chain.server).stdout.strip()
+    btcd.mine(1)
+    spend = btcd("getrawtransaction", txid, 1)
+    assert spend["confirmations"] == 1
+    assert {coin["txid"] for coin in spend["vin"]} == funded
+    assert {len(coin["txinwitness"]) > 1 for coin in spend["vin"]} == {path > 0}
+
+
+def test_the_sweeping_python_has_no_assent(tmp_path):
+    done = subprocess.run(
+        [BDK / "bin/python3", "-c", "import assent"], cwd=tmp_path, env={}, capture_output=True, check=False
+    )
+    assert b"No module named 'assent'" in done.stderr
+
+
+@pytest.mark.parametrize(("shape", "signers"), CASES)
+def test_bdk_sweeps_from_a_scanned_sheet(chain, envelope, shape, signers):
+    folder = envelope(shape)
+    typed(folder, "python3 leave.py scanned.txt --public")
+    said = typed(folder, "python3 leave.py scanned.txt >", secrets=secrets_of(signers)).stderr
+    path = SPENDERS[shape][signers]
+    assert f"Spend by path {path}:" in said
+    sweep(chain, folder, shape, path)
+
+
+def test_an_heir_spends_by_the_plain_descriptor_which_bdk_cannot_without_it(
+    chain, at_client, tmp_path, capsys
+):
+    options = at_client("cosigned")
+    capsys.readouterr()
+    assert run(["wallet", "show", "--format", "core", *options[2:]]) == 0
+    (tmp_path / "public.txt").write_text(capsys.readouterr().out)
+    (tmp_path / "sweep.py").write_text(PROGRAM)
+    assert (
+        "DescriptorError"
+        in typed(tmp_path, "python3 sweep.py draft", is_checked=False, SERVER=chain.server).stderr
+    )
+
+    assert run(["descriptor", "--plain", *options]) == 0
+    plain = capsys.readouterr().out
+    (tmp_path / "public.txt").write_text(plain)
+    (tmp_path / "private.txt").write_text(re.sub("#.*", "", plain.replace(HEIR_XPUB, XPRVS["heir"])))
+    sweep(chain, tmp_path, "cosigned", SPENDERS["cosigned"]["heir"], gap=1000)
