@@ -84,6 +84,11 @@ SECTIONS = {
                 "Coordinator: `ADDRESS:PORT` at which the host of a channel wallet accepts Lightning peers. "
                 "Without it, `assent channel accept` chooses one.",
             ),
+            "always_ask": (
+                "`false`",
+                "Node: ask the owner even where the policy would approve, as a phone does. "
+                "`assent recover` sets it when it restores a phone on a computer.",
+            ),
             "keep_channel_history": (
                 "`forever`",
                 "The age, such as `30d`, at which this machine "

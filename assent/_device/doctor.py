@@ -35,6 +35,7 @@ from assent._device.channels.checks import (
 from assent._device.checklist import Check, open_checks
 from assent._device.client_store_checks import client_store_problems
 from assent._device.monitoring.readings import stopped_parts
+from assent._device.policies.checks import policy_problems
 from assent._device.policies.profile_files import wall_ms
 from assent._device.policies.upgrade import report_upgrade
 from assent._device.policies.vacancies import vacancies_in
@@ -231,6 +232,7 @@ def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Prob
         yield from oracle_problems(status, progress)
     if status.channels:
         yield from channel_problems(member.health for member in status.channels if member.health)
+    yield from policy_problems(node, status)
     yield from _check_backups(node.datadir, status)
     if status.wallets and not config.coordinators:
         yield from _check_separate_machines(node, status.wallets[0].name)

@@ -1,7 +1,7 @@
 """Find out, from a running node's own view, which losses its wallets would not survive.
 
 A node hears only the digests of its peers' policies. A peer's policy therefore counts as known only if this node's
-own policy or a ready one, adapted to that peer, has exactly the digest of the peer's last heartbeat.
+own policy or a ready one, adapted to that peer or rebuilt from its note, has exactly the digest that it reported.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from assent._device.policies.noted import notes_in
 from assent._device.policies.policies import active_texts, policy_for
 from assent._device.policies.profile_files import profile_of
 from assent._device.policies.ready import built_in_policy_texts
@@ -19,7 +20,9 @@ from cluster.admin.status_replies import NodeStatus
 from cluster.errors import ClusterError
 from cluster.features.pairing.protocol.set_ups import every_ready_text, ready_policy
 from cluster.features.pairing.protocol.tiers import tiers_in, with_tiers
+from cluster.features.pairing.ready_policies import rebuilt
 from cluster.protocol.members.copies import newest_roster, open_backup
+from cluster.protocol.messages.device_notes import DeviceNote
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.roster.roster import NodeEntry, Roster
 from cluster.protocol.wallets.parties import membership_of
@@ -53,21 +56,36 @@ class WalletView:
     membership: Membership
 
 
-def wallet_views(node: Node, status: NodeStatus) -> Iterator[WalletView]:
-    """Yield each complete wallet for which the running `node` has a policy. `status` is the node's status."""
+def wallet_views(node: Node, status: NodeStatus, *, with_unheard: bool = True) -> Iterator[WalletView]:
+    """Yield each complete wallet for which the running `node` has a policy. `status` is the node's status.
+
+    `with_unheard`, a peer that has sent no heartbeat has the policy in its note, which may be outdated.
+    """
     for wallet in status.wallets:
         if wallet.stage != Stage.COMPLETE or policy_for(wallet.name, status.policies) is None:
             continue
-        backup, held = open_backup(node.backup(wallet.name).file.encode())
+        backup, held = open_backup(file := node.backup(wallet.name).file.encode())
         roster, own = newest_roster(backup), profile_of(active_texts(node.datadir, wallet.name), "the policy")
         digests = {peer.name: (peer.policies or {}).get(wallet.name, "") for peer in status.heads.peers}
-        known = {
-            entry.name: recognise(digests.get(entry.name, ""), entry, roster, own) for entry in roster.nodes
-        }
+        known, notes = {}, notes_in(file, roster)
+        for entry in roster.nodes:
+            digest, noted = (
+                digests.get(entry.name, ""),
+                _noted(notes.get(entry.identity), held.wallet_id, roster),
+            )
+            is_current = noted is not None and (noted.digest.hex() == digest or (with_unheard and not digest))
+            known[entry.name] = noted if is_current else recognise(digest, entry, roster, own)
         profiles = {name: profile for name, profile in known.items() if profile is not None} | {
             status.name: own
         }
         yield WalletView(wallet.name, own, roster, membership_of(roster, held.charter, profiles))
+
+
+def _noted(note: DeviceNote | None, wallet_id: bytes, roster: Roster) -> Profile | None:
+    if note is None or wallet_id in dict(note.own_policies):
+        return None
+    ready = rebuilt(note, roster, built_in_policy_texts())
+    return None if ready is None else ready.profile
 
 
 def recognise(digest: str, peer: NodeEntry, roster: Roster, own: Profile) -> Profile | None:

@@ -39,6 +39,8 @@ class ProblemCode(StrEnum):
     SINGLE_LOSS = "single-loss"
     NO_RESCUE = "no-rescue"
     COPIED_RULES_DIFFER = "copied-rules-differ"
+    POLICIES_DIFFER = "policies-differ"
+    POLICY_OUTDATED = "policy-outdated"
     VACANT_ROLE = "vacant-role"
     ONE_MACHINE = "one-machine"
     CHAIN_UNREACHABLE = "chain-away"

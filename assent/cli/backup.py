@@ -11,6 +11,7 @@ from msgspec.structs import asdict
 
 from assent._client.backups.backups import export_backup, report_shares, verify_copy, verify_written
 from assent._client.backups.sheet import write_sheet
+from assent._device.policies.noted import unprintable_policies
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level
@@ -19,12 +20,17 @@ from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
 from cluster.protocol.members.copies import open_backup
 from cluster.protocol.wallets.backup import Sharing
+from cluster.protocol.wallets.backup_channels import rules_in
 from cluster.protocol.wallets.backup_paper import qr_parts, qr_png, qr_text
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["backup"]
 
+_NOT_ON_PAPER = (
+    "Paper restores only a ready policy, and so not that of {names}. Also keep the file from "
+    "`assent backup show --out FILE` on that node."
+)
 _PRINT_IT = (
     "print {sheet} from a browser, and keep a copy with every seed phrase, if possible with these files on a stick. "
     "Then scan the printout into a text file, and verify that with `assent backup check FILE`"
@@ -82,7 +88,7 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool, sheet: P
     datadir = call.locate()
     exported = export_backup(datadir, wallet)
     copy, opened = open_backup(exported.content)
-    parts = qr_parts(copy) if qr else ()
+    parts = qr_parts(copy, rules_in(exported.content).notes) if qr else ()
     files = [] if sheet is None else list(map(str, write_sheet(datadir, exported.content, sheet)))
     if sheet is not None:
         call.output.talk(f"wallet {exported.name}: {_PRINT_IT.format(sheet=sheet)}")
@@ -91,6 +97,8 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool, sheet: P
     if out is not None or sheet is None:
         call.output.talk(f"wallet {exported.name}: {_next_step(datadir, out, exported.content, opened)}")
     report_shares(exported.name, copy.sharing, call.output.report)
+    if (qr or sheet) and (names := unprintable_policies(exported.content)):
+        call.output.talk(_NOT_ON_PAPER.format(names=", ".join(names)), Level.WARNING)
     _say_if_client(call, datadir)
     if is_channel_wallet(opened.charter) and (qr or sheet or read_config(datadir).role != "node"):
         call.output.talk("Only the backup file from a member recovers the coins in channels; keep that too.")

@@ -36,6 +36,7 @@ _ROUTINE = {
     "clock",
     "boot",
     "kept-reply",
+    "device-note",
     "channel-entry",
     "channel-state",
     "channel-htlcs",
@@ -62,6 +63,7 @@ _SENTENCES = {
     "suspended": "a member was suspended",
     "resumed": "a member's suspension ended",
     "settings-kept": "the suspensions and settings were sealed for the backups",
+    "policy-missed": "a peer showed a later policy of this node than its backup had",
     "complaint": "a peer sent an invalid message",
     **dict.fromkeys(("policy", "policy-lists"), "a new policy is active"),
 }

@@ -54,7 +54,7 @@ class _Sources:
 
 @dataclass(frozen=True, slots=True)
 class _TerminalPrompts:
-    """The user's inputs to a recovery: the seed phrase, confirmation of the roster, and a new passphrase.
+    """The user's inputs to a recovery: the seed phrase, two confirmations, and a new passphrase.
 
     Each comes from a command-line option if one was given, and otherwise from a prompt.
     """
@@ -62,6 +62,7 @@ class _TerminalPrompts:
     call: Call
     words_file: Path | None
     yes: bool
+    restore_policy: bool
 
     def seed(self) -> Seed:
         return read_words(self.words_file)
@@ -72,6 +73,15 @@ class _TerminalPrompts:
         self.call.output.talk("Compare this roster fingerprint with another party's (`assent roster show`):")
         self.call.output.talk(words_table(fingerprint))
         return confirmed_by_user("Is the fingerprint the same? Type yes")
+
+    def restores_policy(self) -> bool:
+        if self.restore_policy or self.yes or not sys.stdin.isatty():
+            return self.restore_policy
+        self.call.output.talk(
+            "It applies as soon as the node starts. Answer no if it is outdated, or if you must first repeat a "
+            "freeze or a suspension."
+        )
+        return click.confirm("Restore this policy?", default=True, err=True)
 
     def new_passphrase(self) -> bytes:
         return self.call.new_passphrase()
@@ -185,6 +195,14 @@ class _TerminalPrompts:
         "have already done so."
     ),
 )
+@click.option(
+    "--restore-policy",
+    is_flag=True,
+    help=(
+        "Set the policy that this node had, without asking. Otherwise it is set only if you agree at a terminal, and "
+        "never with --yes. For --backup only."
+    ),
+)
 @kdf_memory_option
 def recover(
     call: Call,
@@ -196,6 +214,7 @@ def recover(
     epoch: int | None,
     words_file: Path | None,
     yes: bool,
+    restore_policy: bool,
     kdf_memory: int | None,
     **sources: Any,
 ) -> None:
@@ -222,7 +241,7 @@ def recover(
         next_change=next_change,
         epoch=epoch or 0,
     )
-    given, prompts = _Sources(**sources), _TerminalPrompts(call, words_file, yes)
+    given, prompts = _Sources(**sources), _TerminalPrompts(call, words_file, yes, restore_policy)
     if given.bind and role != "coordinator":
         raise _conflict("--bind is only for --role coordinator")
     if role == "node":

@@ -6,8 +6,15 @@ import secrets
 from collections.abc import Mapping
 
 from msgspec import to_builtins
+from msgspec.structs import replace
 
-from assent._device.members.reviewing import check_fingerprint, dropped_client, known_policies, with_newcomers
+from assent._device.members.reviewing import (
+    check_fingerprint,
+    compared_with_notes,
+    dropped_client,
+    known_policies,
+    with_newcomers,
+)
 from assent._device.members.voters import NodeVoter, Voter
 from assent.ui.seats import Facts
 from cluster.admin.member_edits import suspended_by
@@ -77,4 +84,5 @@ def _review(voter: Voter, board: Board, change: Change) -> ChangeReview:
     known, _ = with_newcomers(board, change.body.edits, own)
     votes = {} if is_node else board.votes(change.id)  # a computer's node times the delay itself
     ages_ms = {key: vote.body.age_ms for key, vote in votes.items() if board.roster.node(key)}
-    return review_of(change, board, known, ages_ms, now_ms=now().wall_ms)
+    review = review_of(change, board, known, ages_ms, now_ms=now().wall_ms)
+    return replace(review, nodes=compared_with_notes(voter, board, change.body.edits, review.nodes))

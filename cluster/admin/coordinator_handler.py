@@ -18,6 +18,8 @@ from cluster.coordinator.keygens import Stage
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.copies import with_history
 from cluster.protocol.wallets.backup import backup_of, write_backup
+from cluster.protocol.wallets.backup_channels import Rules
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["CoordinatorHandler"]
 
@@ -80,4 +82,5 @@ class CoordinatorHandler(VerbTable):
         )
         wallets, history = self._coordinator.keygen.wallets.values(), self._coordinator.board.history
         backup = with_history(backup_of(self._roster_exact, wallet, making.exact, acks, wallets), history)
-        return BackupFile(making.charter.name, making.stage, write_backup(backup).decode())
+        rules = Rules(notes=() if is_channel_wallet(making.charter) else self._coordinator.notes.signed)
+        return BackupFile(making.charter.name, making.stage, write_backup(backup, rules=rules).decode())

@@ -32,11 +32,14 @@ from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.backup import backup_of, write_backup
+from cluster.protocol.wallets.backup_channels import NO_RULES, Rules
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.signer.judge.grants import ActiveGrant
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.node.device_notes import OUTDATED_ADVICE, POLICY_OUTDATED
 from cluster.signer.node.freezes import Issued
+from cluster.signer.node.kept_policies import sealed_policies
 from cluster.signer.node.node import MISSING_ADVICE, Node
 from cluster.signer.node.wallet_proposals import WalletProposal
 from cluster.signer.peers.heads import ROLLBACK
@@ -193,6 +196,8 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
             yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
     if node.members.board.history.split is not None:
         yield Alarm("roster-split", name_of(node.me), SPLIT_ADVICE)
+    if node.notes.missed is not None:
+        yield Alarm(POLICY_OUTDATED, name_of(node.me), OUTDATED_ADVICE)
     for code in node.chain.alarms(now.wall_ms):
         yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
     if all(entry.identity in node.members.sync.unable for entry in node.roster.coordinators):
@@ -216,6 +221,13 @@ def sealed_settings(node: Node, plan: WalletProposal) -> bytes:
     return b"" if is_channel_wallet(plan.charter) else node.settings.sealed
 
 
+def rules_of(node: Node, plan: WalletProposal) -> Rules:
+    """Return the node's sealed policies and all notes for a wallet's backup, unless that is a channel wallet."""
+    if is_channel_wallet(plan.charter):
+        return NO_RULES
+    return Rules(sealed_policies(node.vault, node.judge.profiles), node.notes.signed)
+
+
 def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletProposal) -> BackupFile:
     """Return the backup file of a wallet whose key generation has finished."""
     wallets = node.keygen.wallets
@@ -223,7 +235,8 @@ def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletPr
     history = node.members.board.history
     backup = with_history(backup_of(roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history)
     channels = channel_items(node, wallet.wallet_id)
+    swaps = judge.swaps.terms_of(wallet.wallet_id)
     file = write_backup(
-        backup, plan.made_ms, judge.swaps.terms_of(wallet.wallet_id), channels, sealed_settings(node, plan)
+        backup, plan.made_ms, swaps, channels, sealed_settings(node, plan), rules_of(node, plan)
     )
     return BackupFile(plan.charter.name, plan.stage, file.decode())

@@ -24,7 +24,10 @@ class NewcomerShown(Struct, frozen=True):
     known_as: str = ""
 
     def __str__(self) -> str:
-        verdict = self.known_as or "NOT KNOWN here, and may approve anything"
+        verdict = self.known_as or (
+            "NOT KNOWN here, and may approve anything: this device cannot match it with a ready policy that has "
+            "this wallet's amounts and rescue address"
+        )
         return f"the policy of the new node {self.name} has the digest {self.policy[:16]}: it is {verdict}"
 
 

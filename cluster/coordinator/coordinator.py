@@ -41,6 +41,7 @@ from cluster.coordinator.wallet_relay import WalletForwarder
 from cluster.protocol.machine.complaints import Complaints
 from cluster.protocol.machine.lie_watch import LieWatch
 from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.note_sync import NoteSync
 from cluster.protocol.machine.parts import Feature, Guard, Pace, Parts
 from cluster.protocol.machine.restoring import replaying
 from cluster.protocol.machine.scheduler import SIGNING, HandlerScheduler
@@ -157,6 +158,7 @@ class Coordinator:
         self.payees = self.parts.add(PayeeForwarder(roster, self.me, self.presence))
         self.parts.add(self.refusals)
         self.parts.add(self.rejections)
+        self.notes = self.parts.add(NoteSync(roster, lambda node: roster.node(node) is not None))
         self._catch_up = CatchUpHandler(self.presence, self._backlogs(), self._resend)
         self._route()
         self.parts.load_needed()
@@ -403,6 +405,7 @@ class Coordinator:
         self.members.refuse_too_old(header.sender, turn)
         if self.roster.role_of(header.sender) == "node":
             self.rejections.sync.heard(header, turn.now.monotonic_ms)
+            self.notes.heard(header, turn.now.monotonic_ms)
 
     def _receive_leaving(self, message: Message, turn: Turn) -> None:
         """Exchange links and statements with a removed node that a resharing still needs, and ignore all else."""

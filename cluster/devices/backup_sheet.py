@@ -9,6 +9,7 @@ from html import escape
 from cluster.errors import StateError
 from cluster.protocol.members.copies import history_of, open_backup, sharing_in
 from cluster.protocol.wallets.backup import Backup, Sharing, made_ms_in
+from cluster.protocol.wallets.backup_channels import rules_in
 from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
@@ -115,7 +116,8 @@ Keep the seed phrases until all coins have arrived.
 def sheet_html(backup_file: bytes, script_sha256: str) -> str:
     """Return the sheet for a backup file. Raise BackupError if that is invalid."""
     backup, wallet = open_backup(backup_file)
-    shares, codes = sharing_in(history_of(backup), wallet.first_charter), qr_parts(backup)
+    shares = sharing_in(history_of(backup), wallet.first_charter)
+    codes = qr_parts(backup, rules_in(backup_file).notes)
     name, epoch = wallet.charter.name, _epoch(backup, shares)
     warnings = (f'<p class="warning">{escape(text)}</p>' for text in _warnings(wallet, shares))
     return _PAGE.format(

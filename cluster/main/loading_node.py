@@ -29,6 +29,13 @@ def policy_judge(roster: Roster, me: bytes, chain: RecordLog) -> PolicyJudge:
     return PolicyJudge(roster, me, profile_of_texts, chain)
 
 
+def always_asking_judge(roster: Roster, me: bytes, chain: RecordLog) -> PolicyJudge:
+    """Return the evaluator of a node with `always_ask`."""
+    from cluster.signer.judge.always_asking import AlwaysAskingJudge
+
+    return AlwaysAskingJudge(roster, me, profile_of_texts, chain)
+
+
 def anchor_of(party: Party, keys: Keys) -> Anchor | None:
     """Open the rollback-detection (anchor) file, if configured. Raise ConfigError if the file is something else."""
     if not party.config.anchor:

@@ -18,9 +18,9 @@ from cluster.errors import StateError
 from cluster.features.channels.process.member_watch import MemberWatch
 from cluster.io.storage.archive import Archive
 from cluster.io.transport import BothLinks, NodeEndpoint, NodeLinks
-from cluster.main.loading_node import anchor_of, node_of, policy_judge
+from cluster.main.loading_node import always_asking_judge, anchor_of, node_of, policy_judge
 from cluster.main.node_watches import FollowWhenAsked, carrier_watch, link_watch, polling_watches
-from cluster.process.backup_files import refresh_backups
+from cluster.process.backup_files import CHANGES_BACKUPS, refresh_backups
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
 from cluster.process.config import Config
 from cluster.process.driver import Driver
@@ -44,6 +44,7 @@ from cluster.process.serving import (
 )
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Step
+from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import Roster
@@ -189,13 +190,15 @@ class _NodeProcess:
 
     def _node(self, archive: Archive) -> Node:
         party = self._party
-        judge = self._judge_of(party.need_roster(), party.part.identity, archive)
+        judge_of = always_asking_judge if party.config.always_ask else self._judge_of
+        judge = judge_of(party.need_roster(), party.part.identity, archive)
         node = node_of(
             party, self._keys, judge, self._rescuers, self._anchor, archive, guard=self.imports.guarded
         )
         if self._previous is not None:
             node.take_over(self._previous)
         self._previous = node
+        node.notes.device = Device.ASKING if party.config.always_ask else Device.COMPUTER
         set_quota(node.signing.tickets, party)
         return node
 
@@ -206,10 +209,7 @@ class _NodeProcess:
 
         def on_committed(records: Sequence[Record]) -> None:
             self._reports.record(records)
-            if any(
-                record.kind in {"wallet-complete", "roster-link", "channel-notes", "settings-kept"}
-                for record in records
-            ):
+            if any(record.kind in CHANGES_BACKUPS for record in records):
                 refresh()
 
         return CommitPipeline(self._party.store, on_committed, mirror, anchor_updater(self._anchor, node))

@@ -3,7 +3,7 @@
 A backup is first written before any member has acknowledged it, so it must be written again when all have.
 It is also written again after each change of members or shares, and when that change is final. A node that joined
 later gets its first file here. That of a channel wallet is also written again when its channels change, and
-that of any other when the node's suspensions or kept settings do.
+that of any other when the node's policies, suspensions or kept settings do, or a peer's note.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from cluster.admin.node_facts import backup_file_of, channel_items, sealed_settings
+from cluster.admin.node_facts import backup_file_of, channel_items, rules_of, sealed_settings
 from cluster.errors import ConfigError, StateError
 from cluster.io.storage.files import move, read_file, write_private
 from cluster.process.party import Party
@@ -29,13 +29,26 @@ from cluster.protocol.wallets.backup import (
     made_ms_in,
     write_backup,
 )
-from cluster.protocol.wallets.backup_channels import channels_in, settings_in
+from cluster.protocol.wallets.backup_channels import channels_in, rules_in, settings_in
 from cluster.protocol.wallets.backup_swaps import swaps_in
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
 from cluster.signer.node.wallet_proposals import WalletProposal
 
-__all__ = ["refresh_backups"]
+__all__ = ["CHANGES_BACKUPS", "refresh_backups"]
+
+CHANGES_BACKUPS = frozenset(
+    {
+        "wallet-complete",
+        "roster-link",
+        "channel-notes",
+        "settings-kept",
+        "policy",
+        "policy-lists",
+        "device-note",
+    }
+)
+"""The kinds of record after which a backup file may be outdated."""
 
 
 def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[str, str], None]) -> None:
@@ -71,26 +84,35 @@ def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletPro
     channels = channel_items(node, wallet.wallet_id)
     is_own = old is not None and old.recovery_data == own.recovery_data
     has_old_channels = is_own and channels_in(stored) != (channels, 0)
-    has_old_items = has_old_channels or (is_own and settings_in(stored) != sealed_settings(node, plan))
-    if old is not None and not has_old_items and not _is_outdated(old, own, history, thresholds):
+    settings, rules, old_rules = sealed_settings(node, plan), rules_of(node, plan), rules_in(stored)
+    has_old_settings = is_own and (settings_in(stored), old_rules.policies) != (settings, rules.policies)
+    has_old_items = has_old_channels or has_old_settings
+    has_old_notes = is_own and old_rules.notes != rules.notes
+    is_worth_a_copy = old is None or has_old_items or _is_outdated(old, own, history, thresholds)
+    if not is_worth_a_copy and not has_old_notes:
         return ""
     content = backup_file_of(node, judge, party.roster_exact, plan).file.encode()
     if old is not None and (joint := _joint_history(own, old)):
         merged = with_history(own, joint)
-        if not has_old_items and not _is_outdated(old, merged, joint, thresholds):
+        is_worth_a_copy = is_worth_a_copy and (has_old_items or _is_outdated(old, merged, joint, thresholds))
+        if not is_worth_a_copy and not has_old_notes:
             return ""
-        content = write_backup(
-            merged, made_ms_in(content), swaps_in(content)[0], channels, settings_in(content)
-        )
+        content = write_backup(merged, made_ms_in(content), swaps_in(content)[0], channels, settings, rules)
     elif old is not None and old.links:
         # The new file lacks its links, and they may be the only way to some shares.
         write_private(file.with_name(f"{file.name}.{digest(stored).hex()[:8]}.old"), stored)
     backup, _ = open_backup(content)  # a recovery must accept it
     _write_and_read_back(file, content)
+    if not is_worth_a_copy:  # the peer whose note has changed asks its own owner for a copy
+        return ""
     has_new_shares = old is not None and old.sharing != backup.sharing
-    if has_old_channels or (has_old_items and not has_new_shares):
-        what = "the wallet's present channels" if has_old_channels else "the present suspensions and settings"
-        return f"the backup {file} now has {what}; copy it off this device again"
+    if has_old_channels or (has_old_settings and not has_new_shares):
+        what = "wallet's present channels" if has_old_channels else "present policy, suspensions and settings"
+        return f"the backup {file} now has the {what}; copy it off this device again"
+    return _news_of_shares(file, backup)
+
+
+def _news_of_shares(file: Path, backup: Backup) -> str:
     if backup.sharing:
         state = "final" if backup.sharing.final else "not final yet"
         return (

@@ -43,10 +43,11 @@ _KEYS = (
     *("version", "role", "name", "network", "allow_mainnet", "bind"),
     *("state_store", "anchor", "chain", "coordinators", "open_requests", "door", "tell", "socks"),
     *("oracle", "oracle_from", "oracles", "lightning_listen", "member_listen", "keep_channel_history"),
+    "always_ask",
 )
 
 _OWNERS = {
-    **dict.fromkeys(("state_store", "oracle", "oracle_from", "member_listen"), "node"),
+    **dict.fromkeys(("state_store", "oracle", "oracle_from", "member_listen", "always_ask"), "node"),
     **dict.fromkeys(("door", "tell", "oracles", "lightning_listen"), "coordinator"),
 }
 """The keys that only one role may have."""
@@ -89,6 +90,7 @@ class Config:
         lightning_listen: the address (`ADDRESS:PORT`) at which the host of a channel wallet accepts peers, or "".
         member_listen: the endpoint at which the other members of a node's channel wallets reach it, or "".
         keep_channel_history_ms: the age at which unneeded records about channels are deleted, or 0 for never.
+        always_ask: True if a node asks its owner even where its policy would approve, as a phone does.
     """
 
     role: str
@@ -110,6 +112,7 @@ class Config:
     lightning_listen: str = ""
     member_listen: str = ""
     keep_channel_history_ms: int = 0
+    always_ask: bool = False
 
     @property
     def is_client_or_viewer(self) -> bool:
@@ -158,10 +161,7 @@ def write_config(config: Config) -> bytes:
         from cluster.process.oracle_config import write_oracle_keys
 
         lines += write_oracle_keys(config.oracle, config.oracle_from, config.oracles)
-    if config.open_requests:
-        lines += [f"open_requests: {config.open_requests}"]
-    if config.keep_channel_history_ms:
-        lines += [f"keep_channel_history: {DURATION.show(config.keep_channel_history_ms)}"]
+    lines += _limits(config)
     if config.socks:
         lines += [
             "# The SOCKS5 proxy for onion services, and for chain backends outside the local network.",
@@ -193,6 +193,15 @@ def write_config(config: Config) -> bytes:
             f'anchor: "{quoted(config.anchor)}"' if config.anchor else "# anchor: /media/key/assent.anchor",
         ]
     return "\n".join([*lines, ""]).encode()
+
+
+def _limits(config: Config) -> list[str]:
+    lines = [f"open_requests: {config.open_requests}"] if config.open_requests else []
+    if config.always_ask:
+        lines += ["# Like a phone, this node approves nothing without its owner.", "always_ask: true"]
+    if config.keep_channel_history_ms:
+        lines += [f"keep_channel_history: {DURATION.show(config.keep_channel_history_ms)}"]
+    return lines
 
 
 def read_config(datadir: DataDir) -> Config:
@@ -257,6 +266,7 @@ def _config(tree: Node) -> Config:
         lightning_listen=_address(fields.get("lightning_listen"), _LISTEN, listen=True),
         member_listen=_endpoint(fields.get("member_listen")),
         keep_channel_history_ms=0 if (keep := fields.get("keep_channel_history")) is None else _keep_ms(keep),
+        always_ask=_flag(fields.get("always_ask")),
     )
     if all(fields.get(key) is None for key in ("oracle", "oracle_from", "oracles")):
         return config
@@ -281,6 +291,14 @@ def _check_places(fields: Fields, role: str) -> None:
                 else ""
             )
             raise ProfileError(tree.line, tree.path, text + keys)
+
+
+def _flag(node: Node | None) -> bool:
+    if node is None:
+        return False
+    if not (isinstance(node, Scalar) and isinstance(node.value, bool)):
+        raise ProfileError(node.line, node.path, "write true or false")
+    return node.value
 
 
 def keep_ms_of(text: str) -> int | None:

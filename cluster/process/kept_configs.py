@@ -1,4 +1,4 @@
-"""Reads those settings of a node's device that a recovery restores. Paths and addresses of the machine are not."""
+"""Reads those settings of a node's device that a recovery restores. Of its paths and addresses, only the gateway's."""
 
 from __future__ import annotations
 
@@ -18,15 +18,12 @@ LOOK_EVERY_S = 1.0
 
 
 def with_kept(config: Config, kept: Config) -> Config:
-    """Return `config` with the chain backends, proxy, oracles, payers, history limit and client's store of `kept`."""
+    """Return `config` with those settings of `kept` that a recovery restores."""
     if config.role == "client":  # without its store, a restored client would pay beside the writer
         config = replace(config, state_store=kept.state_store)
-    door = None
-    if kept.door is not None and kept.door.payers is not None:
-        door = type(kept.door)(payers=kept.door.payers)
-    config = replace(config, keep_channel_history_ms=kept.keep_channel_history_ms)
+    config = replace(config, keep_channel_history_ms=kept.keep_channel_history_ms, always_ask=kept.always_ask)
     oracles = replace(config, oracle=kept.oracle, oracle_from=kept.oracle_from, oracles=kept.oracles)
-    return replace(oracles, chain=kept.chain, socks=kept.socks, door=door)
+    return replace(oracles, chain=kept.chain, socks=kept.socks, door=kept.door)
 
 
 def kept_configs(node: DataDir) -> Configs:

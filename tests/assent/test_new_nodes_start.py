@@ -5,12 +5,14 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 import pytest
+from worlds.controlled import call
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, NodeWorld
 
 from assent._device.members.starting_policies import PolicySource
 from assent._device.policies.ready import built_in_policy_texts
 from assent._device.renewal.renewal import Retirement, retirement_of
+from cluster.admin.requests import GetBackup
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.set_ups import ready_policy
 from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
@@ -47,6 +49,7 @@ def choice_among(world: NodeWorld, peers: list, given: Texts | None = None, own_
     status = SimpleNamespace(heads=SimpleNamespace(peers=peers))
     own = SimpleNamespace(wallet=None, text=own_text or ready(world, "solo", "node0"), base=None)
     node = SimpleNamespace(status=lambda: status, policies=lambda: [own], payee_lists=tuple, changes=list)
+    node.backup = lambda name: call(world, "node0", GetBackup(name))
     board = world.board("node0")
     return PolicySource(node, board).choose("node2", board.history.nodes[world.key("node2")], given)
 

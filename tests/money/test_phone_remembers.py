@@ -53,7 +53,7 @@ def as_phone(home, records=None):
 def test_a_phone_that_is_brought_back_knows_which_addresses_are_used(home):
     home.world.answer("node0", AddressesUsed(home.wallet.wallet_id, 7, 9))
     node, _, world = as_phone(home)
-    _, records = again(seed_of(home), asyncio.run(node.papers()), b"id", bytes(32), "", world)
+    _, records = again(seed_of(home), asyncio.run(node.papers()), b"id", bytes(32), "", world, {})
     assert as_phone(home, records)[0].wallets[0].next_indexes == (7, 9)
 
 

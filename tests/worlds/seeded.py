@@ -125,11 +125,12 @@ class SeededNodeWorld(SeededWorld, NodeWorld):
         return NewNode(entry_of(part), bytes(32), old and old.identity)
 
 
-def recovered(root, role, name, *files, seat="", epoch=0, progress=lambda event: None):
+def recovered(root, role, name, *files, seat="", epoch=0, progress=lambda event: None, with_policy=False):
     options = RecoveryOptions(root=root / "new", network=None, name=name, cost=kdf_cost(19), epoch=epoch)
     prompts = SimpleNamespace(
         seed=lambda: Seed.from_words(" ".join(seed_of(seat or name).words())),
         confirm_roster=lambda words: True,
+        restores_policy=lambda: with_policy,
         new_passphrase=lambda: b"horse",
     )
     if role == "store":

@@ -22,7 +22,14 @@ from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.protocol.members.copies import copied_links, history_of, open_backup, sharing_in, with_history
+from cluster.protocol.members.copies import (
+    copied_links,
+    history_of,
+    newest_roster,
+    open_backup,
+    sharing_in,
+    with_history,
+)
 from cluster.protocol.members.effective import chain_of
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.history import History, acknowledgements_last, id_of
@@ -30,6 +37,7 @@ from cluster.protocol.members.share_chain import ShareChain, is_share_link
 from cluster.protocol.records.journal import WalletCreationTime
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.table import note
+from cluster.protocol.roster.device_notes import Noted, newest_notes
 from cluster.protocol.roster.roster import match_words
 from cluster.protocol.wallets.backup import (
     MAX_FILE_BYTES,
@@ -37,6 +45,7 @@ from cluster.protocol.wallets.backup import (
     BackupError,
     Sharing,
     backup_of,
+    decode_backup,
     made_ms_in,
     write_backup,
 )
@@ -99,15 +108,27 @@ class CopyLacksSettings(Event, frozen=True):
 
     level = Level.WARNING
     file: str
-    is_paper: bool = False
 
     def describe(self) -> str:
         """Return the advice to make the copy again."""
-        if self.is_paper:
-            return "paper restores the shares; only a file (`assent backup show --out`) has this node's settings too"
         return (
             f"{self.file} restores the shares, but not this node's present suspensions, chain backends and payers; "
             "make a new copy on this node with `assent backup show`"
+        )
+
+
+class CopyLacksPolicies(Event, frozen=True):
+    """An intact copy of a backup lacks the present policies of these nodes."""
+
+    level = Level.WARNING
+    file: str
+    nodes: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares, but not the present policy of {', '.join(self.nodes)}; make a new copy "
+            "on a node with `assent backup show`"
         )
 
 
@@ -262,8 +283,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         check_copy(path, copy, original)
         if lacks_channels := not set(channels_in(content)[0]) <= set(channels_in(given)[0]):
             progress(CopyLacksChannels(str(path)))
-        if settings_in(content) not in {b"", settings_in(given)}:
-            progress(CopyLacksSettings(str(path), has_codes(given)))
+        _report_rules(path, given, content, progress)
         report_epoch(path, copy, history_of(original), progress)
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
@@ -280,6 +300,22 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         progress(CopyIncomplete(str(path)))
     words, epoch = match_words("wallet", copy.recovery_data), copy.epoch
     return VerifiedCopy(wallet, name, stage, role == "node", words, epoch, copy.sharing, lacks_channels)
+
+
+def _report_rules(path: Path, given: bytes, present: bytes, progress: Progress) -> None:
+    """Warn if the copy `given` lacks this node's settings, or a note of any node's present policy."""
+    roster = newest_roster(open_backup(present)[0])
+    copied, current = (newest_notes(decode_backup(it).rules.notes, roster) for it in (given, present))
+    if settings_in(present) not in {b"", settings_in(given), *(it.note.settings for it in copied.values())}:
+        progress(CopyLacksSettings(str(path)))
+    if outdated := [it.note.name for key, it in current.items() if not _has_policies(copied.get(key), it)]:
+        progress(CopyLacksPolicies(str(path), tuple(sorted(outdated))))
+
+
+def _has_policies(copied: Noted | None, present: Noted) -> bool:
+    if copied is None:
+        return False
+    return (copied.note.policy, copied.note.own_policies) == (present.note.policy, present.note.own_policies)
 
 
 def verify_written(datadir: DataDir, path: Path, content: bytes, wallet: Wallet) -> bool:

@@ -1,9 +1,10 @@
-"""Which nodes are phones, as far as the gateway on a client's device knows, and advice that suits them."""
+"""Which nodes are phones, as far as the node and the gateway on a client's device know, and advice that suits them."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from assent._client.backups.noted import noted_phones
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 
@@ -11,12 +12,13 @@ __all__ = ["by_device", "has_gateway", "known_phones"]
 
 
 def known_phones(client: DataDir) -> list[str]:
-    """Return the names of the phones that have stored a backup here, which each does when it joins."""
+    """Return the names of the phones, by their notes or by the backup that each stores here when it joins."""
     from cluster.features.phone.gateway.phone_backups import PhoneBackups
 
     # The coordinator is beside the first device's client, and inside a client that replaced both.
     devices = (DataDir(client.root.parent, client.network), client)
-    return [name for device in devices for name in PhoneBackups(device.beside("coordinator").path).names()]
+    stored = (name for device in devices for name in PhoneBackups(device.beside("coordinator").path).names())
+    return list(dict.fromkeys((*stored, *(name for device in devices for name in noted_phones(device)))))
 
 
 def has_gateway(datadir: DataDir) -> bool:

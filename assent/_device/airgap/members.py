@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from assent._device.airgap.signer import AirGappedSigner
+from assent._device.policies.ready import built_in_policy_texts
 from assent.events import Progress
 from cluster.admin.end_words import members_at_air_gapped
 from cluster.admin.member_checks import member_named
@@ -14,6 +15,7 @@ from cluster.admin.member_verbs import members_at
 from cluster.errors import StateError, UsageError
 from cluster.features.airgap.device.members import answer_without_bundle, without_bundle
 from cluster.features.airgap.device.owner import Owner
+from cluster.features.pairing.newcomer_policies import compared_at
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.board import Change
 from cluster.signer.node.owner_commands import EpochAcknowledged, NothingToAnswer, Suspend
@@ -31,7 +33,8 @@ def reviewed(signer: AirGappedSigner, change: Change, now: Now) -> tuple[MemberC
     node, judge = signer.premises.node, signer.premises.judge
     board, ages_ms = node.members.board, node.members.reported_ages_ms(change)
     shown = next(item for item in members_here(signer, now).changes if item.id == change.id.hex())
-    return shown, review_of(change, board, own_policies(board, judge), ages_ms, now_ms=now.wall_ms)
+    review = review_of(change, board, own_policies(board, judge), ages_ms, now_ms=now.wall_ms)
+    return shown, compared_at(node, review, change.body.edits, built_in_policy_texts())
 
 
 def answer_changes(signer: AirGappedSigner, owner: Owner, progress: Progress) -> MembersShown:

@@ -186,7 +186,7 @@ def _own_place(voter: Voter, cluster: Cluster, node: NodeEntry, coordinator: byt
 
 def _source(voter: Voter, board: Board, options: NodeOptions) -> PolicySource:
     node = voter.node if isinstance(voter, NodeVoter) else None
-    return PolicySource(node, board, is_air_gapped=options.is_air_gapped)
+    return PolicySource(node, board, is_air_gapped=options.is_air_gapped, is_computer=options.has_client)
 
 
 def _node_seat(predecessor: NodeEntry, name: str) -> Seat:

@@ -10,9 +10,13 @@ from itertools import product
 
 from msgspec import Struct
 
+from assent._client.backups.noted import noted_phones
 from assent._client.keeping import uses_store
 from assent._device.losses import recognise, wallet_views
+from assent._device.members.starting_policies import own_policies, profile_in
 from assent._device.members.voters import NodeVoter, Voter
+from assent._device.policies.noted import notes_of_node
+from assent._device.policies.ready import built_in_policy_texts
 from assent._device.renewal.client_plan import read_plan
 from assent.node import Node
 from cluster.admin.member_checks import member_named
@@ -21,7 +25,8 @@ from cluster.admin.member_replies import MemberShown, MembersShown
 from cluster.admin.node_changes import node_change
 from cluster.admin.resharing_replies import NodeChange
 from cluster.admin.status_replies import Heads
-from cluster.errors import Refused, StateError
+from cluster.errors import ClusterError, Refused, StateError
+from cluster.features.pairing.newcomer_policies import Knowledge, with_compared_policies
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.process.device_connection import now
 from cluster.process.party import own_identity_beside
@@ -31,6 +36,7 @@ from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.holders import epoch_after, targets_of
 from cluster.protocol.members.statements import Edits, NodeEdits
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import digest
 from cluster.signer.node.member_rules import is_minor
 
@@ -39,6 +45,7 @@ __all__ = [
     "absent_nodes",
     "await_starting_nodes",
     "check_fingerprint",
+    "compared_with_notes",
     "dropped_client",
     "known_policies",
     "own_fingerprint",
@@ -88,7 +95,7 @@ def review(voter: Voter, edits: Edits) -> Review:
         tuple(lines(edits, board)),
         effects(board, edits, known, now_ms=now_ms),
         tuple(same),
-        node_change(board, edits, known, named, suspended),
+        compared_with_notes(voter, board, edits, node_change(board, edits, known, named, suspended)),
         dropped_client(voter, board, edits),
         restored_holders(voter.node.status().heads, board, edits) if isinstance(voter, NodeVoter) else (),
     )
@@ -102,6 +109,21 @@ def restored_holders(heads: Heads, board: Board, edits: Edits) -> tuple[str, ...
     holders = {key for _, after in targets_of(board, edits) for key in after.holders}
     present = board.history.current.nodes.present
     return tuple(node.name for key, node in present.items() if key in holders and node.name in restored)
+
+
+def compared_with_notes(
+    voter: Voter, board: Board, edits: Edits, change: NodeChange | None
+) -> NodeChange | None:
+    """Return a change of nodes with each newcomer's policy compared with the notes that the voter's node holds."""
+    if not isinstance(voter, NodeVoter) or not edits.nodes:
+        return change
+    own = None
+    with suppress(ClusterError):  # the notes are compared all the same, and nothing may hold up a replacement
+        own = next(
+            (profile_in(it) for it in own_policies(voter.node, board) if it.wallet_id == NO_WALLET), None
+        )
+    known = Knowledge(own, notes_of_node(voter.node, board), built_in_policy_texts())
+    return with_compared_policies(change, edits, board, known)
 
 
 def dropped_client(voter: Voter, board: Board, edits: Edits) -> str:
@@ -140,7 +162,8 @@ def known_policies(node: Node) -> KnownPolicies:
     """Return a running node's own policies, and those of its peers that it recognises."""
     return {
         view.name: {signer.name: signer.profile for signer in view.membership.nodes if signer.profile}
-        for view in wallet_views(node, node.status())
+        # An outdated note must not prove that a change is harmful, since that refuses it.
+        for view in wallet_views(node, node.status(), with_unheard=False)
     }
 
 
@@ -176,10 +199,11 @@ def await_starting_nodes(voter: Voter, absent: Collection[str], on_wait: Callabl
 
 
 def phones_of(voter: Voter) -> Collection[str]:
-    """Return the members that are known to be phones. Only the device with their gateway can tell."""
+    """Return the members that are known to be phones, by their notes or by the gateway on this device."""
     if not isinstance(voter, NodeVoter):
         return ()
-    return PhoneBackups(voter.node.datadir.beside("coordinator").path).tickets().keys()
+    datadir = voter.node.datadir
+    return {*PhoneBackups(datadir.beside("coordinator").path).tickets(), *noted_phones(datadir)}
 
 
 def check_fingerprint(board: Board, proposal_id: bytes, typed: Mapping[int, str]) -> None:

@@ -2,7 +2,8 @@
 
 A node hears only the digests of its peers' policies, so a predecessor's is known only if some text at hand has that
 digest: a ready policy, one of this node's, one from a policy change that this node has heard, or a channel wallet's
-first policy made from one of those.
+first policy made from one of those. The predecessor may be a thief's, so its ready policy passes to its successor
+only if it is no looser than the notes of the nodes that stay.
 """
 
 from __future__ import annotations
@@ -16,7 +17,9 @@ from itertools import product
 
 from msgspec.structs import replace
 
+from assent._device.members.noted_set_up import NotedSetUp
 from assent._device.policies.differences import difference_lines
+from assent._device.policies.noted import notes_of_node
 from assent._device.policies.profile_files import profile_of
 from assent._device.policies.ready import built_in_policy_texts, has_new_keys
 from assent.node import Node
@@ -26,9 +29,11 @@ from cluster.features.channels.signer.policy import first_channel_texts
 from cluster.features.pairing.protocol.admission.policies import Policies, StartingPolicy
 from cluster.features.pairing.protocol.set_ups import SPARE, as_before, every_ready_text, ready_policy
 from cluster.features.pairing.protocol.tiers import TIERS, Tiers, tiers_in, with_tiers
+from cluster.features.pairing.ready_policies import with_payees
 from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.board import Board
+from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -43,17 +48,25 @@ _ByWallet = dict[bytes, StartingPolicy]
 
 _FOR_NEWCOMERS = {
     "solo": "solo",
-    SPARE: "solo",
     TIERS: TIERS,
     "couple": "couple-spare",
     "couple-spare": "couple-spare",
     "company": "company",
 }
-"""The ready policy of a further node, by the ready policy of its inviter."""
+"""The ready policy of a further node, by the ready policy of its inviter. A spare's does not show the set-up."""
 
 _NOT_HEARD = (
     "the old {name} has not reported its policy since this node started, so its successor gets the one that the "
     "set-up has for it; if you made the policy of {name} stricter, stop here and give that with --policy FILE"
+)
+
+_NOT_PASSED_ON = (
+    "the successor does NOT get the policy that the old {name} reported, because that {departure}"
+)
+
+_STOPS_ASKING = (
+    "the old {name} asked its owner before every payment, and a computer signs what its policy approves WITHOUT "
+    "asking; to keep that, put `always_ask: true` in the successor's config.yaml before its share arrives"
 )
 
 
@@ -105,28 +118,48 @@ def policy_lines(policies: Policies, wallets: Mapping[bytes, str]) -> Iterator[s
 class PolicySource:
     """The policies that an inviter knows. `node` is its running node, or None on an approver's device."""
 
-    def __init__(self, node: Node | None, board: Board, *, is_air_gapped: bool = False) -> None:
-        self._is_air_gapped = is_air_gapped
+    def __init__(
+        self, node: Node | None, board: Board, *, is_air_gapped: bool = False, is_computer: bool = False
+    ) -> None:
+        self._is_air_gapped, self._is_computer = is_air_gapped, is_computer
         self._node, self._board, self._network = node, board, board.roster.network
         self._channel_wallets = {c.wallet_id: c for c in board.current_charters() if is_channel_wallet(c)}
         own = () if node is None else own_policies(node, board)
         self._own = tuple(policy for policy in own if policy.wallet_id not in self._channel_wallets)
         self._own_for_channels = tuple(policy for policy in own if policy.wallet_id in self._channel_wallets)
         self._me = board.roster.name_of(board.me)
+        self._notes = {} if node is None else notes_of_node(node, board)
+        self._set_up = NotedSetUp(board, next(map(profile_in, self._own), None), self._notes)
 
     def choose(self, name: str, predecessor: NodeEntry | None, given: Texts | None = None) -> Choice:
         """Return the policies of the new node `name`. Raise UsageError if none is known or `given`.
 
         The default policy is an ordinary wallet's, and `given` replaces only that.
         """
+        choice = self._choose(name, predecessor, given)
+        old = predecessor and self._notes.get(predecessor.identity)
+        if old and self._is_computer and old.device in {Device.PHONE, Device.ASKING}:
+            return Choice(
+                choice.policies, choice.origin, (*choice.warnings, _STOPS_ASKING.format(name=old.name))
+            )
+        return choice
+
+    def _choose(self, name: str, predecessor: NodeEntry | None, given: Texts | None) -> Choice:
         known, unknown = self._of_peer(predecessor) if predecessor else ({}, [])
         default, kept = _most_common(self._ordinary(known)), known
+        looser = self._set_up.looser(profile_in(default), predecessor) if predecessor and default else []
         if given is not None:
             file = starting_policy(given, self._network)
             choice, kept = (
                 Choice((file,), "the policy from --policy"),
                 self._kept_beside(file, known, default),
             )
+        elif predecessor is not None and looser:
+            choice = self._for_newcomer(name, predecessor)
+            others = {key: policy for key, policy in known.items() if policy != default}
+            warnings = [_NOT_PASSED_ON.format(name=predecessor.name, departure=text) for text in looser]
+            policies = _merged(choice.policies, self._for_channels(predecessor) | others)
+            return Choice(policies, choice.origin, tuple(warnings))
         elif predecessor is not None and default is not None and self._are_for_channels(unknown):
             return self._inherited(predecessor, default, known, unknown)
         elif predecessor is not None and (is_spare := self._is_unheard_spare(predecessor)) is not None:
@@ -197,9 +230,16 @@ class PolicySource:
         }
 
     def _digests_of(self, peer: NodeEntry) -> Mapping[str, str]:
-        """Return the digests of a peer's policies by wallet name, if it has reported any since this node started."""
+        """Return the digests of a peer's policies by wallet name, from its last heartbeat or else from its note."""
         peers = () if self._node is None else self._node.status().heads.peers
-        return next((shown.policies or {} for shown in peers if shown.name == peer.name), {})
+        heard = next((shown.policies or {} for shown in peers if shown.name == peer.name), {})
+        note = self._notes.get(peer.identity)
+        if heard or note is None or note.policy is None:
+            return heard
+        own = dict(note.own_policies)
+        return {
+            c.name: own.get(c.wallet_id, note.policy.digest).hex() for c in self._board.current_charters()
+        }
 
     def _is_unheard_spare(self, peer: NodeEntry) -> bool | None:
         """Return whether a peer that has reported no policy is a ready set-up's spare, or None if nothing shows it.
@@ -258,7 +298,8 @@ class PolicySource:
         own = (
             _texts(policy, name) for policy in self._own + self._own_for_channels for name in ("", peer.name)
         )
-        for texts in dict.fromkeys((*ready, *own, *self._heard(peer.name))):
+        noted = (Texts(it.text) for it in [self._set_up.ready.get(peer.identity)] if it is not None)
+        for texts in dict.fromkeys((*ready, *own, *self._heard(peer.name), *noted)):
             with suppress(ValueError, ClusterError):
                 yield starting_policy(texts, self._network)
 
@@ -296,19 +337,27 @@ class PolicySource:
             kind = "couple"
         # Until this node has upgraded its policy, an air-gapped signer may be unable to read today's.
         profiles, own = with_tiers(built_in_policy_texts(), self._tiers), profile_in(self._own[0])
-        profiles = profiles if has_new_keys(own) or self._tiers or kind == SPARE else as_before(profiles)
+        others = (it.profile for it in self._set_up.ready.values()) if self._set_up.own_kind == SPARE else ()
+        is_upgraded = any(map(has_new_keys, (own, *others)))
+        profiles = profiles if is_upgraded or self._tiers or kind == SPARE else as_before(profiles)
         text = ready_policy(profiles[kind], name, self._board.roster, self._rescue, self._partners)
+        text = with_payees(
+            text, self._set_up.payees if self._set_up.own_kind == SPARE else None, self._network
+        )
         return Choice((starting_policy(Texts(text), self._network),), f"the ready policy `{kind}`")
 
     @cached_property
     def _own_kind(self) -> str | None:
         """The ready policy for a further node, if this node has a ready one."""
         me = self._board.history.nodes.get(self._board.me)
+        if len(self._own) == 1 and self._set_up.own_kind == SPARE:
+            return self._set_up.kind
         return _FOR_NEWCOMERS.get(self._kind_at(me) or "") if me and len(self._own) == 1 else None
 
     @cached_property
     def _tiers(self) -> Tiers | None:
-        return tiers_in(*map(profile_in, self._own[:1]))
+        own = tiers_in(*map(profile_in, self._own[:1]))
+        return own or (self._set_up.tiers if self._set_up.own_kind == SPARE else None)
 
     @cached_property
     def _rescue(self) -> str:

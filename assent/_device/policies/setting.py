@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from assent._device.policies.channel_rescues import ChannelRescue, RescuePlan, plan_rescues, propose_rescue
+from assent._device.policies.noted import warn_of_departures
 from assent._device.policies.policies import (
     CooldownRestarted,
     PolicyCompared,
@@ -12,6 +13,7 @@ from assent._device.policies.policies import (
     set_at_stopped_node,
     warn_of_pitfalls,
 )
+from assent._device.policies.profile_files import profile_of
 from assent.events import Progress
 from assent.node import Node, Signer
 from cluster.admin.pending import PolicySet
@@ -31,6 +33,8 @@ def set_policy(
     """
     node = Node(datadir)
     warn_of_pitfalls(datadir, texts, progress)
+    if not wallet:
+        warn_of_departures(datadir, profile_of(texts), progress)
     if not node.is_running():
         return set_at_stopped_node(datadir, texts, wallet, unlock, progress), []
     seed = unlock(datadir)

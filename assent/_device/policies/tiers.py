@@ -6,6 +6,7 @@ from pathlib import Path
 
 from msgspec import DecodeError, json
 
+from assent._device.policies.noted import noted_profile
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from cluster.errors import ClusterError, StateError, UsageError
@@ -46,11 +47,11 @@ def check_signer(name: str) -> None:
 
 
 def present_choices(datadir: DataDir | None) -> tuple[Tiers, str]:
-    """Return the tiers and a rescue address of this node's policy, and the defaults for what it lacks."""
+    """Return the tiers and a rescue address of this node's policy or else its note, and the defaults for the rest."""
     try:
         profile = None if datadir is None else profile_of(active_texts(datadir, ""))
-    except ClusterError:  # a recovered node has no policy, and nor has a client
-        profile = None
+    except ClusterError:  # a recovered node may have no policy, and a client has none
+        profile = None if datadir is None else noted_profile(datadir)
     if profile is None:
         return Tiers(), ""
     addresses = (script_to_address(script, profile.network) for script in sorted(profile.rescue_scripts))

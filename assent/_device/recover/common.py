@@ -86,6 +86,9 @@ class Prompts(Protocol):
     def confirm_roster(self, fingerprint: tuple[str, ...]) -> bool:
         """Show the roster's fingerprint, and return True if the user confirms that another device shows the same."""
 
+    def restores_policy(self) -> bool:
+        """Return True if the user wants the policy that was just shown."""
+
     def new_passphrase(self) -> bytes:
         """Return the passphrase for the new data directory."""
 

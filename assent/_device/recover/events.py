@@ -142,7 +142,7 @@ class EpochRestored(Event, frozen=True):
         return (
             f"This node knows the members as of epoch {self.epoch}, and obeys any that were removed later until it "
             "has caught up.\nStart it, and check that `assent roster show` prints the same epoch and fingerprints "
-            "here as on another owner's node,\nbefore you set a policy or end a quarantine."
+            "here as on another owner's node,\nbefore you approve anything or end a quarantine."
         )
 
 
@@ -203,23 +203,20 @@ class OtherWallets(Event, frozen=True):
 
 
 class RestoredFromBackups(Event, frozen=True):
-    """A node got its keys and shares back from wallet backups, but none of its other state."""
+    """A node got its keys and shares back from wallet backups, but not its history."""
 
     level = Level.WARNING
 
     def describe(self) -> str:
-        """Return a message that lists what a backup does not restore, such as the node's policy."""
+        """Return a message that lists what a backup does not restore."""
         return (
             "Restored the node's keys and shares. A backup does not contain the following:\n"
-            "  - the policy: this node refuses everything until you run `assent policy set FILE`. "
-            "A built-in policy lacks your rescue address, payees and partners' names, so prefer what "
-            "`assent policy show` prints on a node with the same rules\n"
             "  - a chain backend of your own that is not listed below: choose it again with `assent chain use`\n"
             "  - past spending: every budget starts exhausted, and refills as its time window passes\n"
             "  - used addresses: without --next-receive and --next-change, the node recognises the first 1,000; "
             "`assent address --used N` extends that later\n"
             "  - earlier requests, approvals and rejections: you will be asked again\n"
-            "  - freezes: if you had frozen a wallet here, run `assent freeze` before `assent policy set`\n"
+            "  - freezes: if you had frozen a wallet here, run `assent freeze` again at once\n"
             "  - the record log: it starts again from zero, which the coordinator can see\n"
             "  - the anchor: the old one does not match the new record log"
         )

@@ -1,4 +1,4 @@
-"""Restore a node from its seed phrase and its wallets' backups. It gets the same shares, but loses its other state."""
+"""Restore a node from its seed phrase and its wallets' backups. It gets its shares and rules, but not its history."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from assent._client.backups.backups import birthdays, report_shares
 from assent._client.backups.swaps import records_of_swaps, swaps_of_file
 from assent._device.anchors import anchor_beside, anchor_command, anchored, new_anchor, report_anchor
 from assent._device.datadir import make_datadir, unused_datadir
+from assent._device.policies.ready import built_in_policy_texts
 from assent._device.recover.common import (
     Prompts,
     Recovered,
@@ -36,10 +37,18 @@ from assent._device.recover.events import (
     OtherWallets,
     RestoredFromBackups,
 )
-from assent._device.recover.settings import configs_in, restored_config, settings_restored
+from assent._device.recover.policies import PolicyOffer
+from assent._device.recover.settings import (
+    asking_as_before,
+    configs_in,
+    restored_config,
+    settings_restored,
+    usable_here,
+)
 from assent._device.recover.sharings import other_sharings
 from assent.events import Progress
 from cluster.devices.taking import Read
+from cluster.features.pairing.restored_policies import note_records, notes_of, restorable
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
@@ -48,8 +57,14 @@ from cluster.protocol.members.history import History
 from cluster.protocol.records.journal import UsedRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note
-from cluster.protocol.wallets.backup import MAX_FILE_BYTES, every_wallet, made_ms_in, write_backup
-from cluster.protocol.wallets.backup_channels import channels_in, settings_in
+from cluster.protocol.wallets.backup import (
+    MAX_FILE_BYTES,
+    decode_backup,
+    every_wallet,
+    made_ms_in,
+    write_backup,
+)
+from cluster.protocol.wallets.backup_channels import NO_RULES, Rules, channels_in, settings_in
 from cluster.protocol.wallets.backup_swaps import swaps_in
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.signer.node.recovering import newest_settings, recovery_records, settings_records
@@ -68,6 +83,7 @@ class RecoveredNode(Recovered, frozen=True):
     wallets: tuple[str, ...]
     budgets: str
     beside: tuple[str, ...]
+    has_policy: bool = False
 
 
 def recover_from_backups(
@@ -91,11 +107,22 @@ def recover_from_backups(
     confirm_roster(prompts, roster)
     records = recovery_records(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)
     records += _wallet_records(options, backup_files, backups, progress)
-    given = (read_user_file(path, max_bytes=MAX_FILE_BYTES) for path in backup_files)
-    settings, sealed = newest_settings(map(settings_in, given), seed.keys(roster.network))
-    records += settings_records(settings, sealed, now_ms())
-    files, kept = _backup_files(backup_files, whole, sealed), configs_in(settings)
-    config = restored_config(config, kept)
+    keys, given = (
+        seed.keys(roster.network),
+        [read_user_file(it, max_bytes=MAX_FILE_BYTES) for it in backup_files],
+    )
+    rules = [decode_backup(file).rules for file in given]
+    notes = notes_of(rules, roster)
+    own = notes[entry.identity].note if entry.identity in notes else None
+    settings, sealed = newest_settings([*map(settings_in, given), own.settings if own else b""], keys)
+    records += [*settings_records(settings, sealed, now_ms()), *note_records(notes.values(), now_ms())]
+    files = _backup_files(given, whole, sealed, Rules(notes=tuple(noted.signed for noted in notes.values())))
+    kept = usable_here(configs_in(settings), progress)
+    config = asking_as_before(restored_config(config, kept), own, progress)
+    names = {wallet.wallet_id: wallet.charter.name for _, wallet in every_wallet(backups)}
+    found = restorable(rules, keys, roster, names, built_in_policy_texts())
+    offer = PolicyOffer(entry, roster, names, {key: noted.note for key, noted in notes.items()}, found)
+    records += offer.decide(prompts.restores_policy, now_ms(), progress)
     passphrase = prompts.new_passphrase()
     companions = recover_companions(
         options, datadir, seed, history, roster, passphrase, backups, kept, progress
@@ -115,12 +142,14 @@ def recover_from_backups(
     _report_next_steps(config, datadir, history.current.number, progress)
     report_incomplete(backups, "node", progress)
     _report_other_wallets(history, entry.identity, backups, progress)
+    offer.report(datadir, progress)
     return RecoveredNode(
         *recovered_fields(config, datadir),
         anchor=config.anchor,
         wallets=tuple(wallet.charter.name for _, wallet in every_wallet(backups)),
         budgets="exhausted",
         beside=companions,
+        has_policy=offer.is_accepted,
     )
 
 
@@ -141,17 +170,19 @@ def _wallet_records(
     return records
 
 
-def _backup_files(paths: Sequence[Path], backups: Sequence[Read], settings: bytes) -> dict[str, bytes]:
+def _backup_files(
+    originals: Sequence[bytes], backups: Sequence[Read], settings: bytes, rules: Rules
+) -> dict[str, bytes]:
     """Return each backup as a file, by wallet name. The node keeps it, and updates it when it is outdated."""
     files = {}
-    for path, (backup, wallet) in zip(paths, backups, strict=True):
-        given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
+    for given, (backup, wallet) in zip(originals, backups, strict=True):
         files[wallet.charter.name] = write_backup(
             backup,
             made_ms_in(given),
             swaps_in(given)[0],
             channels_in(given)[0],
             b"" if is_channel_wallet(wallet.charter) else settings,
+            NO_RULES if is_channel_wallet(wallet.charter) else rules,
         )
     return files
 

@@ -20,7 +20,7 @@ from assent._device.recover.common import (
 )
 from assent._device.recover.companions import recover_companions
 from assent._device.recover.events import EpochRestored, NewWordsNeeded, RestoredFromStore, StoreVerified
-from assent._device.recover.settings import configs_in, restored_config, settings_restored
+from assent._device.recover.settings import configs_in, restored_config, settings_restored, usable_here
 from assent._device.recover.stored_client import finds_log
 from assent._device.state_store import store_error
 from assent.events import Progress
@@ -249,7 +249,7 @@ def _restore(
     anchor_path = _checked_anchor(anchor, seed.keys(roster.network), position.end)
     progress(StoreVerified(position.end.height, part.name, roster.network))
     settings, _ = newest_settings([summary.settings], seed.keys(roster.network))
-    kept = _with_client_store(configs_in(settings), source.location, seed, roster)
+    kept = _with_client_store(usable_here(configs_in(settings), progress), source.location, seed, roster)
     passphrase = prompts.new_passphrase()
     config = Config("node", part.name, roster.network, anchor=anchor_path, state_store=source.location)
     config = restored_config(config, kept)

@@ -2,20 +2,68 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 
-from assent.events import Event, Level
+from assent.events import Event, Level, Progress
 from cluster.admin.dates import local_date
 from cluster.errors import ClusterError, ConfigError, one_line
 from cluster.io.walletdb.backend_config import backend_text
 from cluster.process.config import Config, parse_config
+from cluster.process.gateway_config import GatewayConfig, write_gateway
 from cluster.process.kept_configs import with_kept
 from cluster.process.state_mirror import where_of
+from cluster.protocol.messages.device_notes import Device, DeviceNote
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.node.kept_settings import Settings
 from policy.profile.units import DURATION
 
-__all__ = ["SettingsRestored", "configs_in", "restored_config", "settings_restored"]
+__all__ = [
+    "AsksAsPhone",
+    "GatewayLeftOut",
+    "SettingsRestored",
+    "asking_as_before",
+    "configs_in",
+    "restored_config",
+    "settings_restored",
+    "usable_here",
+]
+
+
+class AsksAsPhone(Event, frozen=True):
+    """A node is restored on a computer. It was a phone, or else no note says what it was."""
+
+    level = Level.WARNING
+    was_phone: bool
+
+    def describe(self) -> str:
+        """Return how the node goes on asking its owner."""
+        if self.was_phone:
+            return (
+                "This node was a phone, which asks before every payment. It goes on asking here "
+                "(`always_ask: true` in config.yaml)."
+            )
+        return (
+            "If this node was a phone, add `always_ask: true` to config.yaml: a phone asks before every payment, and "
+            "a computer does not."
+        )
+
+
+class GatewayLeftOut(Event, frozen=True):
+    """The gateway for phones was not restored, because this machine lacks its TLS `files`. `lines` configure it."""
+
+    level = Level.WARNING
+    files: tuple[str, ...]
+    lines: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return how to get the gateway back."""
+        head = (
+            f"Phones CANNOT CONNECT yet, because this machine lacks {one_line(' and '.join(self.files))}. Put "
+            "that back, and write this into the coordinator's config.yaml:"
+        )
+        return "\n".join((head, *(f"  {line}" for line in self.lines)))
 
 
 class SettingsRestored(Event, frozen=True):
@@ -56,8 +104,8 @@ class SettingsRestored(Event, frozen=True):
             changed = local_date(self.changed_ms, with_zone=True)
             head = f"Restored this device's settings as they were on {changed}:"
         last = (
-            "Later changes are lost. Before you start the node, correct config.yaml; before you set a policy, "
-            "repeat any later `assent member suspend NAME`."
+            "Later changes are lost. Correct config.yaml before you start the node, and then repeat any later "
+            "`assent member suspend NAME` before you approve anything."
         )
         return "\n".join((head, *(f"  - {one_line(row)}" for row in rows), last))
 
@@ -71,6 +119,25 @@ def configs_in(settings: Settings | None) -> dict[str, Config]:
             f"this node's kept settings are from a newer release ({error}); upgrade Assent",
             code="invalid-backup",
         ) from None
+
+
+def usable_here(kept: dict[str, Config], progress: Progress) -> dict[str, Config]:
+    """Return the kept settings without a gateway whose TLS files are gone, which would stop the coordinator."""
+    door = kept["coordinator"].door if "coordinator" in kept else None
+    files = () if door is None else (door.certificate, door.key)
+    missing = tuple(str(file) for file in files if file is not None and not os.access(file, os.R_OK))
+    if door is None or not missing:
+        return kept
+    progress(GatewayLeftOut(missing, tuple(write_gateway(door))))
+    payers_only = None if door.payers is None else GatewayConfig(payers=door.payers)
+    return {**kept, "coordinator": replace(kept["coordinator"], door=payers_only)}
+
+
+def asking_as_before(config: Config, own: DeviceNote | None, progress: Progress) -> Config:
+    """Return a restored node's configuration, with `always_ask` if its note says that it asked for everything."""
+    if own is None or own.device is Device.PHONE:
+        progress(AsksAsPhone(own is not None))
+    return replace(config, always_ask=True) if own and own.device in {Device.PHONE, Device.ASKING} else config
 
 
 def restored_config(config: Config, kept: Mapping[str, Config]) -> Config:
@@ -100,6 +167,10 @@ def _lines(config: Config) -> Iterator[str]:
         yield f"keeps its log in {where_of(config.state_store)}"
     if config.chain:
         yield f"gets the chain from {', '.join(map(backend_text, config.chain))}"
+    if config.door is not None:
+        yield f"lets phones connect at {config.door.where}"
+    if config.always_ask:
+        yield "asks its owner before every payment"
     if config.socks:
         yield f"uses the proxy {config.socks}"
     if config.oracle:

@@ -26,6 +26,7 @@ from cluster.protocol.messages.blocks import (
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.clocks import ClockAsk, ClockRelay, ClockReply
 from cluster.protocol.messages.closing import CloseReceipt, CloseRelay, CloseRequest
+from cluster.protocol.messages.device_notes import DeviceNotes
 from cluster.protocol.messages.drills import (
     DrillFinal,
     DrillNonces,
@@ -206,6 +207,7 @@ class Kind(IntEnum):
     OPEN_LIST = 43
     WALLET_SHOWN = 44
     REJECTIONS = 45
+    DEVICE_NOTES = 46
     POLICY_CHANGE = 50
     POLICY_CONSENT = 51
     POLICY_ENDED = 52
@@ -312,7 +314,7 @@ Body = (
     Hello | StatusQuery | Status | ChannelPayload
     | Instruction | CloseRequest | CloseRelay | CloseReceipt | ActivityQuery | Activity
     | Request | Intent | Propose | Verdict | NonceRequest | Nonces | Order | PartialSignatures | Final
-    | Gone | Busy | Withdraw | PartlySigned | Cosigned
+    | Gone | Busy | Withdraw | PartlySigned | Cosigned | DeviceNotes
     | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
     | KeygenFault | RecoveryAck | KeygenFinal
     | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown | Rejections
@@ -529,6 +531,7 @@ KINDS: dict[Kind, KindRule] = {
     ),
     Kind.PERSON_RECEIPT: _rule(PersonReceipt, 1024, "node", "the approver's reply", "replaces the older one"),
     Kind.REJECTIONS: _rule(Rejections, _LARGE, "node coordinator", "the replies", "another answer"),
+    Kind.DEVICE_NOTES: _rule(DeviceNotes, _LARGE, "node coordinator", "the notes", "another answer"),
     Kind.OPEN_LIST: _rule(OpenList, _MEDIUM, "coordinator", "nothing", "replaces the older one"),
     Kind.WALLET_SHOWN: _rule(WalletShown, 108 * 1024, "coordinator", "the acknowledgements", "is ignored"),
 }

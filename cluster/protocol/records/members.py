@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.protocol.messages.device_notes import SignedNote
 from cluster.protocol.messages.members import Link, Statement
 from cluster.protocol.messages.types import Bytes32, Count, Millis
 from cluster.protocol.records.log import Body
@@ -121,3 +122,15 @@ class SettingsKept(Body, frozen=True):
     """This node's suspensions and its device's settings from now on, sealed by its seed, for a recovery."""
 
     sealed: bytes
+
+
+class NoteKept(Body, frozen=True):
+    """A node's verified note about its device and policy, which replaces any earlier one."""
+
+    note: SignedNote
+
+
+class PolicyMissed(Body, frozen=True):
+    """This restored node got a `note` of its own from a peer, which names a later policy than its backup had."""
+
+    note: SignedNote

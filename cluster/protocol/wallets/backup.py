@@ -73,7 +73,7 @@ def decode_backup(data: bytes) -> Decoded:
         return from_file(data)
     from cluster.protocol.wallets.backup_paper import from_parts  # imported late: a node reads only files
 
-    return Decoded(from_parts(data))
+    return from_parts(data)
 
 
 def read_backup(data: bytes) -> tuple[Backup, Wallet]:

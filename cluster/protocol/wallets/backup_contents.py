@@ -14,6 +14,7 @@ from cluster.protocol.messages.members import MAX_LINKS, Link
 from cluster.protocol.messages.types import MAX_NODES, Count
 from cluster.protocol.roster.public_part import HOST_KEYS
 from cluster.protocol.roster.roster import NameOrNone, NodeEntry, Roster, RosterError, check_roster
+from cluster.protocol.wallets.backup_channels import NO_RULES, Rules
 from cluster.protocol.wallets.backup_codes import BackupError
 from cluster.protocol.wallets.charter import Charter, check_charter
 from cluster.protocol.wallets.scheme import KeygenError
@@ -166,6 +167,7 @@ class Decoded:
 
     backup: Backup
     said: tuple[str, str, str] | None = None
+    rules: Rules = NO_RULES
 
     def validated(self, backup: Backup) -> Wallet:
         """Return the first wallet of `backup`, which is this one, perhaps with `joined`. Raise BackupError."""

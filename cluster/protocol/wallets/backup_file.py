@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.members import Link
-from cluster.protocol.wallets.backup_channels import channel_lines
+from cluster.protocol.wallets.backup_channels import NO_RULES, Rules, channel_lines, rules_in
 from cluster.protocol.wallets.backup_codes import BackupError, checksum
 from cluster.protocol.wallets.backup_contents import VERSION, Backup, Decoded, OtherWallet, Sharing
 from cluster.protocol.wallets.backup_swaps import swap_lines
@@ -66,8 +66,9 @@ def write_backup(
     swaps: Iterable[bytes] = (),
     channels: Iterable[bytes] = (),
     settings: bytes = b"",
+    rules: Rules = NO_RULES,
 ) -> bytes:
-    """Return a backup as a JSON file. It includes the creation time, swaps, channels and sealed settings given."""
+    """Return a backup as a JSON file, with the creation time, swaps, channels, sealed settings and rules given."""
     wallet = backup.read_wallet()
     file = _File(
         format=FORMAT,
@@ -83,7 +84,7 @@ def write_backup(
         checksum=checksum(_encoded(backup)),
         made=datetime.fromtimestamp(made_ms / 1000, UTC).date().isoformat() if made_ms else "",
         swaps=swap_lines(swaps),
-        channels=channel_lines(channels, settings),
+        channels=channel_lines(channels, settings, rules),
         upgrade=RESHARED_VERSION if backup.sharing else 0,
         epoch=backup.epoch,
         shares=backup.sharing,
@@ -171,4 +172,4 @@ def from_file(data: bytes) -> Decoded:
         raise BackupError("this backup is damaged (its version does not fit its links); use another copy")
     if checksum(encoded) != file.checksum:
         raise BackupError("this backup is damaged (checksum mismatch); use another copy")
-    return Decoded(backup, (file.wallet, file.network, file.descriptor))
+    return Decoded(backup, (file.wallet, file.network, file.descriptor), rules_in(data))

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import io
+from collections.abc import Mapping, Sequence
 from typing import Annotated, TypeVar
 
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.device_notes import SignedNote
 from cluster.protocol.messages.kinds import Ack
-from cluster.protocol.messages.types import Count
+from cluster.protocol.messages.types import MAX_NODES, Count
 from cluster.protocol.wallets import backup_codes
-from cluster.protocol.wallets.backup_codes import BackupError
-from cluster.protocol.wallets.backup_contents import MAX_FILE_BYTES, VERSION, Backup, Links, Sharing
+from cluster.protocol.wallets.backup_channels import Rules
+from cluster.protocol.wallets.backup_codes import BackupError, Code
+from cluster.protocol.wallets.backup_contents import MAX_FILE_BYTES, VERSION, Backup, Decoded, Links, Sharing
 
 S = TypeVar("S", bound=Struct)
 
@@ -35,12 +38,19 @@ class _Acks(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     acks: Annotated[tuple[Ack, ...], Meta(max_length=128)]
 
 
-def qr_parts(backup: Backup) -> tuple[str, ...]:
+class _Notes(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The nodes' notes. They change with the policies, so they get their own QR codes."""
+
+    notes: Annotated[tuple[SignedNote, ...], Meta(max_length=MAX_NODES)]
+
+
+def qr_parts(backup: Backup, notes: Sequence[SignedNote] = ()) -> tuple[str, ...]:
     """Split a backup into texts for QR codes (alphanumeric mode), of the form `ASSENT1/part/of/checksum/data`.
 
     The members' signed receipts that they stored the backup go into extra `ASSENT1/ACKS/...` codes. The main
     codes therefore stay valid if they were printed before the receipts arrived. Likewise, links go into
-    `ASSENT1/LINKS/...` codes. Without those, the main codes restore only the first shares.
+    `ASSENT1/LINKS/...` codes. Without those, the main codes restore only the first shares. The nodes' `notes` go
+    into `ASSENT1/NOTES/...` codes.
     """
     parts = backup_codes.split("ASSENT1", encode(replace(backup.with_links(()), acks=())))
     if backup.acks:
@@ -50,12 +60,29 @@ def qr_parts(backup: Backup) -> tuple[str, ...]:
         parts += backup_codes.split("ASSENT1/LINKS", backup_codes.deflated(links))
     elif backup.links:
         parts += backup_codes.split("ASSENT1/LINKS", encode(_Links(backup.links, backup.epoch)))
+    if notes:
+        parts += backup_codes.split("ASSENT1/NOTES", backup_codes.deflated(encode(_Notes(tuple(notes)))))
     return parts
 
 
-def from_parts(data: bytes) -> Backup:
+def from_parts(data: bytes) -> Decoded:
     """Parse the texts of a backup's QR codes, in any order. Raise BackupError if they are damaged."""
     series = backup_codes.by_series(data)
+    return Decoded(_printed_backup(series), rules=Rules(notes=_printed_notes(series.get("NOTES", ()))))
+
+
+def _printed_notes(codes: Sequence[Code]) -> tuple[SignedNote, ...]:
+    if not codes:
+        return ()
+    try:
+        return _decoded(backup_codes.inflated(backup_codes.joined(codes), MAX_FILE_BYTES), _Notes).notes
+    except BackupError as error:
+        raise BackupError(
+            f"{error}; or omit all ASSENT1/NOTES codes, which leaves out the policies"
+        ) from None
+
+
+def _printed_backup(series: Mapping[str, Sequence[Code]]) -> Backup:
     backup = _decoded(backup_codes.joined(series[""]), Backup)
     if backup.version != VERSION:
         raise BackupError(f"this backup has version {backup.version}; this program reads version {VERSION}")

@@ -47,6 +47,7 @@ from cluster.protocol.wallets.scheme_table import SCHEMES
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.chain import ChainHandler
 from cluster.signer.node.dealing import DealingHandler
+from cluster.signer.node.device_notes import NoteKeeper
 from cluster.signer.node.drills import DrillHandler
 from cluster.signer.node.dry_runs import DryRunHandler
 from cluster.signer.node.freezes import FreezeHandler
@@ -158,6 +159,7 @@ class Handlers:
         self.parts: Parts[Any] = Parts(self, features, guard)
         self.rejections = self.parts.add(RejectionPasser(roster, wallets, self.signing, self.routers))
         self.rejections.sync.is_suspended = lambda person: person in judge.suspensions.keys
+        self.notes = self.parts.add(NoteKeeper(roster, identity, judge.profiles, self.settings, self.routers))
         self.complaints = Complaints(roster)
         self.head = Head()
         self._hello_at_ms: int | None = None

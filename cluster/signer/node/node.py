@@ -384,6 +384,7 @@ class Node(Handlers):
             self.beats.clocks.receive(sender, opened.body.clock_ms, turn.now)
         self._verifier.check(opened.header, turn.now.wall_ms)
         self.rejections.sync.heard(opened.header, turn.now.monotonic_ms)
+        self.notes.heard(opened.header, turn.now.monotonic_ms)
         self.members.sync.heard(opened.header, turn.now.monotonic_ms)
         if isinstance(opened.body, Hello) and sender in self.routers:
             self.routers.remove(sender)  # `_greeted` adds it again, unless it is refused

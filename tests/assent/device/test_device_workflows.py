@@ -64,6 +64,9 @@ class Answers:
         self.asked.append("seed")
         return Seed(self.entropy)
 
+    def restores_policy(self):
+        return False
+
     def confirm_roster(self, fingerprint: tuple[str, ...]) -> bool:
         self.asked.append(fingerprint)
         return self.agrees

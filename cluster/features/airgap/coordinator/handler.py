@@ -17,6 +17,7 @@ from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.packing import BundleJob, Packer
 from cluster.features.airgap.coordinator.round_trip import RoundTrip
 from cluster.features.airgap.coordinator.statements import StatementPoll
+from cluster.features.airgap.protocol.bundled_members import notes_among
 from cluster.features.airgap.protocol.bundles import read_answer, read_reserved, share_epoch
 from cluster.features.oracles.coordinator import router_of
 from cluster.protocol.machine.parts import Pace, Part
@@ -65,6 +66,7 @@ class OfflineHandler(Part):
             coordinator.running_freezes,
             coordinator.payees,
             coordinator.rejections,
+            coordinator.notes,
         )
         self._presence = coordinator.presence
         self._signing = coordinator.signing
@@ -257,6 +259,8 @@ class OfflineHandler(Part):
         if isinstance(message.body, Members):
             offer = Offer(message.body.links, message.body.statements)
             accept(self._packer.members.board, offer, turn.now.wall_ms, turn.store)
+            for note in notes_among(offer.statements):
+                self._packer.notes.keep(note, turn)
         elif not isinstance(message.body, Pool):
             with suppress(
                 BadMessage

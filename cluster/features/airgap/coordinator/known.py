@@ -6,10 +6,12 @@ from dataclasses import dataclass
 
 from cluster.features.airgap.protocol.bundles import share_epoch
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, header_of, stored_message
+from cluster.protocol.messages.codec import BadMessage, Message, decode, header_of, stored_message
+from cluster.protocol.messages.device_notes import Device, DeviceNote
 from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.offline import Pool
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.members import NoteKept
 from cluster.protocol.records.offline import OfflineAnswerReceived, PoolDrawn, PoolRecord, StatementsWanted
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -52,6 +54,8 @@ class OfflineSigners:
         match entry:
             case OfflineAnswerReceived(node=node):
                 self.nodes.add(node)
+            case NoteKept(note=note) if decode(note.body, DeviceNote).device is Device.AIR_GAPPED:
+                self.nodes.add(note.node)
             case StatementsWanted(node=node, is_wanted=is_wanted):
                 self.wants_statements[node] = is_wanted
             case PoolRecord(pool=signed):

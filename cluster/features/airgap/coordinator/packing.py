@@ -24,10 +24,12 @@ from cluster.features.airgap.protocol import bundled_members
 from cluster.features.airgap.protocol.bundles import pool_digest, share_epoch
 from cluster.features.airgap.protocol.last_ack import OTHERS_ACKS
 from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.note_sync import NoteSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import NO_ID, KeygenFinal, Kind, SignedMessage
+from cluster.protocol.messages.members import Statement
 from cluster.protocol.messages.offline import (
     MAX_BUNDLED,
     ROUND_TRIP_MS,
@@ -82,6 +84,7 @@ class Packer:
     freezes: FreezeKeeper
     payees: PayeeForwarder
     rejections: RejectionKeeper
+    notes: NoteSync
 
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
         """Build the bundle (file for an air-gapped signer). Return a reply that holds it or says why that failed."""
@@ -160,6 +163,14 @@ class Packer:
         if round_trip is not None:
             rejections = self.rejections.covering(round_trip.job.subject, node, turn.now.wall_ms)
             bundled_members.brief_signed(bundled_members.REJECTION, rejections, node, turn)
+        bundled_members.brief_statements(self._notes(node, is_payment=round_trip is not None), node, turn)
+
+    def _notes(self, node: bytes, *, is_payment: bool) -> list[Statement]:
+        """Return the notes for a bundle. A payment's has at most an empty one, which asks for the signer's."""
+        if not is_payment:
+            return [bundled_members.note_statement(note) for note in self.notes.signed]
+        is_missing = self.notes.by_node and node not in self.notes.by_node
+        return [Statement(bundled_members.NOTE, b"", bytes(64))] if is_missing else []
 
     def _brief(self, bundle_job: BundleJob, turn: Turn) -> None:
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip

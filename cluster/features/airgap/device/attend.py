@@ -64,6 +64,7 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
         if run.node.roster.role_of(run.maker) != sender_role:
             raise StateError("the members have just changed; run this command again", code="roster-changed")
         check_shares(run)
+        run.do(run.keep_notes)
         warn_of_freezes(run, owner)
         _receive(run, owner)
         _advance_keygen(run, owner, is_joining=options.is_joining)

@@ -14,12 +14,19 @@ from typing import TypeVar
 
 from cluster.errors import UsageError
 from cluster.features.airgap.device.pool import Pools, PoolStorage
-from cluster.features.airgap.protocol.bundled_members import BundledMembers, is_wrapper
+from cluster.features.airgap.protocol.bundled_members import (
+    BundledMembers,
+    is_wrapper,
+    note_statement,
+    notes_among,
+)
 from cluster.features.airgap.protocol.bundles import ANSWER_KINDS, read_bundle, read_reserved
 from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message, decode, header_of, stored_message
+from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind, Propose, SignedMessage
+from cluster.protocol.messages.members import Members
 from cluster.protocol.messages.offline import (
     NAMES_ORACLES,
     Bundle,
@@ -147,6 +154,7 @@ class SignerRun:
         self.node = premises.node
         self.node.policies.own.is_offline = self.node.members.is_offline = True
         self.node.catch_up.is_offline = True
+        self.node.notes.device = Device.AIR_GAPPED
         self.node.members.counts_delays = self.node.asks_oracles = False
         premises.judge.use_oracles(lambda subject, now: self.stated(subject))
         self.pools = Pools(premises.vault, premises.drawer, premises.chain, self.node.keygen.wallets)
@@ -232,6 +240,8 @@ class OfflineRun(SignerRun):
         self.signed: list[SignedOffline] = []
         self.drilled: list[Drilled] = []
         self._newer_run: OfflineRunRecord | None = None
+        self._notes = tuple(notes_among(brought.members.offer.statements))
+        self._note_before = self.node.notes.own
 
     @property
     def said(self) -> list[Message]:
@@ -267,6 +277,19 @@ class OfflineRun(SignerRun):
             lambda turn: self.node.handle(self.maker, message.signed.letter, message.signed.signature, turn)
         )
 
+    def keep_notes(self, turn: Turn) -> None:
+        """Store the bundle's notes that are new."""
+        for note in self._notes:
+            self.node.notes.keep(note, turn)
+
+    def _own_note(self, turn: Turn) -> tuple[SignedMessage, ...]:
+        """Return the message with this signer's note, if that is new or the coordinator shows that it lacks it."""
+        own = self.node.notes.own
+        if own is None or own.signed in self._notes or not (self._notes or own != self._note_before):
+            return ()
+        body = Members((), (), (note_statement(own.signed),), False)
+        return (turn.write(Topic(), Kind.MEMBERS, self.maker, body),)
+
     def answer(self) -> SignedMessage | None:
         """Return this air-gapped signer's signed reply for the coordinator, or None if it has nothing to report."""
         header = self.brought.header
@@ -296,7 +319,8 @@ class OfflineRun(SignerRun):
             (message.header.kind, message.header.request_id, message.body): message.signed
             for message in (*news, beat)
         }
-        body = BundleAnswer(tuple(unique.values()), self.verdict, tuple(self.signed), tuple(self.drilled))
+        messages = (*unique.values(), *self.do(self._own_note))
+        body = BundleAnswer(messages, self.verdict, tuple(self.signed), tuple(self.drilled))
         topic, life_ms = Topic(header.wallet_id, header.request_id), header.expires_at_ms - self.now.wall_ms
         kind, epoch = Kind.BUNDLE_ANSWER, header.session_id
         return self.do(

@@ -1,8 +1,8 @@
 """Links, proposals, votes and dealings inside a bundle for an air-gapped signer.
 
 They travel as `MEMBERS` messages, each wrapped in a `POLICY_RELAY`. A signer of an older release skips a relayed
-message that it cannot read, so the coordinator need not know which release the signer runs. Running freezes and
-rejections travel as statements too, since only those are skipped without an error on the signer's screen.
+message that it cannot read, so the coordinator need not know which release the signer runs. Running freezes,
+rejections and the nodes' notes travel as statements too, since only those are skipped without an error on the screen.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import READS_COUNTDOWNS, Item, Offer, Store, accept, catalogue
 from cluster.protocol.members.share_chain import ShareChain, is_share_link
 from cluster.protocol.messages.codec import Message, encode, open_inner
+from cluster.protocol.messages.device_notes import MAX_NOTE_BYTES, SignedNote
 from cluster.protocol.messages.freezes import MAX_PASSED
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.messages.members import (
@@ -29,6 +30,7 @@ from cluster.protocol.messages.members import (
     Statement,
 )
 from cluster.protocol.messages.policies import PolicyRelay
+from cluster.protocol.messages.types import MAX_NODES
 
 ALL_LINKS_BYTES = 16 * 1024
 """Up to this size a bundle has every link, so that a signer that was restored from an old backup catches up too."""
@@ -38,7 +40,8 @@ MAX_BYTES = 128 * 1024
 
 FREEZE = bytes(32)
 REJECTION = b"rejection".ljust(32, b"\0")
-"""The authors of the statements that hold a signed freeze and a signed rejection. No board accepts them."""
+NOTE = b"device note".ljust(32, b"\0")
+"""The authors of the statements that hold a signed freeze, a signed rejection and a note. No board accepts them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +104,18 @@ class BundledMembers:
         return list(_in_messages(news)) if self.wants_reply else []
 
 
+def note_statement(note: SignedNote) -> Statement:
+    """Return a node's note as a statement."""
+    return Statement(NOTE, note.node + note.body, note.signature)
+
+
+def notes_among(statements: Iterable[Statement]) -> Iterator[SignedNote]:
+    """Yield the statements that may be notes, which are not verified yet."""
+    for statement in islice((one for one in statements if one.author == NOTE), MAX_NODES):
+        if len(statement.body) <= 32 + MAX_NOTE_BYTES:
+            yield SignedNote(statement.body[:32], statement.body[32:], statement.signature)
+
+
 def is_wrapper(message: Message) -> bool:
     """Return True if a message of a bundle holds roster changes."""
     return isinstance(message.body, PolicyRelay) and message.body.kind == Kind.MEMBERS
@@ -122,7 +137,12 @@ def brief(board: Board, node: bytes, turn: Turn, *, with_statements: bool) -> No
 
 def brief_signed(author: bytes, messages: Iterable[SignedMessage], node: bytes, turn: Turn) -> None:
     """Queue the message that brings the air-gapped signer `node` these freezes or rejections, if there are any."""
-    for part in _in_messages(Statement(author, one.letter, one.signature) for one in messages):
+    brief_statements((Statement(author, one.letter, one.signature) for one in messages), node, turn)
+
+
+def brief_statements(statements: Iterable[Statement], node: bytes, turn: Turn) -> None:
+    """Queue the message that brings the air-gapped signer `node` statements that are not for its board."""
+    for part in _in_messages(statements):
         turn.send(
             Kind.POLICY_RELAY, node, PolicyRelay(Kind.MEMBERS, turn.write(Topic(), Kind.MEMBERS, node, part))
         )

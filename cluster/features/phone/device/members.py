@@ -18,6 +18,7 @@ from cluster.admin.node_changes import check_acknowledged
 from cluster.admin.request_fields import text_of
 from cluster.admin.requests import by_verb
 from cluster.errors import AuthenticationError, PeerError, Refused, StateError, UsageError
+from cluster.features.pairing.newcomer_policies import compared_at
 from cluster.features.pairing.protocol.gateway_links import (
     LINKS_PATH,
     GatewayLinks,
@@ -40,14 +41,22 @@ _APPROVER_VERBS = by_verb(ListMembers, AnswerMembers, ExportMembers, ImportMembe
 
 
 async def ask_about_members(
-    running: PhoneNode | PhonePerson, request: Mapping[str, object], seed: Seed | None, now: Now
+    running: PhoneNode | PhonePerson,
+    request: Mapping[str, object],
+    seed: Seed | None,
+    now: Now,
+    ready: Mapping[str, str],
 ) -> dict[str, object]:
     """Answer a request about members, and wipe `seed`. Raise Refused for an approval that would lock a wallet."""
     verb = request.get("do")
     try:
         if verb == "review-members":
             suspends = suspended_by(_change(running.board, request), running.board)
-            return {**to_builtins(_reviewed(running, request, now)), "suspends": suspends}
+            review = _reviewed(running, request, now)
+            if isinstance(running, PhoneNode):
+                edits = _change(running.board, request).body.edits
+                review = compared_at(running.node, review, edits, ready)
+            return {**to_builtins(review), "suspends": suspends}
         if (
             verb == "answer-members"
             and request.get("yes")

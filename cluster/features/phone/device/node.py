@@ -32,6 +32,7 @@ from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.thefts import deposit_warning
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.types import Bytes32, SignedMessage
 from cluster.protocol.records.listed import MemoryLog
@@ -137,6 +138,7 @@ class PhoneNode:
             self.node.take_over(self._previous)
         self._previous = self.node
         self.node.policies.run_on_phone()
+        self.node.notes.device = Device.PHONE
         self.node.members.counts_delays = False
         self._handler = NodeHandler(self.node, self._roster_exact, judge, lambda: journal.records)
         if self._lent is not None:

@@ -151,7 +151,7 @@ class Phone(PhoneSetup):
         if str(request.get("do")).endswith("members"):
             from cluster.features.phone.device.members import ask_about_members
 
-            return await ask_about_members(running, request, seed, self._world.now())
+            return await ask_about_members(running, request, seed, self._world.now(), self._ready)
         return await self.paying.ask(request, seed)
 
     async def follow(self) -> Facts:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from collections.abc import Mapping
 
 from cluster.errors import ConfigError
+from cluster.features.pairing.restored_policies import note_records, notes_of, policy_records, restorable
 from cluster.features.phone.device.backup import Papers
 from cluster.features.phone.device.device import DEVICE_VERSION, DeviceRecord, sealed
 from cluster.features.phone.device.host import PhoneHost
-from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.copies import (
     history_of,
@@ -25,9 +25,9 @@ from cluster.protocol.records.journal import UsedRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.wallets.backup import BackupError
+from cluster.protocol.wallets.backup import BackupError, decode_backup
 from cluster.protocol.wallets.backup_channels import settings_in
-from cluster.signer.judge.profiles import Profiles, Texts
+from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.recovering import newest_settings, recovery_records, settings_records
 
 __all__ = ["GATEWAY_PORT", "again", "papers_of"]
@@ -46,7 +46,13 @@ def papers_of(file: str) -> Papers:
 
 
 def again(
-    seed: Seed, papers: Papers, passkey: bytes, secret: bytes, gateway: str, world: PhoneHost
+    seed: Seed,
+    papers: Papers,
+    passkey: bytes,
+    secret: bytes,
+    gateway: str,
+    world: PhoneHost,
+    ready: Mapping[str, str],
 ) -> tuple[DeviceRecord, list[Record]]:
     """Rebuild a lost phone's identity and records from a backup. Raise ConfigError if `seed` is not in its roster."""
     history, at_ms = verified_history(decode(papers.roster, Roster), papers.links), world.now().wall_ms
@@ -63,22 +69,24 @@ def again(
             code="wrong-seed",
         )
     records = roster_records(history, at_ms)
+    policies = {wallet_id: Texts(text, base) for wallet_id, text, base in papers.policies}
     if node is not None and papers.backups:
         records = recovery_records(backups, keys, node, at_ms=at_ms, random=world.random)
-        sealed_settings = (settings_in(file.encode()) for file in papers.backups)
+        rules = [decode_backup(file.encode()).rules for file in papers.backups]
+        notes = notes_of(rules, roster)
+        sealed_settings = [settings_in(file.encode()) for file in papers.backups]
+        sealed_settings += [notes[identity].note.settings] if identity in notes else []
         records += settings_records(*newest_settings(sealed_settings, keys), at_ms)
+        records += note_records(notes.values(), at_ms)
+        held = [wallet.wallet_id for _, wallet in backups]
+        if not policies and (found := restorable(rules, keys, roster, held, ready)) and found.is_whole:
+            policies = dict(found.policies)
         records += [
             note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
         ]
     elif node is not None:  # it may have certified a share of a wallet that it had not stored yet
         records.append(note(RecoveredRecord(at_ms, confirmed=False), NO_ID))
-    profiles = Profiles(profile_of_texts, roster.network)
-    # restore all policies or none; without one, the node refuses until it gets one
-    with suppress(ValueError):
-        records += [
-            note(profiles.adopt(Texts(text, base), wallet_id, at_ms=at_ms, policy_ms=at_ms), wallet_id)
-            for wallet_id, text, base in papers.policies
-        ]
+    records += policy_records(policies, roster.network, at_ms)
     host = roster.coordinators[0].endpoint.removeprefix("tcp://").rpartition(":")[0]
     device = DeviceRecord(
         DEVICE_VERSION,

@@ -145,7 +145,7 @@ class PhoneSetup:
         )
         try:
             papers = unpacked(source, seed) if isinstance(source, PhoneBackup) else source
-            device, records = again(seed, papers, passkey, secret, gateway, self._world)
+            device, records = again(seed, papers, passkey, secret, gateway, self._world, self._ready)
         finally:
             seed.wipe()
         # The gateway that had the backup is that of a coordinator of its epoch; `move` corrects a wrong choice.

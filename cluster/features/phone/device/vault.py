@@ -9,13 +9,13 @@ from msgspec.structs import replace
 
 from cluster.protocol.keys.seed import Secrets
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Holders
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import with_holders
 from cluster.protocol.wallets.scheme import KeygenError, Known
 from cluster.protocol.wallets.wallet import Wallet, read_wallet
+from cluster.signer.judge.always_asking import asking
 from cluster.signer.judge.judgement import Judgement, Replies, WaitStart
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.vault import Vault
@@ -114,12 +114,4 @@ class AskingJudge(PolicyJudge):
             question = "you approved this before this phone knew of a refusal on another device"
         elif is_approved:
             question = "you approved this, but the key share has locked since; approve again to unlock it"
-        waits = () if judgement.role_wait is None else judgement.reasons
-        return replace(
-            judgement,
-            decision=Decision.ASK,
-            codes=(tags.ASK,),
-            reasons=(question, *waits),
-            question=(question,),
-            asks_owner=True,
-        )
+        return asking(judgement, question)

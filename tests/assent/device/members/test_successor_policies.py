@@ -27,6 +27,7 @@ def world():
 
 @pytest.fixture(autouse=True)
 def _channel_wallets_by_name(monkeypatch):
+    monkeypatch.setattr(starting_policies, "notes_of_node", lambda node, board: {})
     monkeypatch.setattr(starting_policies, "is_channel_wallet", lambda c: c.name != "savings", raising=False)
 
 

@@ -324,12 +324,12 @@ def test_a_phone_is_restored_with_the_links_of_its_parcel_or_file(story):
     host = SimpleNamespace(now=lambda: world.now, random=world.random.randbytes)
     papers = papers_of(story.files[3].read_text())
     assert [read_backup(text.encode())[0] for text in papers.backups] == [backup_in(story, 1)]
-    device, records = again(seed_of("node2"), papers, b"passkey", bytes(32), "", host)
+    device, records = again(seed_of("node2"), papers, b"passkey", bytes(32), "", host, {})
     assert sum(record.kind == "roster-link" for record in records) == 2
     for kept in (papers, Papers(papers.roster)):
         parcel = packed(device, kept, seed_of("node2").keys("regtest").sealing_key())
         assert unpacked(read_parcel(parcel), seed_of("node2")) == kept
-    assert code_of(again, seed_of("client"), papers, b"passkey", bytes(32), "", host) == "member-removed"
+    assert code_of(again, seed_of("client"), papers, b"passkey", bytes(32), "", host, {}) == "member-removed"
 
 
 # Evidence and the audit.

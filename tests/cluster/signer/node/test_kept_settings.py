@@ -33,9 +33,9 @@ def opened(world: NodeWorld, name: str, *files: bytes):
     return newest_settings(map(settings_in, files), keys)
 
 
-def test_a_node_with_defaults_writes_the_same_backup_as_before() -> None:
+def test_a_node_with_defaults_seals_no_settings() -> None:
     world = made()
-    assert b'"channels"' not in backup(world)
+    assert settings_in(backup(world)) == b""
     assert not any(record.kind == "settings-kept" for record in world.seats["node0"].disk)
 
 

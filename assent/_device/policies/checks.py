@@ -1,0 +1,35 @@
+"""The doctor's comparison of a node's policy with its peers' notes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from assent._device.policies.noted import notes_at
+from assent._device.policies.policies import active_texts
+from assent._device.policies.profile_files import profile_of
+from assent._device.problems import Problem, ProblemCode
+from assent.node import Node
+from cluster.admin.status_replies import NodeStatus
+
+__all__ = ["policy_problems"]
+
+_FIXES = {
+    "more-payees": "remove a payee that must not be paid with `assent policy set`, or add it where it is missing",
+    "fewer-payees": "add a missing payee with `assent policy allow ADDRESS`, or remove it at the other nodes",
+}
+_OTHER_FIX = "unless you meant that, correct the policy on the node that is wrong, with `assent policy set`"
+
+
+def policy_problems(node: Node, status: NodeStatus) -> Iterator[Problem]:
+    """Yield each payee, amount and rescue address in which a running node's default policy differs from a peer's."""
+    for alarm in status.heads.alarms:
+        if alarm.code == ProblemCode.POLICY_OUTDATED:
+            yield Problem(
+                ProblemCode.POLICY_OUTDATED, "this node was restored with an outdated policy", alarm.do
+            )
+    notes = notes_at(node.datadir)
+    if notes is None or all(policy.wallet for policy in status.policies):
+        return
+    for departure in notes.departures(profile_of(active_texts(node.datadir, ""))):
+        text = f"this node's policy {departure.text}"
+        yield Problem(ProblemCode.POLICIES_DIFFER, text, _FIXES.get(departure.code, _OTHER_FIX))

@@ -1,0 +1,116 @@
+"""Recognises a new node's policy by its digest, and compares it with the note of every node that stays."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from dataclasses import replace as with_fields
+
+from msgspec.structs import replace
+
+from cluster.admin.member_reviews import ChangeReview
+from cluster.admin.resharing_replies import NodeChange, Risk
+from cluster.features.pairing.departures import Rules, choices_text, departures, rules_in_notes
+from cluster.features.pairing.protocol.tiers import Tiers
+from cluster.features.pairing.ready_policies import recognised
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.holders import epoch_after
+from cluster.protocol.members.statements import Edits, NewNode
+from cluster.protocol.messages.device_notes import DeviceNote, NotedPolicy
+from cluster.protocol.records.log import NO_WALLET
+from cluster.signer.judge.noted_policy import noted_policy
+from cluster.signer.node.node import Node
+from policy.profile.profile import Profile
+
+__all__ = ["Knowledge", "compared_at", "with_compared_policies"]
+
+
+@dataclass(frozen=True, slots=True)
+class Knowledge:
+    """What a node knows of the policies: its default one, the notes by identity key, and the ready ones by name."""
+
+    own: Profile | None
+    notes: Mapping[bytes, DeviceNote]
+    ready_texts: Mapping[str, str]
+
+
+def compared_at(
+    node: Node, review: ChangeReview, edits: Edits, ready_texts: Mapping[str, str]
+) -> ChangeReview:
+    """Return the review of a change on a phone or an air-gapped signer, with the newcomers' policies compared."""
+    notes = {key: noted.note for key, noted in node.notes.by_node.items()}
+    known = Knowledge(node.judge.profiles.profile_for(NO_WALLET), notes, ready_texts)
+    return replace(review, nodes=with_compared_policies(review.nodes, edits, node.members.board, known))
+
+
+def with_compared_policies(
+    change: NodeChange | None, edits: Edits, board: Board, known: Knowledge
+) -> NodeChange | None:
+    """Return a change of nodes that names each newcomer's policy, and warns of how it departs from the others."""
+    if change is None or not edits.nodes:
+        return change
+    rules = _rules_by_node(board, known)
+    staying = [it for key, it in rules.items() if key not in edits.removed]
+    newcomers, warnings, risks = [], list(change.warnings), list(change.risks)
+    for shown, new in zip(change.newcomers, edits.nodes, strict=True):
+        policy = _policy_of(new, board, edits, list(rules.values()), known)
+        if policy is None:
+            newcomers.append(shown)
+            continue
+        # A leaving node's note may be a thief's, so it can only add the warning that its signer is dropped.
+        old = [
+            it
+            for key, it in rules.items()
+            if key == new.replaces and not any(s.choices.signer for s in staying)
+        ]
+        found = departures(policy, new.entry.role, staying, board.roster.network)
+        found += [
+            it
+            for it in departures(policy, new.entry.role, old, board.roster.network)
+            if it.code == "drops-signer"
+        ]
+        warnings += [f"the policy of the new node {shown.name} {it.text}" for it in found]
+        risks += [Risk(it.code, "", name=shown.name) for it in found]
+        newcomers.append(replace(shown, known_as=_described(policy, () if found else staying, board)))
+    return replace(change, newcomers=tuple(newcomers), warnings=tuple(warnings), risks=tuple(risks))
+
+
+def _rules_by_node(board: Board, known: Knowledge) -> dict[bytes, Rules]:
+    """Return each node's policy. This node's is its active one, which its note may not show yet."""
+    notes = dict(known.notes)
+    if known.own is not None and board.roster.node(board.me) is not None:
+        notes[board.me] = DeviceNote.of(board.roster.name_of(board.me), noted_policy(known.own))
+    return {
+        key: rules
+        for key, note in notes.items()
+        for rules in rules_in_notes([note], board.roster, known.ready_texts)
+    }
+
+
+def _policy_of(
+    new: NewNode, board: Board, edits: Edits, rules: Sequence[Rules], known: Knowledge
+) -> Rules | None:
+    name, roster = new.entry.name, epoch_after(board, edits).roster
+    if ready := recognised(new.policy, name, _likely_choices(rules), roster, known.ready_texts):
+        return Rules(name, ready.kind, ready.choices)
+    if known.own and new.policy in {known.own.digest, with_fields(known.own, name=name).digest}:
+        return Rules(name, "", noted_policy(known.own))
+    return None
+
+
+def _likely_choices(rules: Sequence[Rules]) -> Iterator[NotedPolicy]:
+    """Yield the nodes' choices, and then what `assent policy new` writes if the amounts or the rescue are left out."""
+    chosen = [replace(it.choices, digest=bytes(32)) for it in rules]
+    yield from chosen
+    usual = Tiers()
+    for choices in (replace(it, name="", payees=None) for it in chosen):
+        with_usual = replace(choices, amounts=(usual.small_sats, usual.larger_sats), signer=usual.signer)
+        yield from (choices, with_usual, replace(choices, rescue=()), replace(with_usual, rescue=()))
+
+
+def _described(policy: Rules, agreeing: Sequence[Rules], board: Board) -> str:
+    what = f"the ready policy `{policy.kind}`" if policy.kind else "the same as this node's"
+    text = f"{what} ({choices_text(policy.choices, board.roster.network)})"
+    same = "the same tiers as" if policy.choices.signer else "which agrees with"
+    names = [it.node for it in agreeing if it.choices.signer or not policy.choices.signer]
+    return f"{text}, {same} {' and '.join(names)}" if names else text

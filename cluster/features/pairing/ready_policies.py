@@ -1,0 +1,119 @@
+"""Rebuilds a ready policy from the choices in a node's note.
+
+A note is only its node's claim. So a policy counts as ready only if a ready text with those choices has its digest,
+and callers read the choices from that rebuilt policy. `ready_texts` has each ready policy's file, by name.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from itertools import product
+
+from cluster.errors import ClusterError
+from cluster.features.pairing.protocol.set_ups import PARTNERS, every_ready_text, ready_policy
+from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.messages.device_notes import DeviceNote, NotedPayees, NotedPolicy
+from cluster.protocol.roster.roster import Roster
+from cluster.signer.judge.noted_policy import noted_policy
+from policy.profile.profile import Profile
+from taproot import Network, script_to_address
+
+__all__ = ["Ready", "address_of", "payee_names", "rebuilt", "recognised", "with_payees"]
+
+_PAYEE_LIST = re.compile(r"^(  (?:friends|suppliers):.*\n)(?:    - .*\n)+", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class Ready:
+    """A ready policy with its owner's choices. `kind` is its name in `configs/`."""
+
+    kind: str
+    text: str
+    profile: Profile
+
+    @property
+    def choices(self) -> NotedPolicy:
+        """What the owner has chosen."""
+        return noted_policy(self.profile)
+
+
+def rebuilt(note: DeviceNote, roster: Roster, ready_texts: Mapping[str, str]) -> Ready | None:
+    """Return the default policy that a note names, or None if that is not a ready one with the note's choices."""
+    if note.policy is None:
+        return None
+    return recognised(note.policy.digest, note.name, [note.policy], roster, ready_texts)
+
+
+def recognised(
+    digest: bytes, node: str, choices: Iterable[NotedPolicy], roster: Roster, ready_texts: Mapping[str, str]
+) -> Ready | None:
+    """Return the ready policy of the node called `node` that has this digest with one of the `choices`, or None."""
+    for chosen in dict.fromkeys(choices):
+        for (kind, text), name in product(_texts(chosen, node, roster, ready_texts), (node, chosen.name)):
+            if (profile := _parsed(text)) and (named := replace(profile, name=name)).digest == digest:
+                line = f'name: "{name}"'
+                return Ready(
+                    kind, text if name == node else re.sub("(?m)^name: .*", line, text, count=1), named
+                )
+    return None
+
+
+def with_payees(text: str, payees: NotedPayees | None, network: str) -> str:
+    """Return a ready policy with these payees in its list, or unchanged if there are none."""
+    if payees is None or not (payees.scripts or payees.ranges):
+        return text
+    ranges = (
+        f'{{descriptor: "{it.descriptor}", first: {it.first}, last: {it.last}}}' for it in payees.ranges
+    )
+    items = (*(address_of(script, network) for script in payees.scripts), *ranges, *["own"][: payees.has_own])
+    lines = "".join(f"    - {item}\n" for item in items)
+    return _PAYEE_LIST.sub(lambda match: match[1] + lines, text, count=1)
+
+
+def payee_names(payees: NotedPayees | None, network: str) -> tuple[str, ...]:
+    """Return each payee's address or descriptor."""
+    if payees is None:
+        return ()
+    ranges = (f"{it.descriptor} ({it.first} to {it.last})" for it in payees.ranges)
+    return (*(address_of(script, network) for script in payees.scripts), *ranges)
+
+
+def address_of(script: bytes, network: str) -> str:
+    """Return a script's address, or `script:HEX` if it has none."""
+    return script_to_address(script, Network(network)) or f"script:{script.hex()}"
+
+
+def _texts(
+    chosen: NotedPolicy, node: str, roster: Roster, ready_texts: Mapping[str, str]
+) -> Iterator[tuple[str, str]]:
+    """Yield the name and text of each ready policy of any release, with these choices."""
+    rescue = address_of(chosen.rescue[0], roster.network) if chosen.rescue else ""
+    # Otherwise a couple's policy that leaves out one partner would count as ready.
+    has_partners = len(set(chosen.partners)) >= min(2, len(roster.nodes) - 1)
+    for kind, template in every_ready_text(with_tiers(ready_texts, _tiers(chosen))):
+        if has_partners or PARTNERS not in template:
+            with suppress(ValueError):
+                text = ready_policy(template, node, roster, rescue, chosen.partners)
+                yield kind, with_payees(text, chosen.payees, roster.network)
+
+
+def _tiers(chosen: NotedPolicy) -> Tiers | None:
+    match chosen.amounts:
+        case (small_sats, larger_sats) if chosen.signer and small_sats < larger_sats:
+            return Tiers(small_sats, larger_sats, chosen.signer)
+        case (larger_sats,):  # the air-gapped signer's policy has only this amount
+            return Tiers(larger_sats=larger_sats)
+    return None
+
+
+@lru_cache(maxsize=128)
+def _parsed(text: str) -> Profile | None:
+    try:
+        return profile_of_texts(text, "")
+    except (ValueError, ClusterError):
+        return None

@@ -1,0 +1,36 @@
+"""Policy evaluation on a computer that approves nothing without its owner (`always_ask` in config.yaml)."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.subject import Subject
+from cluster.signer.judge.judgement import Judgement, Replies
+from cluster.signer.judge.policy_judge import PolicyJudge
+from policy.judging import tags
+
+
+class AlwaysAskingJudge(PolicyJudge):
+    """Asks the owner where the policy would approve. A phone's policy relies on that, wherever it is restored."""
+
+    def judge(self, subject: Subject, replies: Replies, now: Now) -> Judgement:
+        """Evaluate the policy, but approve only what the owner has approved."""
+        judgement = super().judge(subject, replies, now)
+        if not judgement.approves or (replies.owner is not None and replies.owner.yes):
+            return judgement
+        return asking(judgement, "the policy allows this without approval, but this node has `always_ask`")
+
+
+def asking(judgement: Judgement, question: str) -> Judgement:
+    """Turn an approval into a question for the owner."""
+    waits = () if judgement.role_wait is None else judgement.reasons
+    return replace(
+        judgement,
+        decision=Decision.ASK,
+        codes=(tags.ASK,),
+        reasons=(question, *waits),
+        question=(question,),
+        asks_owner=True,
+    )

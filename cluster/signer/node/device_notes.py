@@ -1,0 +1,128 @@
+"""Signs a new note whenever this node's device, policy or settings change, and keeps its peers' notes."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator, Mapping
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from cluster.protocol.machine.note_sync import NoteSync
+from cluster.protocol.machine.step import Notice
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import Identity, decode, encode
+from cluster.protocol.messages.device_notes import LATEST_NOTE_MS, MAX_NOTE_BYTES, Device, DeviceNote
+from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.members import NoteKept, PolicyMissed
+from cluster.protocol.roster.device_notes import Noted, sign_note
+from cluster.protocol.roster.roster import Roster
+from cluster.signer.judge.noted_policy import noted_policy
+from cluster.signer.judge.profiles import Profiles
+from cluster.signer.node.kept_settings import SettingsKeeper
+
+POLICY_OUTDATED = "policy-outdated"
+"""The alarm code for a restored node whose peers show that it had another policy after its backup was made."""
+
+OUTDATED_ADVICE = (
+    "this node had another policy after its backup was made; compare `assent policy show` with `assent doctor`, "
+    "and set the right policy, or the present one again, with `assent policy set`"
+)
+
+
+class NoteKeeper(NoteSync):
+    """A node's notes. Only `routers` are sent any."""
+
+    def __init__(
+        self,
+        roster: Roster,
+        identity: Identity,
+        profiles: Profiles,
+        settings: SettingsKeeper,
+        routers: Container[bytes],
+    ) -> None:
+        super().__init__(roster, routers.__contains__)
+        self._identity = identity
+        self._profiles = profiles
+        self._settings = settings
+        self._checked: object = None
+        self.device: Device | None = None
+        """What this node runs on. It signs no note until its process has said so."""
+        self.missed: PolicyMissed | None = None
+        """The proof that this node was restored with an outdated policy, until its owner sets one."""
+
+    @property
+    def own(self) -> Noted | None:
+        """This node's newest note."""
+        return self.by_node.get(self._identity.public)
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Take a new or replayed record."""
+        super().apply(entry, wallet_id)
+        if isinstance(entry, PolicyMissed):
+            self.missed = entry
+        elif isinstance(entry, PolicyRecord) and wallet_id == NO_WALLET:
+            self.missed = None
+
+    def needs(self, entry: Body, wallet_id: bytes) -> bool:
+        """Return False for a record that a later one has replaced."""
+        return entry == self.missed if isinstance(entry, PolicyMissed) else super().needs(entry, wallet_id)
+
+    def _store(self, noted: Noted, turn: Turn) -> None:
+        super()._store(noted, turn)
+        active, policy = self._profiles.profile_for(NO_WALLET), noted.note.policy
+        if (
+            noted.signed.node == self._identity.public
+            and active
+            and policy
+            and policy.digest != active.digest
+        ):
+            turn.store(PolicyMissed(turn.now.wall_ms, noted.signed))
+            turn.notify(Notice(self._identity.public, "", OUTDATED_ADVICE, POLICY_OUTDATED))
+
+    def tick(self, turn: Turn) -> int | None:
+        """Sign a note if the stored one is no longer true, and pass the notes on."""
+        if self.device is not None and self._roster.node(self._identity.public) is not None:
+            self._renew(self.device, turn)
+        return super().tick(turn)
+
+    def _renew(self, device: Device, turn: Turn) -> None:
+        digests = {wallet_id: record.digest for wallet_id, record in self._profiles.kept.items()}
+        own = self.own
+        if (inputs := (device, digests, self._settings.sealed, own)) == self._checked:
+            return
+        self._checked = inputs
+        # A restored node without a policy must not displace the note from which it can get one.
+        if not digests:
+            return
+        since_ms = -1 if own is None else own.note.changed_ms
+        note = self._present(device, digests)
+        if since_ms < LATEST_NOTE_MS and (own is None or replace(own.note, changed_ms=0) != note):
+            dated = replace(note, changed_ms=min(max(turn.now.wall_ms, since_ms + 1), LATEST_NOTE_MS))
+            turn.store(NoteKept(turn.now.wall_ms, sign_note(dated, self._identity, self._roster.cluster_id)))
+
+    def _present(self, device: Device, digests: Mapping[bytes, bytes]) -> DeviceNote:
+        """Return the undated note that is true now, without what would make it invalid or too large."""
+        profile = self._profiles.profile_for(NO_WALLET)
+        note = DeviceNote(
+            changed_ms=0,
+            name=self._roster.name_of(self._identity.public),
+            device=device,
+            policy=None if profile is None else noted_policy(profile),
+            own_policies=tuple(sorted(pair for pair in digests.items() if pair[0] != NO_WALLET)),
+            settings=self._settings.sealed,
+        )
+        for smaller in _ever_smaller(note):
+            with suppress(ValueError):
+                body = encode(replace(smaller, changed_ms=LATEST_NOTE_MS))
+                decode(body, DeviceNote)
+                if len(body) <= MAX_NOTE_BYTES:
+                    return smaller
+        return replace(note, policy=None, own_policies=(), settings=b"")
+
+
+def _ever_smaller(note: DeviceNote) -> Iterator[DeviceNote]:
+    yield note
+    without_payees = replace(note, policy=note.policy and replace(note.policy, payees=None))
+    yield without_payees
+    yield replace(without_payees, settings=b"")

@@ -1,0 +1,136 @@
+"""A new node gets its wallet's set-up from the notes, and every approver sees how its policy departs from them."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+from worlds.controlled import call
+from worlds.noting import ACME, HOME, PHONE, SIGNER, THIEF, NotingWorld
+from worlds.started import RESCUE
+
+from assent._device.members.starting_policies import PolicySource
+from assent._device.policies.ready import built_in_policy_texts
+from cluster.admin.member_reviews import ChangeReview
+from cluster.admin.node_changes import node_change
+from cluster.admin.requests import GetBackup
+from cluster.features.pairing.newcomer_policies import compared_at
+from cluster.features.pairing.protocol.tiers import Tiers
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.records.log import NO_WALLET
+
+
+@pytest.fixture(scope="module")
+def tiers():
+    return NotingWorld()
+
+
+def digest(text):
+    return profile_of_texts(text, "").digest
+
+
+def chosen(world, inviter, name, *, replaces=True, **device):
+    """Choose a newcomer's policy at a node that has heard no heartbeat since it started."""
+    own = SimpleNamespace(
+        wallet=None, text=world.node(inviter).judge.profiles.kept[NO_WALLET].text, base=None
+    )
+    node = SimpleNamespace(
+        status=lambda: SimpleNamespace(heads=SimpleNamespace(peers=[])),
+        policies=lambda: [own],
+        payee_lists=tuple,
+        changes=list,
+        backup=lambda wallet: call(world, inviter, GetBackup(wallet)),
+    )
+    board = world.board(inviter)
+    old = board.history.nodes[world.key(name)] if replaces else None
+    return PolicySource(node, board, **device).choose(name, old)
+
+
+def reviewed(world, approver, text):
+    """Return what a phone or an air-gapped signer shows about a successor of home with this policy."""
+    new = replace(world.new_node("successor", replaces=HOME), policy=digest(text))
+    del world.seats["successor"]
+    edits = world.node_edits(PHONE, new, **{HOME: Exit.LOST})
+    review = ChangeReview((), (), (), "", node_change(world.board(approver), edits))
+    change = compared_at(world.node(approver), review, edits, built_in_policy_texts()).nodes
+    assert len(change.risks) == len(change.warnings)
+    return str(change.newcomers[0]), {risk.code for risk in change.risks if not risk.wallet}, change.warnings
+
+
+@pytest.mark.parametrize(("inviter", "name"), [(SIGNER, HOME), (PHONE, HOME), (SIGNER, "office")])
+def test_a_newcomer_gets_the_tiers_whoever_invites_it(tiers, inviter, name):
+    choice = chosen(tiers, inviter, name, replaces=name == HOME)
+    assert [it.digest for it in choice.policies] == [
+        digest(tiers.ready(name, "tiers"))
+    ] and not choice.warnings
+
+
+@pytest.mark.parametrize("inviter", [PHONE, SIGNER])
+@pytest.mark.parametrize(
+    ("kind", "choices"),
+    [
+        ("tiers", {"rescue": THIEF}),
+        ("tiers", {"tiers": Tiers(5_000_000, 900_000_000, SIGNER)}),
+        ("tiers", {"tiers": Tiers(50_000, 7_000_000, HOME)}),
+        ("solo", {}),
+        ("drawer", {}),
+    ],
+)
+def test_a_stolen_home_does_not_choose_its_successors_rules(inviter, kind, choices):
+    world = NotingWorld()
+    world.stop(HOME)
+    world.spread(world.forged(HOME, world.ready(HOME, kind, **choices)))
+    choice = chosen(world, inviter, HOME)
+    assert [it.digest for it in choice.policies] == [digest(world.ready(HOME, "tiers"))]
+    assert "does NOT get" in choice.warnings[0]
+
+
+@pytest.mark.parametrize("stolen", [HOME, PHONE])
+def test_a_spare_passes_on_only_the_payees_that_two_nodes_list(stolen):
+    world = NotingWorld("solo", [ACME])
+    world.stop(stolen)
+    world.spread(world.forged(stolen, world.ready(stolen, "solo", payees=[ACME, THIEF])))
+    [policy] = chosen(world, SIGNER, PHONE).policies
+    assert policy.digest == digest(world.ready(PHONE, "solo", payees=[ACME]))
+
+
+def test_a_computer_in_a_phones_place_does_not_silently_stop_asking(tiers):
+    assert "always_ask" in chosen(tiers, HOME, PHONE, is_computer=True).warnings[0]
+    assert not chosen(tiers, HOME, PHONE).warnings
+
+
+def test_the_signer_sees_the_same_tiers(tiers):
+    line, codes, _ = reviewed(tiers, SIGNER, tiers.ready(HOME, "tiers"))
+    assert "the same tiers" in line and RESCUE in line and "NOT KNOWN" not in line and not codes
+
+
+@pytest.mark.parametrize("approver", [PHONE, SIGNER])
+@pytest.mark.parametrize(
+    ("kind", "choices", "code"),
+    [
+        ("solo", {}, "drops-signer"),
+        ("tiers", {"rescue": ""}, "other-rescue"),
+        ("tiers", {"tiers": Tiers()}, "drops-signer"),
+    ],
+)
+def test_an_approver_sees_the_difference(tiers, approver, kind, choices, code):
+    line, codes, _ = reviewed(tiers, approver, tiers.ready(HOME, kind, **choices))
+    assert codes == {code} and "the same" not in line
+
+
+def test_a_rescue_address_from_a_stolen_homes_note_is_shown_beside_the_right_one():
+    world = NotingWorld()
+    world.stop(HOME)
+    world.spread(world.forged(HOME, text := world.ready(HOME, "tiers", rescue=THIEF)))
+    _, codes, warnings = reviewed(world, SIGNER, text)
+    assert codes == {"other-rescue"} and THIEF in warnings[-1] and RESCUE in warnings[-1]
+
+
+def test_an_edited_policy_does_not_pass_as_ready_whatever_a_note_claims():
+    world = NotingWorld()
+    world.stop(HOME)
+    edited = world.ready(HOME, "tiers").replace("or_after: 3d", "or_after: 1s")
+    world.spread(world.forged(HOME, edited))
+    assert "NOT KNOWN" in reviewed(world, SIGNER, edited)[0]
