@@ -62,7 +62,7 @@ class _TerminalPrompts:
     call: Call
     words_file: Path | None
     yes: bool
-    restore_policy: bool
+    restore_policy: bool | None
 
     def seed(self) -> Seed:
         return read_words(self.words_file)
@@ -75,8 +75,8 @@ class _TerminalPrompts:
         return confirmed_by_user("Is the fingerprint the same? Type yes")
 
     def restores_policy(self) -> bool:
-        if self.restore_policy or self.yes or not sys.stdin.isatty():
-            return self.restore_policy
+        if self.restore_policy is not None or self.yes or not sys.stdin.isatty():
+            return bool(self.restore_policy)
         self.call.output.talk(
             "It applies as soon as the node starts. Answer no if it is outdated, or if you must first repeat a "
             "freeze or a suspension."
@@ -196,11 +196,11 @@ class _TerminalPrompts:
     ),
 )
 @click.option(
-    "--restore-policy",
-    is_flag=True,
+    "--restore-policy/--no-restore-policy",
+    default=None,
     help=(
-        "Set the policy that this node had, without asking. Otherwise it is set only if you agree at a terminal, and "
-        "never with --yes. For --backup only."
+        "Set the policy that this node had, or set none, without asking. By default it is set only if you agree at a "
+        "terminal, and never with --yes. For --backup only."
     ),
 )
 @kdf_memory_option
@@ -214,7 +214,7 @@ def recover(
     epoch: int | None,
     words_file: Path | None,
     yes: bool,
-    restore_policy: bool,
+    restore_policy: bool | None,
     kdf_memory: int | None,
     **sources: Any,
 ) -> None:

@@ -10,8 +10,8 @@ from itertools import product
 
 from msgspec import Struct
 
-from assent._client.backups.noted import noted_phones
 from assent._client.keeping import uses_store
+from assent._client.noted import noted_phones
 from assent._device.losses import recognise, wallet_views
 from assent._device.members.starting_policies import own_policies, profile_in
 from assent._device.members.voters import NodeVoter, Voter

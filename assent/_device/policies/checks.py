@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 
 from assent._device.policies.noted import notes_at
 from assent._device.policies.policies import active_texts
@@ -10,9 +12,11 @@ from assent._device.policies.profile_files import profile_of
 from assent._device.problems import Problem, ProblemCode
 from assent.node import Node
 from cluster.admin.status_replies import NodeStatus
+from cluster.errors import ClusterError, one_line
 
 __all__ = ["policy_problems"]
 
+_ADDRESS = re.compile("[0-9A-Za-z]{26,90}")
 _FIXES = {
     "more-payees": "remove a payee that must not be paid with `assent policy set`, or add it where it is missing",
     "fewer-payees": "add a missing payee with `assent policy allow ADDRESS`, or remove it at the other nodes",
@@ -30,6 +34,20 @@ def policy_problems(node: Node, status: NodeStatus) -> Iterator[Problem]:
     notes = notes_at(node.datadir)
     if notes is None or all(policy.wallet for policy in status.policies):
         return
-    for departure in notes.departures(profile_of(active_texts(node.datadir, ""))):
-        text = f"this node's policy {departure.text}"
+    found = notes.departures(profile_of(active_texts(node.datadir, "")))
+    names = _payee_names(node, status) if found else {}
+    for departure in found:
+        text = _ADDRESS.sub(lambda it: _named(it[0], names), f"this node's policy {departure.text}")
         yield Problem(ProblemCode.POLICIES_DIFFER, text, _FIXES.get(departure.code, _OTHER_FIX))
+
+
+def _payee_names(node: Node, status: NodeStatus) -> dict[str, str]:
+    names: dict[str, str] = {}
+    for wallet in status.wallets:
+        with suppress(ClusterError):
+            names |= node.payee_names(wallet.name)
+    return names
+
+
+def _named(address: str, names: Mapping[str, str]) -> str:
+    return f"{one_line(names[address])} ({address})" if address in names else address

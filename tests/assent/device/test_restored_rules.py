@@ -2,29 +2,38 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace as with_fields
 from hashlib import sha256
+from types import SimpleNamespace
 
 import pytest
 from worlds.noting import ACME, AMOUNTS, BOLT, HOME, PHONE, SIGNER, THIEF, NotingWorld
-from worlds.seeded import datadir_in, recovered
+from worlds.seeded import datadir_in, recovered, seed_of
 from worlds.spends import STRANGER, payment
 from worlds.started import RESCUE
 
+from assent._client.backups.backups import _report_rules
 from assent._client.signing.phones import known_phones
-from assent._device.policies.noted import notes_at, unprintable_policies, warn_of_departures
+from assent._device.policies.checks import policy_problems
+from assent._device.policies.noted import unprintable_policies, warn_of_departures
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
+from assent._device.policies.ready import built_in_policy_texts
 from assent._device.policies.tiers import present_choices
 from assent._device.recover.policies import PolicyNotRestored, PolicyOffered
 from assent._device.recover.settings import AsksAsPhone, GatewayLeftOut
+from assent.cli.commands import run
 from cluster.admin.node_facts import heads_facts
 from cluster.errors import ConfigError, StateError
 from cluster.features.pairing.protocol.tiers import Tiers
+from cluster.features.phone.device.recovering import again, papers_of
 from cluster.io.settings.files import profile_of_texts
+from cluster.io.storage.files import write_private
 from cluster.process.config import Config, read_config, write_config
 from cluster.process.gateway_config import GatewayConfig
 from cluster.protocol.members.copies import open_backup
+from cluster.protocol.records.table import read
 from cluster.protocol.wallets.backup import write_backup
 from cluster.protocol.wallets.backup_channels import Rules, rules_in
 from cluster.protocol.wallets.backup_paper import qr_parts
@@ -237,9 +246,57 @@ def test_the_doctor_names_the_payees_on_which_nodes_differ(tmp_path):
     world.set(PHONE, world.ready(PHONE, "solo", payees=[BOLT]))
     restore(tmp_path, HOME, sheet, world.backup(PHONE))
     datadir = datadir_in(tmp_path)
-    found = notes_at(datadir).departures(profile_of(active_texts(datadir, "")))
-    assert {it.code: it.text.rpartition(": ")[2] for it in found} == {
-        "more-payees": ACME,
-        "fewer-payees": BOLT,
-    }
-    assert all(PHONE in it.text for it in found)
+    node = SimpleNamespace(datadir=datadir, payee_names=lambda wallet: {BOLT: "bolt"})
+    status = SimpleNamespace(
+        heads=SimpleNamespace(alarms=()),
+        policies=[SimpleNamespace(wallet=None)],
+        wallets=[SimpleNamespace(name="vault")],
+    )
+    more, fewer = policy_problems(node, status)
+    assert more.code == fewer.code == "policies-differ"
+    assert more.text.endswith(f"{PHONE}: {ACME}") and fewer.text.endswith(f"{PHONE}: bolt ({BOLT})")
+
+
+@pytest.mark.parametrize(
+    ("options", "is_terminal", "answer", "is_set"),
+    [
+        ([], True, True, True),
+        ([], True, False, False),
+        (["--yes"], False, None, False),
+        (["--yes"], True, None, False),
+        (["--yes", "--restore-policy"], False, None, True),
+        (["--no-restore-policy"], True, None, False),
+    ],
+)
+def test_the_command_sets_a_policy_only_if_its_owner_says_so(
+    tiers, tmp_path, monkeypatch, capsys, options, is_terminal, answer, is_set
+):
+    files = {"backup": tiers.backup(PHONE), "words-file": " ".join(seed_of(HOME).words()).encode()}
+    arguments = ["recover", "--datadir", str(tmp_path / "new"), "--kdf-memory", "19", "--json", *options]
+    for option, content in (files | {"passphrase-file": b"a new passphrase"}).items():
+        write_private(tmp_path / option, content)
+        arguments += [f"--{option}", str(tmp_path / option)]
+    monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: is_terminal))
+    monkeypatch.setattr("click.prompt", lambda *args, **more: "yes")
+    monkeypatch.setattr("click.confirm", lambda *args, **more: {True: True, False: False}[answer])
+    assert run(arguments) == 0
+    assert json.loads(capsys.readouterr().out)["has_policy"] == is_set
+
+
+def test_a_copy_is_reported_once_it_lacks_a_present_policy(tmp_path):
+    world, events = NotingWorld(), []
+    sheet = printed(world.backup(PHONE))
+    _report_rules(tmp_path, sheet, world.backup(PHONE), events.append)
+    assert not events
+    world.set(HOME, world.ready(HOME, "tiers", tiers=LOWER))
+    _report_rules(tmp_path, sheet, world.backup(PHONE), events.append)
+    assert [event.nodes for event in events] == [(HOME,)]
+
+
+@pytest.mark.parametrize("writer", [HOME, PHONE])
+def test_the_app_gets_its_policy_back_from_a_backup_file(tiers, writer):
+    host = SimpleNamespace(now=lambda: tiers.now, random=bytes)
+    papers = papers_of(tiers.backup(writer).decode())
+    _, records = again(seed_of(PHONE), papers, b"passkey", bytes(32), "", host, built_in_policy_texts())
+    restored = [read(record).digest for record in records if record.kind == "policy"]
+    assert restored == [digest(tiers.ready(PHONE, "tiers"))]
