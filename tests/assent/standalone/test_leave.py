@@ -31,6 +31,7 @@ from worlds.seeded import SeededNodeWorld, seed_of
 from assent._client.backups.leaving_files import leaving_files, script_sha256
 from cluster.devices.backup_sheet import sheet_html
 from cluster.protocol.wallets.backup_codes import QR_PART_BYTES, split
+from cluster.protocol.wallets.charter import LeafPlan
 from cluster.protocol.wallets.scheme_table import _IMPLEMENTATIONS
 from taproot import same_wallet
 from taproot.wallet import DEFAULT_GAP_LIMIT
@@ -80,6 +81,19 @@ def test_only_the_keys_that_a_spend_needs_are_printed(kit):
 
 def test_a_leaf_with_another_wallets_key_says_to_empty_that_too(kit):
     assert "also the key of wallet vault" in kit.run(file_of("leaves"), TWO).stderr
+
+
+def test_new_shares_of_a_leafs_wallet_are_not_taken_for_the_main_wallets(kit):
+    world = SeededNodeWorld()
+    other = {"wallet": world.wallet.wallet_id, "thresh_pk": world.wallet.public.key.key.public_key}
+    world.t, world.leaves = 3, (LeafPlan("other", "frost", (), 2, older=5, **other),)
+    world.make_wallet(1, "strict")
+    world.settle(6_000)
+    world.change_nodes(world.node_edits("node0", world.new_node("office")), OPEN, "node0", "node1", "node2")
+    file = world.backup(wallet="strict")
+    assert_spends(kit.run(file, secrets_of("office node1")), file, path=1)
+    assert "needs 3 signers" in kit.run(file, secret_of("node0"), "--check").stderr
+    assert "not among the newest signers" in kit.run(file, secret_of("office"), "--check").stderr
 
 
 def test_a_cosigners_key_keeps_its_origin_so_that_its_device_can_sign(kit):

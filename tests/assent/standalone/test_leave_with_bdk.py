@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
@@ -12,7 +13,6 @@ from worlds.btcd import FAUCET, MINER, Btcd, peers, program
 from worlds.core_double import CoreDouble
 from worlds.electrumx import ElectrumX, server
 from worlds.leaving import (
-    CASES,
     HEIR_XPUB,
     LOCK_BLOCKS,
     SPENDERS,
@@ -121,26 +121,30 @@ def typed(folder, start, *, secrets="", is_checked=True, **values):
     return done
 
 
-def sweep(chain, folder, shape, path, gap=20):
-    """Fund a wallet, and have BDK move all its coins by `public.txt` and `private.txt`.
-
-    A scan with the guide's gap limit is slow, so most tests lower it.
-    """
-    places = (WalletPath(0, 0), WalletPath(0, gap), WalletPath(1, 3))
-    btcd, public = chain.btcd, wallet_in(file_of(shape)).public
-    funded = {btcd.give(public.address(place), 1_000_000) for place in places}
+def sweep(chain, jobs, gap):
+    """Fund the wallet of each (folder, shape, path), and have BDK move all coins by `public.txt` and `private.txt`."""
+    btcd, places = chain.btcd, (WalletPath(0, 0), WalletPath(0, gap), WalletPath(1, 3))
+    addresses = {shape: list(map(wallet_in(file_of(shape)).public.address, places)) for _, shape, _ in jobs}
+    funded = {shape: {btcd.give(address, 1_000_000) for address in addresses[shape]} for shape in addresses}
     btcd.mine(LOCK_BLOCKS)
     chain.electrum.await_height(btcd("getblockcount"))
-    (folder / "sweep.py").write_text(PROGRAM.replace("1000, 100", f"{gap}, {gap // 10}"))
-    drafted = typed(folder, "python3 sweep.py draft", SERVER=chain.server, ADDRESS=MINER, PATH=path)
-    assert f"first address: {public.address(places[0])}" in drafted.stderr
-    assert f"sat to {MINER}" in typed(folder, "python3 sweep.py sign").stderr
-    txid = typed(folder, "python3 sweep.py send", SERVER=chain.server).stdout.strip()
+
+    def send(job):
+        folder, shape, path = job
+        (folder / "sweep.py").write_text(PROGRAM.replace("request, 1000,", f"request, {gap},"))
+        drafted = typed(folder, "python3 sweep.py draft", SERVER=chain.server, ADDRESS=MINER, PATH=path)
+        assert f"first address: {addresses[shape][0]}" in drafted.stderr
+        assert f"sat to {MINER}" in typed(folder, "python3 sweep.py sign").stderr
+        return typed(folder, "python3 sweep.py send", SERVER=chain.server).stdout.strip()
+
+    with ThreadPoolExecutor(len(jobs)) as pool:  # ElectrumX delays each short reply by a second
+        txids = list(pool.map(send, jobs))
     btcd.mine(1)
-    spend = btcd("getrawtransaction", txid, 1)
-    assert spend["confirmations"] == 1
-    assert {coin["txid"] for coin in spend["vin"]} == funded
-    assert {len(coin["txinwitness"]) > 1 for coin in spend["vin"]} == {path > 0}
+    for (_, shape, path), txid in zip(jobs, txids, strict=True):
+        spend = btcd("getrawtransaction", txid, 1)
+        assert spend["confirmations"] == 1
+        assert {coin["txid"] for coin in spend["vin"]} == funded[shape]
+        assert {len(coin["txinwitness"]) > 1 for coin in spend["vin"]} == {path > 0}
 
 
 def test_the_sweeping_python_has_no_assent(tmp_path):
@@ -150,14 +154,17 @@ def test_the_sweeping_python_has_no_assent(tmp_path):
     assert b"No module named 'assent'" in done.stderr
 
 
-@pytest.mark.parametrize(("shape", "signers"), CASES)
-def test_bdk_sweeps_from_a_scanned_sheet(chain, envelope, shape, signers):
-    folder = envelope(shape)
-    typed(folder, "python3 leave.py scanned.txt --public")
-    said = typed(folder, "python3 leave.py scanned.txt >", secrets=secrets_of(signers)).stderr
-    path = SPENDERS[shape][signers]
-    assert f"Spend by path {path}:" in said
-    sweep(chain, folder, shape, path)
+@pytest.mark.parametrize("turn", range(max(map(len, SPENDERS.values()))))
+def test_bdk_sweeps_each_shape_by_each_path_from_a_scanned_sheet(chain, envelope, turn):
+    jobs = []
+    for shape, spenders in SPENDERS.items():
+        for signers, path in list(spenders.items())[turn : turn + 1]:
+            folder = envelope(shape)
+            typed(folder, "python3 leave.py scanned.txt --public")
+            said = typed(folder, "python3 leave.py scanned.txt >", secrets=secrets_of(signers)).stderr
+            assert f"Spend by path {path}:" in said
+            jobs.append((folder, shape, path))
+    sweep(chain, jobs, gap=100)  # the next test has the guide's gap limit
 
 
 def test_an_heir_spends_by_the_plain_descriptor_which_bdk_cannot_without_it(
@@ -177,4 +184,4 @@ def test_an_heir_spends_by_the_plain_descriptor_which_bdk_cannot_without_it(
     plain = capsys.readouterr().out
     (tmp_path / "public.txt").write_text(plain)
     (tmp_path / "private.txt").write_text(re.sub("#.*", "", plain.replace(HEIR_XPUB, XPRVS["heir"])))
-    sweep(chain, tmp_path, "cosigned", SPENDERS["cosigned"]["heir"], gap=1000)
+    sweep(chain, [(tmp_path, "cosigned", SPENDERS["cosigned"]["heir"])], gap=1000)
