@@ -37,7 +37,7 @@ code, pre { font: .95em/1.25 "Liberation Mono", Menlo, Consolas, monospace }
 pre { white-space: pre-wrap; overflow-wrap: anywhere; margin: .3mm 0 .3mm 2mm }
 .warning { border: .4mm solid; padding: .8mm 1.5mm }
 #codes { break-before: page }
-figure { display: inline-block; width: 60mm; margin: 0 1.4mm; text-align: center; font-size: 8pt; vertical-align: top }
+figure { display: inline-block; width: 60mm; margin: 0 1.4mm; text-align: center; font-size: 7pt; vertical-align: top }
 figure, li { break-inside: avoid }
 figcaption { margin-top: -.5mm; overflow-wrap: anywhere }
 svg { display: block; shape-rendering: crispEdges }
@@ -65,7 +65,7 @@ The sheet holds no secret and cannot spend, but whoever finds it sees the wallet
 <b>Never type a phrase into a website, or show it to anybody.</b>
 Scan all {count} QR codes of the following pages into one text file, <code>scan.txt</code>, in any order:
 paste them from any QR app, or scan the paper at 300 dpi and run <code>zbarimg *.png &gt; scan.txt</code>.
-Then follow A or B, in a terminal in that folder.</p>
+This sheet's file on a stick serves as <code>scan.txt</code> too. Then follow A or B, in a terminal in that folder.</p>
 <p>Where to find Assent and <code>leave.py</code> (owner, fill this in): __________________________________</p>
 <h2>A. With Assent, on Linux (<code>make install</code> in its source folder installs it)</h2>
 <ol>

@@ -5,12 +5,10 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from assent._client.members.known import node_beside
 from cluster.errors import ClusterError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import read_config
 from cluster.protocol.roster.roster import Holders
 from cluster.protocol.wallets.backup import MAX_FILE_BYTES
 from cluster.protocol.wallets.backup_channels import channels_in
@@ -19,7 +17,6 @@ __all__ = [
     "has_complete_copy_outside",
     "has_copy_outside",
     "has_shares_outside",
-    "lacks_copy",
     "may_lack_channels",
     "no_copy_warning",
     "store_copy",
@@ -60,13 +57,6 @@ def no_copy_warning(name: str) -> tuple[str, str]:
         f"run `assent backup show --wallet {name} --sheet {copy}.html --out {copy}.json`, then "
         f"`assent backup check {copy}.json`; keep a copy with every seed phrase, which restores nothing without it",
     )
-
-
-def lacks_copy(datadir: DataDir, wallet_id: str) -> bool:
-    """Return True unless this party or the node beside it has verified a copy. A viewer needs none."""
-    if read_config(datadir).role == "viewer":
-        return False
-    return not any(has_copy_outside(party, wallet_id) for party in (datadir, node_beside(datadir)) if party)
 
 
 def has_complete_copy_outside(datadir: DataDir, wallet_id: str) -> bool:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import click
 
 from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
-from assent._client.backups.copies import lacks_copy, no_copy_warning
+from assent._client.backups.copies import has_copy_outside, no_copy_warning
 from assent._client.labels import set_label
+from assent._client.members.known import node_beside
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import known_wallet
@@ -14,6 +15,7 @@ from assent.cli.money.options import is_relayed, wallet_option
 from assent.events import Level
 from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.io.storage.datadir import DataDir
+from cluster.process.config import read_config
 from cluster.protocol.wallets.backup_paper import qr_text
 
 __all__ = ["hand_out", "no_sync_option", "receive"]
@@ -88,8 +90,10 @@ def _warn(call: Call, new: NewAddress) -> None:
 
 
 def _warn_of_no_copy(call: Call, datadir: DataDir, name: str) -> None:
-    if datadir.network != MAINNET:
+    """Repeat the doctor's warning on mainnet, except to a viewer, who need not be an owner."""
+    if datadir.network != MAINNET or read_config(datadir).role == "viewer":
         return
     charter = known_wallet(datadir, name).wallet.charter
-    if lacks_copy(datadir, charter.wallet_id.hex()):
+    parties = filter(None, (datadir, node_beside(datadir)))
+    if not any(has_copy_outside(party, charter.wallet_id.hex()) for party in parties):
         call.output.talk("warning: " + "; ".join(no_copy_warning(name or charter.name)), Level.WARNING)

@@ -103,8 +103,8 @@ async function ready(app, { wallet, backup }) {
     lead: t("pair.ready.lead"),
     body: [
       app.state.network === "mainnet" && notice("warn", t("pair.ready.small")),
-      el("p", {}, t("pair.ready.backup")),
       card(qr(found.qr, t("pair.ready.qr")), address(found.address)),
+      el("p", {}, t("pair.ready.backup")),
     ],
     acts: [
       button(t("backup.sheet"), () => saveSheet(app, wallet)),
