@@ -28,8 +28,8 @@ from cluster.protocol.wallets.wallet import Wallet
 __all__ = ["backup"]
 
 _NOT_ON_PAPER = (
-    "Paper restores only a ready policy, and so not that of {names}. Also keep the file from "
-    "`assent backup show --out FILE` on that node."
+    "Paper restores only a ready policy for all wallets, and so may not restore that of {names}. Also keep the "
+    "file from `assent backup show --out FILE` on that node."
 )
 _PRINT_IT = (
     "print {sheet} from a browser, and keep a copy with every seed phrase, if possible with these files on a stick. "

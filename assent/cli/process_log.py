@@ -63,7 +63,7 @@ _SENTENCES = {
     "suspended": "a member was suspended",
     "resumed": "a member's suspension ended",
     "settings-kept": "the suspensions and settings were sealed for the backups",
-    "policy-missed": "a peer showed a later policy of this node than its backup had",
+    "policy-missed": "the alarm about an outdated policy began or ended",
     "complaint": "a peer sent an invalid message",
     **dict.fromkeys(("policy", "policy-lists"), "a new policy is active"),
 }

@@ -15,11 +15,19 @@ from assent._device.policies.ready import built_in_policy_texts
 from cluster.admin.member_reviews import ChangeReview
 from cluster.admin.node_changes import node_change
 from cluster.admin.requests import GetBackup
+from cluster.errors import UsageError
+from cluster.features.pairing import ready_policies
 from cluster.features.pairing.newcomer_policies import compared_at
+from cluster.features.pairing.protocol.set_ups import ready_policy
 from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.messages.device_notes import NotedPayees, NotedRange
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.roster.device_notes import sign_note
+from cluster.signer.judge.noted_policy import noted_policy
+
+HUGE = Tiers(10**12, 10**12 + 1, SIGNER)
 
 
 @pytest.fixture(scope="module")
@@ -134,3 +142,84 @@ def test_an_edited_policy_does_not_pass_as_ready_whatever_a_note_claims():
     edited = world.ready(HOME, "tiers").replace("or_after: 3d", "or_after: 1s")
     world.spread(world.forged(HOME, edited))
     assert "NOT KNOWN" in reviewed(world, SIGNER, edited)[0]
+
+
+def stolen(world, name, text):
+    world.stop(name)
+    world.spread(world.forged(name, text))
+    return text
+
+
+@pytest.mark.parametrize(("name", "replaces"), [(HOME, True), (PHONE, True), ("office", False)])
+def test_one_note_does_not_give_a_spare_another_set_up(name, replaces):
+    world = NotingWorld("solo")
+    stolen(world, HOME, world.ready(HOME, "tiers", tiers=HUGE))
+    with pytest.raises(UsageError, match="--policy"):
+        chosen(world, SIGNER, name, replaces=replaces)
+
+
+def test_amounts_that_only_one_note_has_are_not_passed_on():
+    world = NotingWorld()
+    world.set(PHONE, world.ready(PHONE, "tiers").replace("or_after: 3d", "or_after: 9d"))
+    stolen(world, HOME, world.ready(HOME, "tiers", tiers=HUGE))
+    [policy] = chosen(world, SIGNER, HOME).policies
+    assert policy.digest == digest(world.ready(HOME, "tiers", tiers=Tiers(200_000, 7_000_000, SIGNER)))
+
+
+@pytest.mark.parametrize("thief", [HOME, SIGNER])
+def test_no_note_turns_the_spares_successor_into_an_everyday_device(thief):
+    world = NotingWorld("solo", [ACME])
+    stolen(world, thief, world.ready(thief, "solo", rescue=THIEF if thief == HOME else RESCUE))
+    [policy] = chosen(world, PHONE, SIGNER).policies
+    assert policy.digest == digest(world.ready(SIGNER, "drawer"))
+
+
+@pytest.mark.parametrize(
+    ("kind", "partners"), [("couple", [HOME, SIGNER]), ("couple-spare", []), ("drawer", [])]
+)
+def test_a_stolen_partners_device_cannot_drop_the_other_partner(kind, partners):
+    world = NotingWorld("couple")
+    world.set(SIGNER, world.ready(SIGNER, "couple-spare"))
+    text = stolen(
+        world, HOME, ready_policy(built_in_policy_texts()[kind], HOME, world.roster, RESCUE, partners)
+    )
+    [policy] = chosen(world, PHONE, HOME).policies
+    assert policy.digest == digest(world.ready(HOME, "couple")) and reviewed(world, PHONE, text)[1]
+
+
+def test_an_inviter_with_an_edited_policy_passes_on_no_thiefs_rescue_address():
+    world = NotingWorld("solo")
+    world.set(PHONE, world.ready(PHONE, "solo").replace("cooldown: 48h", "cooldown: 96h"))
+    stolen(world, HOME, world.ready(HOME, "solo", rescue=THIEF))
+    assert THIEF not in chosen(world, PHONE, HOME).policies[0].text
+
+
+def test_a_thiefs_policy_is_not_passed_on_for_a_second_wallet():
+    world = NotingWorld()
+    world.make_wallet(1, "savings")
+    world.settle(6_000)
+    world.stop(HOME)
+    note = world.notes("coord")[HOME]
+    thiefs = noted_policy(profile_of_texts(world.ready(HOME, "tiers", rescue=THIEF), ""))
+    for number, charter in enumerate(world.board(PHONE).current_charters(), 1):
+        own = ((charter.wallet_id, note.policy.digest),)
+        forged = replace(note, changed_ms=note.changed_ms + number, policy=thiefs, own_policies=own)
+        world.spread(sign_note(forged, world.seats[HOME].identity, world.roster.cluster_id))
+        assert not any(THIEF in policy.text for policy in chosen(world, PHONE, HOME).policies)
+
+
+def test_an_approver_is_told_of_a_successor_that_signs_nothing(tiers):
+    assert reviewed(tiers, SIGNER, tiers.ready(HOME, "shop"))[1] == {"signs-nothing"}
+
+
+def test_no_descriptor_in_a_peers_note_is_parsed(monkeypatch):
+    world = NotingWorld("solo")
+    world.stop(HOME)
+    payees = NotedPayees(True, (), (NotedRange("wpkh(costly/*)", 0, 999),))
+    world.spread(world.forged(HOME, world.ready(HOME, "solo"), payees=payees))
+    assert world.notes(PHONE)[HOME].policy.payees == payees
+    parsed, parse = [], ready_policies._parsed
+    monkeypatch.setattr(ready_policies, "_parsed", lambda text: parsed.append(text) or parse(text))
+    chosen(world, PHONE, HOME)
+    reviewed(world, PHONE, world.ready(HOME, "solo").replace("48h", "49h"))
+    assert parsed and not any("costly" in text for text in parsed)

@@ -27,9 +27,15 @@ from cluster.admin.pending import Difference
 from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.features.channels.signer.policy import first_channel_texts
 from cluster.features.pairing.protocol.admission.policies import Policies, StartingPolicy
-from cluster.features.pairing.protocol.set_ups import SPARE, as_before, every_ready_text, ready_policy
+from cluster.features.pairing.protocol.set_ups import (
+    SPARE,
+    as_before,
+    every_ready_text,
+    is_plain_address,
+    ready_policy,
+)
 from cluster.features.pairing.protocol.tiers import TIERS, Tiers, tiers_in, with_tiers
-from cluster.features.pairing.ready_policies import with_payees
+from cluster.features.pairing.ready_policies import address_of, with_payees
 from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.board import Board
@@ -62,6 +68,10 @@ _NOT_HEARD = (
 
 _NOT_PASSED_ON = (
     "the successor does NOT get the policy that the old {name} reported, because that {departure}"
+)
+
+_PASSED_ON = (
+    "the policy that the old {name} reported {departure}; if a thief may have set it, give --policy FILE"
 )
 
 _STOPS_ASKING = (
@@ -136,30 +146,48 @@ class PolicySource:
 
         The default policy is an ordinary wallet's, and `given` replaces only that.
         """
-        choice = self._choose(name, predecessor, given)
-        old = predecessor and self._notes.get(predecessor.identity)
-        if old and self._is_computer and old.device in {Device.PHONE, Device.ASKING}:
-            return Choice(
-                choice.policies, choice.origin, (*choice.warnings, _STOPS_ASKING.format(name=old.name))
-            )
-        return choice
-
-    def _choose(self, name: str, predecessor: NodeEntry | None, given: Texts | None) -> Choice:
         known, unknown = self._of_peer(predecessor) if predecessor else ({}, [])
+        if predecessor is None:
+            return self._choose(name, None, given, known, unknown)
+        default = _most_common(self._ordinary(known))
+        reported = {
+            policy: self._set_up.judged(profile_in(policy), predecessor, is_air_gapped=self._is_air_gapped)
+            for policy in self._ordinary(known)
+        }
+        refused = {policy for policy, it in reported.items() if it.is_ready and it.looser}
+        trusted = {key: policy for key, policy in known.items() if policy not in refused}
+        if given is None and default is not None and default in refused:
+            choice = self._for_newcomer(name, predecessor, is_spare=reported[default].is_of_spare)
+            choice = Choice(
+                _merged(choice.policies, self._for_channels(predecessor) | trusted), choice.origin
+            )
+        else:
+            choice = self._choose(name, predecessor, given, trusted, unknown)
+        warnings = [
+            (_NOT_PASSED_ON if it.is_ready else _PASSED_ON).format(name=predecessor.name, departure=text)
+            for it in (reported.values() if given is None else ())
+            for text in it.looser
+        ]
+        old = self._notes.get(predecessor.identity)
+        if old and self._is_computer and old.device in {Device.PHONE, Device.ASKING}:
+            warnings.append(_STOPS_ASKING.format(name=old.name))
+        return Choice(choice.policies, choice.origin, (*choice.warnings, *warnings))
+
+    def _choose(
+        self,
+        name: str,
+        predecessor: NodeEntry | None,
+        given: Texts | None,
+        known: _ByWallet,
+        unknown: Sequence[str],
+    ) -> Choice:
         default, kept = _most_common(self._ordinary(known)), known
-        looser = self._set_up.looser(profile_in(default), predecessor) if predecessor and default else []
         if given is not None:
             file = starting_policy(given, self._network)
             choice, kept = (
                 Choice((file,), "the policy from --policy"),
                 self._kept_beside(file, known, default),
             )
-        elif predecessor is not None and looser:
-            choice = self._for_newcomer(name, predecessor)
-            others = {key: policy for key, policy in known.items() if policy != default}
-            warnings = [_NOT_PASSED_ON.format(name=predecessor.name, departure=text) for text in looser]
-            policies = _merged(choice.policies, self._for_channels(predecessor) | others)
-            return Choice(policies, choice.origin, tuple(warnings))
         elif predecessor is not None and default is not None and self._are_for_channels(unknown):
             return self._inherited(predecessor, default, known, unknown)
         elif predecessor is not None and (is_spare := self._is_unheard_spare(predecessor)) is not None:
@@ -316,8 +344,7 @@ class PolicySource:
         profiles = every_ready_text(with_tiers(built_in_policy_texts(), self._tiers))
         rosters, rescues = (self._board.history.first, self._board.roster), (self._rescue, "")
         for (kind, text), roster, rescue in product(profiles, rosters, rescues):
-            with suppress(ValueError):  # the rescue destination may be a list's name
-                yield kind, ready_policy(text, name, roster, rescue, self._partners)
+            yield kind, ready_policy(text, name, roster, rescue, self._partners)
 
     def _for_newcomer(self, name: str, predecessor: NodeEntry | None, *, is_spare: bool = False) -> Choice:
         if not self._own:
@@ -326,6 +353,19 @@ class PolicySource:
                 code="no-policy",
             )
         kind = self._own_kind
+        if kind is None and is_spare and not self._tiers:  # this node's own policy is an everyday device's
+            kind = "couple-spare" if self._set_up.own_kind.startswith("couple") else SPARE
+        if (
+            kind is None
+            and self._set_up.own_kind == SPARE
+            and len(self._own) == 1
+            and not self._is_air_gapped
+        ):
+            raise UsageError(
+                "the other nodes' notes disagree on this wallet's set-up, so one may be a thief's; give the new "
+                "node's policy with --policy FILE, or run this on an everyday device",
+                code="no-policy",
+            )
         if (self._is_air_gapped and kind != "couple-spare") or (is_spare and kind == "solo"):  # as at set-up
             kind = SPARE
         if kind == TIERS and self._tiers and predecessor and predecessor.role == self._tiers.signer:
@@ -361,8 +401,8 @@ class PolicySource:
 
     @cached_property
     def _rescue(self) -> str:
-        rescue = profile_in(self._own[0]).rescue if self._own else None
-        return "" if rescue is None else rescue.to.words[0]
+        scripts = sorted(profile_in(self._own[0]).rescue_scripts) if self._own else []
+        return next(filter(is_plain_address, (address_of(script, self._network) for script in scripts)), "")
 
     @cached_property
     def _partners(self) -> list[str]:

@@ -34,7 +34,8 @@ def policy_problems(node: Node, status: NodeStatus) -> Iterator[Problem]:
     notes = notes_at(node.datadir)
     if notes is None or all(policy.wallet for policy in status.policies):
         return
-    found = notes.departures(profile_of(active_texts(node.datadir, "")))
+    profile = profile_of(active_texts(node.datadir, ""))
+    found = [] if profile.receive_only.value else notes.departures(profile)
     names = _payee_names(node, status) if found else {}
     for departure in found:
         text = _ADDRESS.sub(lambda it: _named(it[0], names), f"this node's policy {departure.text}")

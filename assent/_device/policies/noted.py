@@ -68,7 +68,7 @@ class NodeNotes:
         ready = recognised(choices.digest, self.me, [choices], self.roster, texts)
         role = next((entry.role for entry in self.roster.nodes if entry.name == self.me), "")
         new = Rules(self.me, "" if ready is None else ready.kind, choices)
-        return departures(new, role, rules_in_notes(notes, self.roster, texts), self.roster.network)
+        return departures(new, role, rules_in_notes(notes, self.roster, texts, self.me), self.roster.network)
 
 
 def notes_in(file: bytes, roster: Roster) -> dict[bytes, DeviceNote]:
@@ -97,7 +97,7 @@ def notes_at(datadir: DataDir) -> NodeNotes | None:
 def noted_profile(datadir: DataDir) -> Profile | None:
     """Return the ready policy that a node's own note names, or None."""
     notes = notes_at(datadir)
-    ready = notes and notes.own and rebuilt(notes.own, notes.roster, built_in_policy_texts())
+    ready = notes and notes.own and rebuilt(notes.own, notes.roster, built_in_policy_texts(), is_own=True)
     return ready.profile if ready else None
 
 
@@ -115,11 +115,10 @@ def warn_of_departures(datadir: DataDir, profile: Profile, progress: Progress) -
 
 
 def unprintable_policies(backup_file: bytes) -> list[str]:
-    """Return the nodes whose policy for a backup's wallet cannot be rebuilt from their notes."""
-    backup, wallet = open_backup(backup_file)
-    roster = newest_roster(backup)
+    """Return the nodes whose policies this device cannot rebuild from their notes."""
+    roster = newest_roster(open_backup(backup_file)[0])
     return [
         note.name
         for note in notes_in(backup_file, roster).values()
-        if wallet.wallet_id in dict(note.own_policies) or not rebuilt(note, roster, built_in_policy_texts())
+        if note.own_policies or not rebuilt(note, roster, built_in_policy_texts())
     ]

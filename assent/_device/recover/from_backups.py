@@ -120,7 +120,7 @@ def recover_from_backups(
     kept = usable_here(configs_in(settings), progress)
     config = asking_as_before(restored_config(config, kept), own, progress)
     names = {wallet.wallet_id: wallet.charter.name for _, wallet in every_wallet(backups)}
-    found = restorable(rules, keys, roster, names, built_in_policy_texts())
+    found = restorable(rules, keys, roster, built_in_policy_texts())
     offer = PolicyOffer(entry, roster, names, {key: noted.note for key, noted in notes.items()}, found)
     records += offer.decide(prompts.restores_policy, now_ms(), progress)
     passphrase = prompts.new_passphrase()

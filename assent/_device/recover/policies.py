@@ -116,7 +116,7 @@ class PolicyOffer:
                 f"it had another policy on {local_date(self.found.later_ms)}, which these backups do not have"
             )
         if self.found.lacking:
-            names = ", ".join(self.wallets[wallet_id] for wallet_id in self.found.lacking)
+            names = ", ".join(self.wallets.get(it, it.hex()[:16]) for it in self.found.lacking)
             return (
                 f"wallet {names} had a policy of its own, which only a backup file that this node wrote has; set that "
                 "first, with `assent policy set FILE --wallet NAME`"

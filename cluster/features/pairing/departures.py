@@ -14,6 +14,7 @@ from policy.profile.wording import sats
 __all__ = ["Departure", "Rules", "choices_text", "departures", "listed", "rules_in_notes"]
 
 _MOST_LISTED = 8
+_COUPLE = frozenset(SET_UPS["couple"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,12 +36,12 @@ class Departure:
 
 
 def rules_in_notes(
-    notes: Iterable[DeviceNote], roster: Roster, ready_texts: Mapping[str, str]
+    notes: Iterable[DeviceNote], roster: Roster, ready_texts: Mapping[str, str], me: str = ""
 ) -> list[Rules]:
-    """Return the default policy of each node whose note has one."""
+    """Return the default policy of each node whose note has one. `me` is the name of this node."""
     rules = []
     for note in notes:
-        if ready := rebuilt(note, roster, ready_texts):
+        if ready := rebuilt(note, roster, ready_texts, is_own=note.name == me):
             rules.append(Rules(note.name, ready.kind, ready.choices))
         elif note.policy is not None:
             rules.append(Rules(note.name, "", note.policy))
@@ -50,7 +51,7 @@ def rules_in_notes(
 def departures(new: Rules, role: str, others: Iterable[Rules], network: str) -> list[Departure]:
     """Return how the policy of a node with this role departs from the others', once for all that agree."""
     holders: dict[Departure, list[str]] = {}
-    for other in others if new.kind != TILL else ():
+    for other in others:
         for departure in _from_one(new, role, other, network) if other.kind != TILL else ():
             holders.setdefault(departure, []).append(other.node)
     return [
@@ -77,7 +78,17 @@ def listed(payees: Iterable[str]) -> str:
 
 def _from_one(new: Rules, role: str, other: Rules, network: str) -> Iterator[Departure]:
     mine, theirs = new.choices, other.choices
-    if theirs.signer not in {"", role, mine.signer}:
+    if new.kind == TILL:
+        yield Departure("signs-nothing", "only receives, and signs NOTHING, not even a rescue", False)
+        return
+    if {new.kind, other.kind} <= _COUPLE:
+        if set(mine.partners) != set(theirs.partners) or (role in mine.partners) != (new.kind == "couple"):
+            own_partners, their_partners = (" and ".join(it.partners) for it in (mine, theirs))
+            text = (
+                f"is `{new.kind}` for the partners {own_partners}, and at {{nodes}} they are {their_partners}"
+            )
+            yield Departure("other-partners", text)
+    elif theirs.signer not in {"", role, mine.signer}:
         yield Departure(
             "drops-signer",
             f"DROPS THE AIR-GAPPED SIGNER: at {{nodes}} the largest payments wait for {theirs.signer}, and here they "
@@ -103,7 +114,8 @@ def _from_one(new: Rules, role: str, other: Rules, network: str) -> Iterator[Dep
 
 
 def _share_a_set_up(kind: str, other: str) -> bool:
-    return SPARE in {kind, other} or any({kind, other} <= set(pair) for pair in SET_UPS.values())
+    is_air_gapped = SPARE in {kind, other} and _COUPLE.isdisjoint({kind, other})
+    return is_air_gapped or any({kind, other} <= set(pair) for pair in SET_UPS.values())
 
 
 def _tiers_text(choices: NotedPolicy) -> str:

@@ -12,7 +12,7 @@ from cluster.admin.member_reviews import ChangeReview
 from cluster.admin.resharing_replies import NodeChange, Risk
 from cluster.features.pairing.departures import Rules, choices_text, departures, rules_in_notes
 from cluster.features.pairing.protocol.tiers import Tiers
-from cluster.features.pairing.ready_policies import recognised
+from cluster.features.pairing.ready_policies import has_ranges, recognised
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.holders import epoch_after
 from cluster.protocol.members.statements import Edits, NewNode
@@ -83,7 +83,7 @@ def _rules_by_node(board: Board, known: Knowledge) -> dict[bytes, Rules]:
     return {
         key: rules
         for key, note in notes.items()
-        for rules in rules_in_notes([note], board.roster, known.ready_texts)
+        for rules in rules_in_notes([note], board.roster, known.ready_texts, board.roster.name_of(board.me))
     }
 
 
@@ -91,16 +91,20 @@ def _policy_of(
     new: NewNode, board: Board, edits: Edits, rules: Sequence[Rules], known: Knowledge
 ) -> Rules | None:
     name, roster = new.entry.name, epoch_after(board, edits).roster
-    if ready := recognised(new.policy, name, _likely_choices(rules), roster, known.ready_texts):
+    if ready := recognised(
+        new.policy, name, _likely_choices(rules, board.roster.name_of(board.me)), roster, known.ready_texts
+    ):
         return Rules(name, ready.kind, ready.choices)
     if known.own and new.policy in {known.own.digest, with_fields(known.own, name=name).digest}:
         return Rules(name, "", noted_policy(known.own))
     return None
 
 
-def _likely_choices(rules: Sequence[Rules]) -> Iterator[NotedPolicy]:
+def _likely_choices(rules: Sequence[Rules], me: str) -> Iterator[NotedPolicy]:
     """Yield the nodes' choices, and then what `assent policy new` writes if the amounts or the rescue are left out."""
-    chosen = [replace(it.choices, digest=bytes(32)) for it in rules]
+    chosen = [
+        replace(it.choices, digest=bytes(32)) for it in rules if it.node == me or not has_ranges(it.choices)
+    ]
     yield from chosen
     usual = Tiers()
     for choices in (replace(it, name="", payees=None) for it in chosen):

@@ -23,7 +23,7 @@ from cluster.signer.judge.noted_policy import noted_policy
 from policy.profile.profile import Profile
 from taproot import Network, script_to_address
 
-__all__ = ["Ready", "address_of", "payee_names", "rebuilt", "recognised", "with_payees"]
+__all__ = ["Ready", "address_of", "has_ranges", "payee_names", "rebuilt", "recognised", "with_payees"]
 
 _PAYEE_LIST = re.compile(r"^(  (?:friends|suppliers):.*\n)(?:    - .*\n)+", re.MULTILINE)
 
@@ -42,11 +42,19 @@ class Ready:
         return noted_policy(self.profile)
 
 
-def rebuilt(note: DeviceNote, roster: Roster, ready_texts: Mapping[str, str]) -> Ready | None:
+def rebuilt(
+    note: DeviceNote, roster: Roster, ready_texts: Mapping[str, str], *, is_own: bool = False
+) -> Ready | None:
     """Return the default policy that a note names, or None if that is not a ready one with the note's choices."""
-    if note.policy is None:
+    # A peer could list descriptors whose addresses take minutes to derive, and so hold up its own removal.
+    if note.policy is None or (has_ranges(note.policy) and not is_own):
         return None
     return recognised(note.policy.digest, note.name, [note.policy], roster, ready_texts)
+
+
+def has_ranges(choices: NotedPolicy) -> bool:
+    """Return True if a payee is a descriptor."""
+    return choices.payees is not None and bool(choices.payees.ranges)
 
 
 def recognised(
@@ -99,7 +107,12 @@ def _texts(
         if has_partners or PARTNERS not in template:
             with suppress(ValueError):
                 text = ready_policy(template, node, roster, rescue, chosen.partners)
-                yield kind, with_payees(text, chosen.payees, roster.network)
+                if not has_ranges(chosen) or _has_amounts(text, chosen):  # descriptors are slow to parse
+                    yield kind, with_payees(text, chosen.payees, roster.network)
+
+
+def _has_amounts(text: str, chosen: NotedPolicy) -> bool:
+    return (profile := _parsed(text)) is not None and noted_policy(profile).amounts == chosen.amounts
 
 
 def _tiers(chosen: NotedPolicy) -> Tiers | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from cluster.errors import ClusterError
@@ -28,7 +28,7 @@ class Restorable:
     """A node's policies since `changed_ms`, by wallet id.
 
     Attributes:
-        lacking: the ids of restored wallets that had a policy of their own, which is not among `policies`.
+        lacking: the ids of the wallets that had a policy of their own, which is not among `policies`.
         later_ms: the date of a later policy that cannot be rebuilt, or None.
     """
 
@@ -57,7 +57,6 @@ def restorable(
     backups: Sequence[Rules],
     keys: Keys,
     roster: Roster,
-    wallet_ids: Collection[bytes],
     ready_texts: Mapping[str, str],
 ) -> Restorable | None:
     """Return the newest policies that these keys have sealed or signed, or None if the backups have none."""
@@ -67,13 +66,14 @@ def restorable(
     if noted is None or (sealed is not None and _is_current(sealed, noted.note)):
         return None if sealed is None else Restorable(sealed[1].changed_ms, _texts(sealed[1]))
     own = noted.note
-    if (ready := rebuilt(own, roster, ready_texts)) is None:
+    if (ready := rebuilt(own, roster, ready_texts, is_own=True)) is None:
         return (
             None
             if sealed is None
             else Restorable(sealed[1].changed_ms, _texts(sealed[1]), (), own.changed_ms)
         )
-    lacking = tuple(wallet_id for wallet_id, _ in own.own_policies if wallet_id in wallet_ids)
+    # A wallet whose backup was not given counts too, since the node can get it from its peers.
+    lacking = tuple(wallet_id for wallet_id, _ in own.own_policies)
     return Restorable(own.changed_ms, {NO_WALLET: Texts(ready.text)}, lacking)
 
 

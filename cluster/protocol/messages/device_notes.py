@@ -56,7 +56,7 @@ class NotedPolicy(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
     Attributes:
         amounts: the most that each lower tier pays, in satoshis.
-        signer: the role for which the largest payments wait, or "".
+        signer: the role for which the largest payments wait, if there is exactly one, or "".
         partners: the roles in `change.nodes`.
         rescue: the scripts that a rescue may pay.
         payees: None if the policy has no list of known payees, or one that does not fit into a note.

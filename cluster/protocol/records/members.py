@@ -131,6 +131,9 @@ class NoteKept(Body, frozen=True):
 
 
 class PolicyMissed(Body, frozen=True):
-    """This restored node got a `note` of its own from a peer, which names a later policy than its backup had."""
+    """This restored node got a `note` of its own from a peer, which names a later policy than its backup had.
 
-    note: SignedNote
+    None ends that alarm.
+    """
+
+    note: SignedNote | None

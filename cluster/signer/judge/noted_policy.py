@@ -19,7 +19,7 @@ def noted_policy(profile: Profile) -> NotedPolicy:
         digest=profile.digest,
         name=_word(profile.name),
         amounts=sats if len(sats) <= 2 else (),
-        signer=_word(min(profile.awaited_roles, default="")),
+        signer=_word(min(profile.awaited_roles)) if len(profile.awaited_roles) == 1 else "",
         partners=tuple(map(_word, profile.change.nodes)),
         rescue=tuple(sorted(profile.rescue_scripts))[:4],
         payees=_payees(profile),

@@ -12,6 +12,7 @@ from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.device_notes import LATEST_NOTE_MS, MAX_NOTE_BYTES, Device, DeviceNote
+from cluster.protocol.records.clocks import BootRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import NoteKept, PolicyMissed
@@ -46,6 +47,8 @@ class NoteKeeper(NoteSync):
         self._profiles = profiles
         self._settings = settings
         self._checked: object = None
+        self._has_booted = False
+        self._is_from_backup = False
         self.device: Device | None = None
         """What this node runs on. It signs no note until its process has said so."""
         self.missed: PolicyMissed | None = None
@@ -60,22 +63,28 @@ class NoteKeeper(NoteSync):
         """Take a new or replayed record."""
         super().apply(entry, wallet_id)
         if isinstance(entry, PolicyMissed):
-            self.missed = entry
-        elif isinstance(entry, PolicyRecord) and wallet_id == NO_WALLET:
+            self.missed = None if entry.note is None else entry
+        elif isinstance(entry, PolicyRecord):
             self.missed = None
+        elif isinstance(entry, BootRecord):
+            self._has_booted = True
+        elif isinstance(entry, NoteKept) and entry.note.node == self._identity.public:
+            self._is_from_backup = not self._has_booted
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
         """Return False for a record that a later one has replaced."""
         return entry == self.missed if isinstance(entry, PolicyMissed) else super().needs(entry, wallet_id)
 
+    def dismiss_missed(self, turn: Turn) -> None:
+        """End the alarm about an outdated policy. Its owner has set one, which may be the present one."""
+        if self.missed is not None:
+            turn.store(PolicyMissed(turn.now.wall_ms, None))
+
     def _store(self, noted: Noted, turn: Turn) -> None:
         super()._store(noted, turn)
-        active, policy = self._profiles.profile_for(NO_WALLET), noted.note.policy
-        if (
-            noted.signed.node == self._identity.public
-            and active
-            and policy
-            and policy.digest != active.digest
+        if noted.signed.node == self._identity.public and self._digests() not in (
+            {},
+            _digests_in(noted.note),
         ):
             turn.store(PolicyMissed(turn.now.wall_ms, noted.signed))
             turn.notify(Notice(self._identity.public, "", OUTDATED_ADVICE, POLICY_OUTDATED))
@@ -86,8 +95,11 @@ class NoteKeeper(NoteSync):
             self._renew(self.device, turn)
         return super().tick(turn)
 
+    def _digests(self) -> dict[bytes, bytes]:
+        return {wallet_id: record.digest for wallet_id, record in self._profiles.kept.items()}
+
     def _renew(self, device: Device, turn: Turn) -> None:
-        digests = {wallet_id: record.digest for wallet_id, record in self._profiles.kept.items()}
+        digests = self._digests()
         own = self.own
         if (inputs := (device, digests, self._settings.sealed, own)) == self._checked:
             return
@@ -98,7 +110,10 @@ class NoteKeeper(NoteSync):
         since_ms = -1 if own is None else own.note.changed_ms
         note = self._present(device, digests)
         if since_ms < LATEST_NOTE_MS and (own is None or replace(own.note, changed_ms=0) != note):
-            dated = replace(note, changed_ms=min(max(turn.now.wall_ms, since_ms + 1), LATEST_NOTE_MS))
+            # A policy from a backup keeps its date, so that it displaces no later note that a peer still has.
+            is_old = own is not None and self._is_from_backup and _digests_in(own.note) == digests
+            changed_ms = max(0 if is_old else turn.now.wall_ms, since_ms + 1)
+            dated = replace(note, changed_ms=min(changed_ms, LATEST_NOTE_MS))
             turn.store(NoteKept(turn.now.wall_ms, sign_note(dated, self._identity, self._roster.cluster_id)))
 
     def _present(self, device: Device, digests: Mapping[bytes, bytes]) -> DeviceNote:
@@ -119,6 +134,10 @@ class NoteKeeper(NoteSync):
                 if len(body) <= MAX_NOTE_BYTES:
                     return smaller
         return replace(note, policy=None, own_policies=(), settings=b"")
+
+
+def _digests_in(note: DeviceNote) -> dict[bytes, bytes]:
+    return dict(note.own_policies) | ({} if note.policy is None else {NO_WALLET: note.policy.digest})
 
 
 def _ever_smaller(note: DeviceNote) -> Iterator[DeviceNote]:

@@ -94,6 +94,7 @@ class Node(Handlers):
                 texts = Texts(answer.text, answer.base, answer.payees)
                 if self.policies.propose(texts, answer.wallet_id, turn):
                     self.signing.verdicts.judge_all(turn)
+                self.notes.dismiss_missed(turn)
             elif isinstance(answer, ClockConfirmed):
                 self._confirm_clock(turn)
             elif isinstance(answer, QuarantineEnded):

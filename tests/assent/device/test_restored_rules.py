@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import replace as with_fields
 from hashlib import sha256
 from types import SimpleNamespace
@@ -33,11 +34,14 @@ from cluster.io.storage.files import write_private
 from cluster.process.config import Config, read_config, write_config
 from cluster.process.gateway_config import GatewayConfig
 from cluster.protocol.members.copies import open_backup
+from cluster.protocol.messages.device_notes import Device
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import read
 from cluster.protocol.wallets.backup import write_backup
 from cluster.protocol.wallets.backup_channels import Rules, rules_in
 from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.signer.judge.profiles import Texts
+from taproot.checksum import with_checksum
 
 LOWER = Tiers(20_000, 1_000_000, SIGNER)
 
@@ -300,3 +304,27 @@ def test_the_app_gets_its_policy_back_from_a_backup_file(tiers, writer):
     _, records = again(seed_of(PHONE), papers, b"passkey", bytes(32), "", host, built_in_policy_texts())
     restored = [read(record).digest for record in records if record.kind == "policy"]
     assert restored == [digest(tiers.ready(PHONE, "tiers"))]
+
+
+@pytest.mark.parametrize("change", ["of a phone", "for one wallet"])
+def test_an_outdated_policy_is_noticed_on_another_kind_of_device_and_for_one_wallet(tmp_path, change):
+    world = NotingWorld()
+    sheet, lower = printed(world.backup(SIGNER)), world.ready(PHONE, "tiers", tiers=LOWER)
+    world.propose_policy(PHONE, lower, NO_WALLET if change == "of a phone" else world.wallet.wallet_id)
+    world.settle(6_000)
+    restore(tmp_path, PHONE, sheet)
+    world.devices[PHONE] = Device.ASKING
+    world.take_disk(PHONE, datadir_in(tmp_path))
+    world.settle(20_000)
+    assert "policy-outdated" in {alarm.code for alarm in heads_facts(world.node(PHONE), world.now).alarms}
+    assert world.notes(HOME)[PHONE].device is Device.ASKING
+    world.propose_policy(PHONE, world.ready(PHONE, "tiers"))  # its owner sets the present one again
+    assert world.node(PHONE).notes.missed is None
+
+
+def test_a_payee_that_is_a_descriptor_comes_back(tiers, tmp_path):
+    key = re.search(r"tpub\w+", tiers.wallet.public.descriptor())[0]
+    supplier = with_checksum(f"wpkh({key}/7/*)")
+    world = NotingWorld("solo", [f'{{descriptor: "{supplier}", first: 0, last: 4}}'])
+    restored, _ = restore(tmp_path, HOME, printed(world.backup(PHONE)))
+    assert restored == world.node(HOME).judge.profiles.digest_for(NO_WALLET)

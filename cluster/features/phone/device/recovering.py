@@ -78,8 +78,7 @@ def again(
         sealed_settings += [notes[identity].note.settings] if identity in notes else []
         records += settings_records(*newest_settings(sealed_settings, keys), at_ms)
         records += note_records(notes.values(), at_ms)
-        held = [wallet.wallet_id for _, wallet in backups]
-        if not policies and (found := restorable(rules, keys, roster, held, ready)) and found.is_whole:
+        if not policies and (found := restorable(rules, keys, roster, ready)) and found.is_whole:
             policies = dict(found.policies)
         records += [
             note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
