@@ -30,6 +30,7 @@ INPUTS = {
     "Prometheus": r"needs Prometheus",
     "QR libraries": r"peers/qr",
     "zbar": r"zbar",
+    "swtpm": r"needs swtpm",
     "WebKit": r"IN WEBKIT",
     "Chromium": r"BROWSER TEST|chromium|make browser|node is not installed",
     "the built phone page": r"make phone",

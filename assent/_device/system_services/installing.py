@@ -1,4 +1,4 @@
-"""Plan and write the files of `assent service install`. Nothing here starts a program."""
+"""Plan and write the files of `assent service install`. Nothing here starts a service."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import os
 import pwd
 import re
 import shlex
+import subprocess
 import unicodedata
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -99,13 +100,19 @@ def plan_services(
     if options.passphrase_file is not None:
         check_passphrase()
     files = tuple(_file(datadir, options, *service) for service in services.items())
-    commands = _systemd_commands if options.manager == "systemd" else _launchd_commands
+    is_systemd = options.manager == "systemd"
+    uses_tpm = is_systemd and options.passphrase_file is None and _has_tpm()
+    commands = (
+        _systemd_commands(files, options, uses_tpm=uses_tpm)
+        if is_systemd
+        else _launchd_commands(files, options)
+    )
     return ServicePlan(
         options.manager,
         services[name].kind,
         files,
-        (*_copy_commands(files, options), *commands(files, options)),
-        tuple(_notes(datadir, options, [*services.values()])),
+        (*_copy_commands(files, options), *commands),
+        tuple(_notes(datadir, options, [*services.values()], uses_tpm=uses_tpm)),
     )
 
 
@@ -143,6 +150,14 @@ def is_installed(datadir: DataDir) -> bool:
             if b"--datadir" in (text := file.read_bytes()) and bytes(datadir.root) in text:
                 return True
     return False
+
+
+def _has_tpm() -> bool:
+    try:
+        asked = subprocess.run(["systemd-creds", "has-tpm2"], capture_output=True, timeout=10, check=False)
+    except (OSError, subprocess.TimeoutExpired):
+        return False
+    return asked.returncode == 0
 
 
 def _is_written(file: ServiceFile) -> bool:
@@ -241,11 +256,15 @@ def _copy_commands(files: Sequence[ServiceFile], options: InstallOptions) -> Ite
         yield shlex.join(["install", "-m", "644", *(file.path for file in files), str(folder)])
 
 
-def _systemd_commands(files: Sequence[ServiceFile], options: InstallOptions) -> Iterator[str]:
+def _systemd_commands(
+    files: Sequence[ServiceFile], options: InstallOptions, *, uses_tpm: bool
+) -> Iterator[str]:
     scope, names = [] if options.system else ["--user"], [file.name for file in files]
     if options.passphrase_file is None:
         credential = _credential(names[0], options)
-        encrypt = ["systemd-creds", "encrypt", *scope, "--name", credential.name, "-", str(credential)]
+        # Without a named key, systemd falls back in silence on a key that is on the same disk.
+        key = ["--with-key=host+tpm2"] if uses_tpm and options.system else []
+        encrypt = ["systemd-creds", "encrypt", *key, *scope, "--name", credential.name, "-", str(credential)]
         yield shlex.join(["install", "-d", "-m", "700", str(credential.parent)])
         yield f"systemd-ask-password -n | {shlex.join(encrypt)}"
     yield shlex.join(["systemctl", *scope, "daemon-reload"])
@@ -261,9 +280,24 @@ def _launchd_commands(files: Sequence[ServiceFile], options: InstallOptions) -> 
         yield shlex.join(["launchctl", "bootstrap", domain, str(_folder(options) / Path(file.path).name)])
 
 
-def _notes(datadir: DataDir, options: InstallOptions, services: Sequence[Needs]) -> Iterator[str]:
-    if options.passphrase_file is None:
-        yield "systemd will keep the passphrase encrypted, but whoever has this whole machine can decrypt it"
+def _notes(
+    datadir: DataDir, options: InstallOptions, services: Sequence[Needs], *, uses_tpm: bool
+) -> Iterator[str]:
+    if uses_tpm and options.system:
+        yield (
+            "the passphrase will be sealed to this machine's TPM, so a copy of the disk cannot open this device's "
+            "keys, but root can; keep the passphrase, because a firmware change can lock the credential"
+        )
+    elif uses_tpm:
+        yield (
+            "systemd will keep the passphrase encrypted, but whoever has this whole machine can decrypt it; only "
+            "--system makes sure that a copy of the disk is not enough"
+        )
+    elif options.passphrase_file is None:
+        yield (
+            "systemd finds no usable TPM, so the key that encrypts the passphrase is on this disk: any copy of the "
+            "disk holds this device's keys, including a node's share; encrypt the disk and its backups"
+        )
     else:
         yield (
             f"the passphrase stays unencrypted in {options.passphrase_file}: root, any program of {_user()} and any "

@@ -15,13 +15,14 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 from worlds.ports import free_port
-from worlds.waiting import PATIENCE_S
+from worlds.waiting import PATIENCE_S, eventually
 
 from assent._device.joining.device import Device
 from assent._device.roster import accept_roster, build_roster
@@ -345,3 +346,81 @@ def test_a_launchd_job_restarts_only_after_a_crash(job: dict) -> None:
     endings = ("exit 0", "exit 1", "exit 2", "exit 3", "exit 7", "kill -KILL $$")
     codes = [subprocess.call([*job["ProgramArguments"][:3], "/bin/sh", "-c", ending]) for ending in endings]
     assert codes == [0, 1, 0, 0, 0, 137]
+
+
+def pretend_tpm(monkeypatch: pytest.MonkeyPatch, folder: Path, exit_code: int | None) -> None:
+    """Make `systemd-creds has-tpm2` end with this code, or be missing."""
+    monkeypatch.setenv("PATH", str(folder))
+    if exit_code is not None:
+        (folder / "systemd-creds").write_text(f'#!/bin/sh\n[ "$1" = has-tpm2 ] && exit {exit_code}\n')
+        (folder / "systemd-creds").chmod(0o700)
+
+
+@pytest.mark.parametrize(
+    ("exit_code", "scope", "note"),
+    [
+        (0, ("--system",), "sealed to this machine's TPM"),
+        (0, (), "only --system"),
+        (11, ("--system",), "any copy of the disk"),
+        (11, (), "any copy of the disk"),
+        (None, ("--system",), "any copy of the disk"),
+    ],
+)
+def test_the_owner_is_told_whether_a_copy_of_the_disk_holds_the_share(
+    install: Install, tmp_path: Path, monkeypatch, exit_code, scope, note
+) -> None:
+    pretend_tpm(monkeypatch, tmp_path, exit_code)
+    plan = install("node", "--print", *scope)
+    assert note in plan["notes"][0]
+    assert ("--with-key=host+tpm2" in plan["next_commands"][1]) == ("sealed" in note)
+
+
+@contextmanager
+def simulated_tpm(folder: Path) -> Iterator[str]:
+    """Run a new swtpm, and yield the option with which systemd-creds uses it."""
+    folder.mkdir()
+    sockets = f"--server type=unixio,path={folder}/s --ctrl type=unixio,path={folder}/s.ctrl"
+    command = f"swtpm socket --tpm2 --tpmstate dir={folder} --flags not-need-init,startup-clear {sockets}"
+    with subprocess.Popen(command.split()) as process:
+        try:
+            eventually(lambda: (folder / "s").exists() and (folder / "s.ctrl").exists())
+            yield f"--tpm2-device=swtpm:path={folder}/s"
+        finally:
+            process.terminate()
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not (shutil.which("swtpm") and shutil.which("systemd-creds")), reason="needs swtpm")
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_the_sealed_passphrase_starts_the_node_and_does_not_open_beside_another_tpm(
+    cluster, install: Install, tmp_path: Path, monkeypatch
+) -> None:
+    with monkeypatch.context() as patch:
+        pretend_tpm(patch, tmp_path, 0)
+        printed = install("node", "--system", "--print")["next_commands"][1]
+    *encrypt, target = shlex.split(printed.partition("|")[2])
+    credential, node = str(tmp_path / Path(target).name), cluster.kinds["node"]
+    monkeypatch.setenv("SYSTEMD_CREDENTIAL_SECRET", str(tmp_path / "host.key"))
+    with simulated_tpm(tmp_path / "own") as own, simulated_tpm(tmp_path / "other") as other:
+        subprocess.run([*encrypt, credential, own], input=PASSPHRASE, check=True)
+        decrypt = ["systemd-creds", "decrypt", credential, "-"]
+        stolen = subprocess.run([*decrypt, other], capture_output=True, check=False)
+        assert (stolen.returncode, stolen.stdout) == (1, b"")
+        start = [cluster.folder / "assent", "node", "run", "--passphrase-fd", "0", "--datadir", node.root]
+        with (
+            subprocess.Popen([*decrypt, own], stdout=subprocess.PIPE) as source,
+            subprocess.Popen(start, stdin=source.stdout) as process,
+        ):
+            try:
+                eventually(lambda: process.poll() is not None or process_at(node.control_socket))
+            finally:
+                process.terminate()
+        assert process.returncode == 0
+
+
+@pytest.mark.slow
+def test_a_decrypt_command_that_fails_starts_no_node(cluster) -> None:
+    start = [cluster.folder / "assent", "node", "run", "--passphrase-fd", "0", "--datadir"]
+    done = subprocess.run([*start, cluster.kinds["node"].root], input=b"", capture_output=True, check=False)
+    assert done.returncode in {2, 7}
+    assert b"passphrase" in done.stderr
