@@ -79,6 +79,8 @@ from cluster.admin.replies import FreezeState
 from cluster.admin.status_replies import NodeStatus
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason
+from cluster.protocol.wallets.leaf_locks import LeafOpening
+from cluster.protocol.wallets.leaf_warnings import LeafWarning
 
 __all__ = [
     "Wallet",
@@ -86,6 +88,8 @@ __all__ = [
     "Node",
     "Balance",
     "Utxo",
+    "LeafOpening",
+    "LeafWarning",
     "HistoryEntry",
     "NewAddress",
     "Preview",

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from assent._client.books.channels import ChannelFunds, channel_funds
 from assent._client.payment_state.channel_history import LightningEntry, lightning_history
 from assent._client.payment_state.labels import transaction_label, transaction_labels
+from assent._client.payment_state.leaf_openings import LeafOpenings
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.swaps import unconfirmed_lockup_sats
 from assent._client.payment_state.upkeep import refresh
@@ -19,6 +20,8 @@ from assent._client.state import SyncedWallet
 from cluster.errors import ChainError
 from cluster.protocol.records.payments import PaymentKind, PaymentRecord
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.leaf_locks import LeafOpening
+from cluster.protocol.wallets.leaf_warnings import LeafWarning
 from taproot import script_to_address
 
 __all__ = [
@@ -66,6 +69,7 @@ class Balance(Struct, frozen=True):
         frozen_sats: coins that the user has frozen, or that the nodes are known to refuse.
         in_swaps_sats: sent for Lightning invoices that are neither paid nor refunded, confirmed or not.
         in_channels: what is ours in the wallet's channels, besides the coins; None if no channel is known.
+        leaf_warnings: the recovery leaves that can spend coins now, or within 30 days.
     """
 
     wallet: str
@@ -77,13 +81,14 @@ class Balance(Struct, frozen=True):
     frozen_sats: int
     in_swaps_sats: int
     in_channels: ChannelFunds | None = None
+    leaf_warnings: tuple[LeafWarning, ...] = ()
 
 
 class Utxo(Struct, frozen=True):
     """One of a wallet's unspent outputs.
 
     `coin` is the outpoint. `ready` is True if it has enough confirmations to spend. `promised` is True if an
-    unfinished payment is going to spend it.
+    unfinished payment is going to spend it. `leaves` says when each timelocked recovery leaf opens for it.
     """
 
     coin: str
@@ -94,6 +99,7 @@ class Utxo(Struct, frozen=True):
     confirmations: int
     ready: bool
     promised: bool
+    leaves: tuple[LeafOpening, ...] = ()
 
 
 class HistoryEntry(Struct, frozen=True):
@@ -177,6 +183,7 @@ def balance(wallet: SyncedWallet) -> Balance:
     with wallet.book.reading():
         coins, totals = classify(wallet, state), wallet.book.totals()
         in_channels = channel_funds(wallet.ledger)
+        leaf_warnings = LeafOpenings.of(wallet.ledger, wallet.source).warnings()
     return Balance(
         wallet.known.wallet.charter.name,
         *totals,
@@ -186,6 +193,7 @@ def balance(wallet: SyncedWallet) -> Balance:
         frozen_sats=coins.total_sats(Use.FROZEN) + coins.refused_sats,
         in_swaps_sats=wallet.swaps.locked_sats() + unconfirmed_lockup_sats(wallet.book, wallet.swaps),
         in_channels=in_channels,
+        leaf_warnings=leaf_warnings,
     )
 
 
@@ -210,6 +218,7 @@ def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
     coins, frozen = classify(wallet, wallet.ledger.state()), wallet.labels.frozen()
     reserved, public = coins.state.reserved, wallet.known.wallet.public
     labels = wallet.labels.of("addr") | wallet.labels.of("output")
+    openings = LeafOpenings.of(wallet.ledger, wallet.source)
     return tuple(
         Utxo(
             coin=(outpoint := str(held.coin.outpoint)),
@@ -220,6 +229,7 @@ def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
             confirmations=held.confirmations,
             ready=held.ripe,
             promised=held.coin.outpoint in reserved,
+            leaves=openings.of_coin(held),
         )
         for held in wallet.book.coins()
     )

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 from msgspec import structs
 
+from assent._client.chain_position import chain_position
 from assent._client.keeping import keep
 from assent._client.members.boards import catch_up
 from assent._client.records import wallets_of_client
@@ -32,6 +33,7 @@ from cluster.protocol.roster.roster import (
 )
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter, CharterMember, check_charter
+from cluster.protocol.wallets.leaf_locks import lock_fault
 from cluster.protocol.wallets.wallet import Wallet, check_named_wallets
 
 __all__ = [
@@ -42,6 +44,7 @@ __all__ = [
     "new_charter",
     "prepare_proposal",
     "present_nodes",
+    "unfit_lock",
     "with_newest_roster",
 ]
 
@@ -161,9 +164,21 @@ def prepare_proposal(
         )
     shape = Shape(template.scheme, threshold, parts, template.channels)
     earlier = _earlier_proposal(book, name, shape, nodes, index)
-    return Proposal(
-        earlier.charter if earlier else new_charter(roster, book, name, shape, nodes, index), earlier
-    )
+    if earlier is not None:
+        return Proposal(earlier.charter, earlier)
+    charter = new_charter(roster, book, name, shape, nodes, index)
+    if fault := unfit_lock(client, charter):
+        raise UsageError(
+            f"cannot create this wallet: {fault}; write a future day, such as after(2035-01-31)",
+            code="invalid-charter",
+        )
+    return Proposal(charter, None)
+
+
+def unfit_lock(client: ClientSession, charter: Charter) -> str:
+    """Return why a new wallet must not have the timelock of one of its leaves, or ""."""
+    position = chain_position(client.party.datadir, charter.leaves, client.progress)
+    return next(filter(None, (lock_fault(leaf, position) for leaf in charter.leaves)), "")
 
 
 def make_wallet(
@@ -334,6 +349,12 @@ def _waiting(view: KeygenView, states: Sequence[KeygenProgressed], connection_fa
 def _failure(view: KeygenView, roster: Roster) -> Refused | Misbehaviour:
     codes = ", ".join(view.codes) or "no reason given"
     declined = [roster.name_of(identity) for identity, node in view.nodes.items() if node.reach == "declined"]
+    if declined and "keygen-lock" in view.codes:
+        return Refused(
+            f"no wallet was created: for {', '.join(declined)}, a recovery leaf's lock has passed or is more than "
+            "100 years away (keygen-lock); choose another lock, or move without that leaf by --drop-leaf NAME",
+            code="keygen-declined",
+        )
     if declined:
         return Refused(
             f"no wallet was created: {', '.join(declined)} declined ({codes})", code="keygen-declined"

@@ -34,6 +34,7 @@ from assent._device.channels.checks import (
 )
 from assent._device.checklist import Check, open_checks
 from assent._device.client_store_checks import client_store_problems
+from assent._device.leaf_checks import leaf_problems
 from assent._device.monitoring.readings import stopped_parts
 from assent._device.policies.checks import policy_problems
 from assent._device.policies.profile_files import wall_ms
@@ -107,6 +108,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     if may_drive(client):  # a standby's log is old
         problems += [problem for problem in dict.fromkeys(loop_problems(client)) if problem not in problems]
         problems += _check_hold(client)
+        problems += leaf_problems(client, progress)
     problems += client_store_problems(client, progress)
     problems += _check_service_settings(client)
     problems += _check_service(datadir, client, progress)

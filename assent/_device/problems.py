@@ -42,6 +42,8 @@ class ProblemCode(StrEnum):
     POLICIES_DIFFER = "policies-differ"
     POLICY_OUTDATED = "policy-outdated"
     VACANT_ROLE = "vacant-role"
+    LEAF_OPENING = "leaf-opening"
+    LEAF_OPEN = "leaf-open"
     ONE_MACHINE = "one-machine"
     CHAIN_UNREACHABLE = "chain-away"
     NO_DRILL = "no-drill"

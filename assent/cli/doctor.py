@@ -30,7 +30,7 @@ def doctor(call: Call) -> None:
     a client, it checks the chain backend and the wallet service. On mainnet it lists the open steps of a new
     wallet's checklist. The exit code is 3 if there is a problem. A reminder, such as that of a missing rescue
     address, does not change it. A standalone oracle must run and sign. With a channel wallet, it checks the
-    deadlines, members, exit coins and books.
+    deadlines, members, exit coins and books. It warns from 30 days before a recovery leaf opens for a coin.
 
     \b
     Examples:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 import click
 
+from assent._client.chain_position import chain_position
 from assent._client.keeping import keep
 from assent._client.keygen import (
     Proposal,
@@ -14,13 +15,14 @@ from assent._client.keygen import (
     prepare_proposal,
     with_newest_roster,
 )
+from assent._client.session import ClientSession
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.output import Output, words_table
 from assent.events import Level
 from cluster.devices.charter_text import Template
-from cluster.protocol.roster.roster import Roster, digest, match_words
+from cluster.protocol.roster.roster import digest, match_words
 from cluster.protocol.wallets.charter import FROST_SCHEME
 from cluster.protocol.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
 from cluster.protocol.wallets.wallet import Wallet
@@ -97,24 +99,26 @@ def propose_wallet(
         if wallet is not None:
             call.output.talk(f"wallet {name} already exists")
         else:
-            print_proposal(call.output, proposal, client.party.need_roster(), thresholds)
+            print_proposal(call.output, client, proposal)
             wallet = make_wallet(client, proposal.charter, proposal.earlier, timeout_s, life_s, manual=True)
         keep(client.party)
-    _print_wallet(call.output, wallet, digest(proposal.encoded), thresholds)
+        position = chain_position(client.party.datadir, wallet.charter.leaves, client.progress)
+    _print_wallet(
+        call.output, wallet, digest(proposal.encoded), leaf_warnings(wallet.charter, position, thresholds)
+    )
 
 
-def print_proposal(
-    output: Output, proposal: Proposal, roster: Roster, thresholds: Mapping[bytes, int]
-) -> None:
+def print_proposal(output: Output, client: ClientSession, proposal: Proposal) -> None:
     """Print a proposed wallet, and the fingerprint that its owners compare before they approve."""
-    charter = proposal.charter
+    charter, roster = proposal.charter, client.party.need_roster()
+    position = chain_position(client.party.datadir, charter.leaves, client.progress)
     names = participant_names(charter, roster)
     signers = [names[index] for index in charter.cosigners]
     output.talk(
         f"wallet {charter.name}: {charter.t} of {len(signers)} ({', '.join(signers)}), "
         f"{charter.scheme}, id {digest(proposal.encoded).hex()[:16]}"
     )
-    for row in charter_lines(charter, roster, thresholds):
+    for row in charter_lines(charter, roster, position, client.book.thresholds):
         output.talk(f"  {row}")
     output.talk("Every owner must compare this fingerprint before approving:")
     output.talk(words_table(match_words("charter", proposal.encoded)))
@@ -130,7 +134,7 @@ def print_fingerprint(output: Output, wallet: Wallet) -> tuple[str, ...]:
     return fingerprint
 
 
-def _print_wallet(output: Output, wallet: Wallet, charter_id: bytes, thresholds: Mapping[bytes, int]) -> None:
+def _print_wallet(output: Output, wallet: Wallet, charter_id: bytes, warnings: Mapping[str, str]) -> None:
     charter, fingerprint = wallet.charter, print_fingerprint(output, wallet)
     output.give(
         {
@@ -143,7 +147,7 @@ def _print_wallet(output: Output, wallet: Wallet, charter_id: bytes, thresholds:
             "members": charter.n,
             "cosigners": len(charter.cosigners),
             "leaves": [leaf.name for leaf in charter.leaves],
-            "warnings": leaf_warnings(charter, thresholds),
+            "warnings": warnings,
             "descriptor": wallet.public.descriptor(),
             "words": list(fingerprint),
         },

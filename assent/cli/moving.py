@@ -6,7 +6,7 @@ from assent._client.coordinator import require_coordinator
 from assent._client.keygen import with_newest_roster
 from assent._client.moving.move import MoveResult, make_successor, move_coins
 from assent._client.moving.shape import Wishes
-from assent._client.moving.successor import Move, plan_move
+from assent._client.moving.successor import Move, check_locks, plan_move
 from assent._client.moving.sweep import SweepOptions
 from assent._device.successors import check_can_pay, check_holders
 from assent.cli.call import Call
@@ -52,13 +52,14 @@ def run_move(
             raise UsageError(
                 f"wallet {move.old.charter.name} has no recovery leaf {options.leaf}", code="unknown-leaf"
             )
+        check_locks(client, move)
         datadir, (old, new) = client.party.datadir, move.charters
         check_holders(datadir, new, output.report)
         _print_plan(output, move, client.party.need_roster())
         output.interruption_advice = "nothing was undone; run this command again to continue the move"
         is_new = move.successor.existing is None
         if is_new:
-            print_proposal(output, move.successor, client.party.need_roster(), client.book.thresholds)
+            print_proposal(output, client, move.successor)
         successor = make_successor(client, move, *keygen_times_s)
         if is_new:
             print_fingerprint(output, successor)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import click
 
+from assent._client.chain_position import chain_position
 from assent._client.coordinator import require_coordinator
 from assent._client.keeping import keep
 from assent._client.session import ClientSession
@@ -46,7 +47,8 @@ def take_wallets(call: Call, name: str, *, sure: bool) -> None:
 def _print_wallet(output: Output, client: ClientSession, wallet: Wallet) -> None:
     roster = client.party.need_roster()
     output.talk(signers_title(wallet, roster))
-    for row in charter_lines(wallet.charter, roster, client.book.thresholds):
+    position = chain_position(client.party.datadir, wallet.charter.leaves, client.progress)
+    for row in charter_lines(wallet.charter, roster, position, client.book.thresholds):
         output.talk(f"  {row}")
     if not wallet.may_receive:
         output.talk(

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from assent._client.chain_position import chain_position
 from assent._client.wallets import known_thresholds, scan_advice, shown_wallet, verify_descriptor
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.wallet_list import wallets
@@ -215,6 +216,7 @@ def show(call: Call, *, name: str, form: str) -> None:
     datadir = call.locate()
     selected, roster = shown_wallet(datadir, name)
     public, charter, thresholds = selected.public, selected.charter, known_thresholds(datadir)
+    position = chain_position(datadir, charter.leaves, call.output.report)
     policy = _policy(public, charter.name, form)
     text = {
         "core": "\n".join(public.descriptor(branch=branch) for branch in (0, 1)),
@@ -223,7 +225,7 @@ def show(call: Call, *, name: str, form: str) -> None:
         "words": "\n".join(
             (
                 f"wallet {charter.name}: {charter.t} of {len(charter.cosigners)}, {charter.scheme}, {charter.network}",
-                *charter_lines(charter, roster, thresholds),
+                *charter_lines(charter, roster, position, thresholds),
                 *(f"address {i}: {public.address(WalletPath(RECEIVE, i))}" for i in range(3)),
                 public.descriptor(),
             )
@@ -243,7 +245,7 @@ def show(call: Call, *, name: str, form: str) -> None:
             "leaves": [
                 {"name": leaf.name, "miniscript": leaf.miniscript(public.network)} for leaf in public.leaves
             ],
-            "warnings": leaf_warnings(charter, thresholds),
+            "warnings": leaf_warnings(charter, position, thresholds),
             "descriptor": public.descriptor(),
             "descriptors": [public.descriptor(branch=branch) for branch in (0, 1)],
             "bip388": None if policy is None else asdict(policy),

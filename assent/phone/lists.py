@@ -6,10 +6,12 @@ from collections.abc import Iterator
 
 from assent._client import holdings
 from assent._client.payee_names import learn_from_own_node
+from assent._client.payment_state.leaf_openings import LeafOpenings
 from assent._client.payments.coins import Use, classify
 from assent._client.state import SyncedWallet
 from assent.phone.reports import short
 from cluster.io.walletdb.database import Utxo
+from cluster.protocol.requests.leaf_tails import with_openings
 from cluster.protocol.requests.list_payloads import (
     COINS_PER_PAGE,
     CoinShown,
@@ -46,13 +48,15 @@ def payee_names(wallet: SyncedWallet) -> NamesShown:
 def _coins(wallet: SyncedWallet, skip: int) -> CoinsShown:
     holdings.require_known(wallet)
     coins, labels = classify(wallet, wallet.ledger.state()), wallet.labels
+    openings = LeafOpenings.of(wallet.ledger, wallet.source)
 
     def shown(use: Use, held: Utxo) -> CoinShown:
         point, address = held.coin.outpoint, wallet.book.wallet.address(held.coin.path)
         label = labels.get("output", str(point)) or labels.get("addr", address)
         use = Use.FROZEN if use is Use.AVAILABLE and coins.is_refused(point) else use
         txid, sats = point.txid[::-1].hex(), held.coin.amount_sats
-        return CoinShown(txid, point.vout, sats, address, short(label), held.confirmations, use.value)
+        coin = CoinShown(txid, point.vout, sats, address, short(label), held.confirmations, use.value)
+        return with_openings(coin, wallet.known.wallet.charter, openings.of_coin(held))
 
     found = [(use, held) for use, group in coins.by_use.items() for held in group]
     found.sort(key=lambda pair: (-pair[1].coin.amount_sats, str(pair[1].coin.outpoint)))

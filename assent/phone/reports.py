@@ -32,6 +32,7 @@ from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.payments import Origin, PaymentRecord, Role
 from cluster.protocol.records.table import read
 from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.leaf_tails import with_warnings
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
 from taproot import OutPoint
@@ -129,7 +130,9 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
     `assent history` asks for more, and gets only real labels.
     """
     glance_at_own_node(wallet)
-    funds = convert(holdings.balance(wallet), payloads.Funds, from_attributes=True)
+    balance = holdings.balance(wallet)
+    funds = convert(balance, payloads.Funds, from_attributes=True)
+    funds = with_warnings(funds, wallet.known.wallet.charter, balance.leaf_warnings)
     fresh = holdings.freshness(wallet)
     history = holdings.history(wallet, limit) if limit else History((), (), frozenset(), {})
     notes = lockup_notes(wallet) if limit else {}

@@ -20,15 +20,21 @@ from cluster.admin.draft_facts import payment_options
 from cluster.admin.overruled import reported
 from cluster.admin.refusals import OwnView
 from cluster.errors import ClusterError, PeerError
-from cluster.features.phone.device.first_device import OverviewRecord, overview_facts, payment_facts
+from cluster.features.phone.device.first_device import (
+    OverviewRecord,
+    leaf_facts,
+    overview_facts,
+    payment_facts,
+)
 from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.features.phone.device.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.messages.tails import LEAF_WARNINGS, named_fields
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     GetAbilities,
 )
+from cluster.protocol.requests.leaf_tails import openings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.wallet_payloads import (
@@ -71,13 +77,17 @@ class Holdings:
             with suppress(ClusterError):  # the node is not running, or the first device has just gone
                 self._compare(name, said)
         known = self._overviews.get(name)
-        return {} if known is None else {**overview_facts(known), "stamp": self.stamp(name)}
+        if known is None:
+            return {}
+        warnings = leaf_facts(known, self.service.wallet(name)) if LEAF_WARNINGS.get(known.said.funds) else {}
+        return {**overview_facts(known), **warnings, "stamp": self.stamp(name)}
 
     def stamp(self, name: str) -> str:
         """Return a text that changes with a wallet's payments, as far as they have been fetched."""
         if name not in self._overviews:
             self.overview(name, fresh=True)
         said = replace(self._overviews[name].said, height=0, tip_s=0, synced_s=0, trouble="")
+        said = replace(said, funds=LEAF_WARNINGS.drop(said.funds))
         return hashlib.sha256(encode(said)).hexdigest()[:16]
 
     def payment(self, name: str, payment_id: str) -> Facts:
@@ -95,7 +105,11 @@ class Holdings:
     def coins(self, name: str, skip: int) -> Facts:
         """Fetch one page of the coins, largest first."""
         found = ask(self.service, name, GetCoins(skip), CoinsShown)
-        coins = [named_fields(coin) for coin in found.coins]
+        charter = self.service.wallet(name).charter
+        coins = [
+            {**named_fields(coin), "leaves": [named_fields(opens) for opens in openings_in(coin, charter)]}
+            for coin in found.coins
+        ]
         return {**named_fields(found), "coins": coins, "page_size": COINS_PER_PAGE}
 
     def price(self, *, fresh: bool) -> Facts:

@@ -102,7 +102,7 @@ class NodeQueries:
         """
         plan, ticket = self._node.plan(subject_id), self._node.ticket(subject_id)
         if plan is not None:
-            return self._plan(plan, lines)
+            return self._plan(plan, policy_ms if now is None else now.wall_ms, lines)
         if (request := ticket or self._node.signing.tickets.ended.get(subject_id)) is not None:
             return self._ticket(request, now, lines)
         if payees := payees_shown(self._node, policy_ms if now is None else now.wall_ms, subject_id.hex()):
@@ -217,7 +217,7 @@ class NodeQueries:
         plans, tickets = self._node.keygen.plans, self._node.signing.tickets
         listed = {ticket.request_id for ticket in tickets.listed(now.wall_ms)}
         matches = [
-            *(self._plan(plan) for key, plan in plans.items() if key.hex().startswith(prefix)),
+            *(self._plan(plan, now.wall_ms) for key, plan in plans.items() if key.hex().startswith(prefix)),
             *(
                 self._ticket(ticket, now)
                 for key, ticket in tickets.whole.items()
@@ -233,9 +233,9 @@ class NodeQueries:
         ]
         return matches[:MAX_FOUND]
 
-    def _plan(self, plan: WalletProposal, lines: tuple[str, ...] = ()) -> Matter:
+    def _plan(self, plan: WalletProposal, wall_ms: int, lines: tuple[str, ...] = ()) -> Matter:
         reply_type = CopyAwaited if plan.stage == Stage.MADE else WalletProposed
-        question = list(lines or self._node.keygen.question(plan).lines)
+        question = list(lines or self._node.keygen.question(plan, wall_ms).lines)
         return reply_type(
             plan.digest.hex(), plan.charter.name, plan.stage, plan.expires_at_ms, question, plan.exact.hex()
         )

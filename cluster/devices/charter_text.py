@@ -18,13 +18,14 @@ from cluster.protocol.roster.roster import NAME
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet, spec_for_channels
 from cluster.protocol.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME, Charter, LeafPlan, Outsider
 from cluster.protocol.wallets.scheme_table import spec_of
-from taproot import OLDER_IS_TIME
+from taproot import AFTER_IS_TIME, OLDER_IS_TIME
 
 _TIMED = re.compile(r"and_v\(v:(?P<inner>.+),(?P<lock>older|after)\((?P<until>[^()]+)\)\)")
 _PK = re.compile(r"pk\((?P<key>[^()]+)\)")
 _MUSIG = re.compile(r"pk\(musig\((?P<keys>[^()]+)\)\)")
 _FROST = re.compile(r"pk\(frost\((?P<wallet>[^()]+)\)\)")
 _MULTI = re.compile(r"multi_a\((?P<needed>[0-9]{1,2}),(?P<keys>[^()]+)\)")
+_NUMBER = re.compile(r"\d{1,20}")
 _SPAN = re.compile(r"([0-9]{1,6})([dh])")
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _UNIT_S = 512
@@ -180,7 +181,7 @@ def _leaf(text: str, names: Sequence[str], wallets: Mapping[str, Proposed]) -> L
 
 
 def _older(text: str) -> int:
-    if text.isdecimal() and 0 < int(text) <= 0xFFFF:
+    if _NUMBER.fullmatch(text) and 0 < int(text) <= 0xFFFF:
         return int(text)
     span = _SPAN.fullmatch(text)
     seconds = int(span[1]) * (86_400 if span[2] == "d" else 3_600) if span else 0
@@ -194,7 +195,7 @@ def _older(text: str) -> int:
 
 
 def _after(text: str) -> int:
-    if text.isdecimal() and 0 < int(text) < 1 << 31:
+    if _NUMBER.fullmatch(text) and 0 < int(text) < 1 << 31:
         return int(text)
     try:
         if not _DAY.fullmatch(text):
@@ -202,8 +203,10 @@ def _after(text: str) -> int:
         moment = int(datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC).timestamp())
     except ValueError:
         moment = 0
-    if not 0 < moment < 1 << 31:
+    if not AFTER_IS_TIME <= moment < 1 << 31:  # a script would read an earlier day as a height
         raise UsageError(
-            "--leaf: after() takes a block height, or a day such as after(2030-01-31)", code="invalid-charter"
+            "--leaf: after() takes a future block height, or a future day up to 2038-01-19, such as "
+            "after(2030-01-31)",
+            code="invalid-charter",
         )
     return moment

@@ -168,3 +168,40 @@ def test_taking_a_successor_that_the_client_already_has_says_so(solo):
     for name, text in (("savings-2", "already has wallet savings-2"), ("typo", "list no wallet typo")):
         error = solo("wallet", "take", name, *PASS, fails=2)["error"]
         assert error["code"] == "unknown-wallet" and text in error["text"]
+
+
+def test_a_lock_that_has_passed_is_not_copied_to_the_successor(started):
+    world = started("solo")
+    world.create(
+        "--heir", HEIR, "--leaf", f"late=and_v(v:pk(heir),after({world.now.wall_ms // 1000 + 3_600}))"
+    )
+    world.earn(5_000_000)
+    world.approving = {"home", "spare"}
+    world.wait(DAY_MS)
+    error = world(*MOVE, fails=2)["error"]
+    assert (error["code"], proposals(world)) == ("leaf-not-movable", ["savings"])
+    assert "--drop-leaf" in error["text"]
+    assert world(*MOVE, "--drop-leaf", "late")["done"]
+
+
+def test_the_coins_of_a_passed_lock_move_into_a_wallet_with_a_later_one(started):
+    world, leaf = started("solo"), "late=and_v(v:pk(heir),after({}))"
+    world.create("--heir", HEIR, "--leaf", leaf.format(world.now.wall_ms // 1000 + 3_600))
+    world.earn(5_000_000)
+    world.approving = {"home", "spare"}
+    world.wait(DAY_MS)
+    world.create("--heir", HEIR, "--leaf", leaf.format("2037-01-31"), name="later")
+    assert world(*MOVE, "--wallet", "savings", "--to", "later")["done"]
+    assert not any(world("balance", "--wallet", name)["leaf_warnings"] for name in ("savings", "later"))
+
+
+def test_the_ready_policy_lets_the_owner_restart_a_relative_lock(started):
+    world = started("solo")
+    world.create("--heir", HEIR, "--leaf", "late=and_v(v:pk(heir),older(5000))")
+    world.earn(500_000_000)
+    world.approving = {"home", "spare"}
+    for _ in range(700):
+        world.bitcoin.confirm()
+    assert world("balance")["leaf_warnings"]
+    world("pay", "--all", world("receive")["address"], "--wallet", "savings", "--fee", "2sat/vB")
+    assert not world("balance")["leaf_warnings"]

@@ -22,6 +22,7 @@ from cluster.io.settings.files import parse_settings, profile_of_text
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.charter import Charter, check_charter
 from cluster.protocol.wallets.charter_summary import charter_lines
+from cluster.protocol.wallets.leaf_locks import ChainPosition
 from policy.profile.tree import Mapping
 from policy.trying.golden import run_cases
 from policy.verdict import Outcome
@@ -127,7 +128,8 @@ def with_key(text: str) -> str:
 def test_every_wallet_can_be_made(page: str, line: str) -> None:
     charter, world = charter_of(line)
     check_charter(charter, world.roster)
-    assert charter_lines(charter, world.roster) or not (charter.leaves or charter.outsiders)
+    position = ChainPosition.estimated(Network.REGTEST, 1_800_000_000, 0)
+    assert charter_lines(charter, world.roster, position) or not (charter.leaves or charter.outsiders)
 
 
 def test_a_wallet_that_cannot_be_made_is_noticed() -> None:

@@ -1,8 +1,11 @@
 """The request screen warns of a lock time only if it may be in the future."""
 
 import pytest
+from handset.reports import NOW_S
+from msgspec import to_builtins
 from worlds.spends import STRANGER
 
+from cluster.protocol.wallets.leaf_warnings import LeafWarning
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 pytestmark = pytest.mark.slow
@@ -28,3 +31,13 @@ def test_a_lock_is_red_only_if_it_may_be_ahead(handler, looked, monkeypatch, rep
     at.phone.reads(text)
     assert at.phone.run("Boolean(document.querySelector('main .bad'))") == ("reached" not in text)
     looked(at.phone, f"lock-{reported}-{by_clock}")
+
+
+def test_the_home_screen_warns_of_a_recovery_leaf_that_is_open(handler, looked):
+    warning = LeafWarning("alone", 900_000, 900_000, NOW_S, is_relative=True)
+    listed = [to_builtins(warning) | {"commands": warning.commands("savings")}]
+    held = {"at_ms": NOW_S * 1000, "height": 9, "available_sats": 900_000, "leaf_warnings": listed}
+    at = handler()
+    at.worker.acts["holdings"] = lambda **_: held
+    at.phone.reads("The keys of the recovery leaf “alone” can spend")
+    looked(at.phone, "leaf-open")

@@ -29,6 +29,7 @@ from assent.service.delivery.posting import NotDelivered
 from cluster.process.party import opened
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Answer
 
 ASKING = POLICY.replace("then: approve", "then: ask")
@@ -78,9 +79,11 @@ Make = Callable[..., Notified]
 def make(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Iterator[Make]:
-    def made(policy: str = ASKING, more: str = "", entry: str = "") -> Notified:
+    def made(
+        policy: str = ASKING, more: str = "", entry: str = "", leaves: tuple[LeafPlan, ...] = ()
+    ) -> Notified:
         monkeypatch.setattr(subprocess, "time", SimpleNamespace(sleep=time.sleep))  # it waits in real time
-        pocket = QueuePocket(a_home(tmp_path, policy=policy), monkeypatch, capsys)
+        pocket = QueuePocket(a_home(tmp_path, *leaves, policy=policy), monkeypatch, capsys)
         pocket.earn(1_000_000)
         notified = Notified(pocket, ntfy, entry or f"ntfy: {ntfy.url}/topic, {more}")
         stack.callback(notified.close)
@@ -232,3 +235,10 @@ def test_a_deposit_to_a_moved_wallet_is_announced_unasked(make: Make) -> None:
     pocket("balance", "--wallet", "vault")
     [text] = notified.serve(3)
     assert text.endswith("assent wallet move --wallet vault")
+
+
+def test_a_recovery_leaf_that_opens_soon_is_announced_unasked(make: Make) -> None:
+    notified = make(leaves=(LeafPlan("late", "pk", (0,), 1, older=4_000),))
+    notified.pocket("balance")
+    [text] = notified.serve(3)
+    assert text.endswith("`assent pay --all OWN_ADDRESS --wallet vault`")

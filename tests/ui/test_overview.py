@@ -14,6 +14,8 @@ from worlds.waiting import eventually
 
 from assent.ui.entries import Entry
 from assent.ui.server import DashboardServer, page_files
+from cluster.protocol.wallets.leaf_locks import LeafOpening
+from cluster.protocol.wallets.leaf_warnings import LeafWarning
 
 pytestmark = [
     pytest.mark.slow,
@@ -195,3 +197,34 @@ def test_channels_get_a_card_and_a_view_once_there_is_a_channel_wallet(monkeypat
                 if folder := os.environ.get("ASSENT_PICTURES"):
                     page.picture(Path(folder) / f"desk-channels-{view}-{width}.png")
         assert "<img src=x" in page.text and page.run("document.querySelectorAll('main img').length") == 0
+
+
+def test_the_overview_and_the_coins_say_when_a_recovery_leaf_opens():
+    soon_s = NOW_S + 20 * 86_400
+    warnings = (
+        LeafWarning("alone", 900_000, 900_000, NOW_S, True),
+        LeafWarning("heirs", 950_000, 0, soon_s, False),
+    )
+    listed = [to_builtins(warning) | {"commands": warning.commands("savings")} for warning in warnings]
+    leaves = to_builtins([LeafOpening("alone", True, NOW_S), LeafOpening("heirs", False, soon_s)])
+    coin = {"txid": "ab" * 32, "vout": 0, "sats": 900_000, "address": "bcrt1p" + "q" * 58, "label": ""}
+    coins = [coin | {"confirmations": 9, "use": "available", "leaves": leaves}]
+    replies = {
+        "holdings": HELD | {"leaf_warnings": listed},
+        "coins": {"coins": coins, "count": 1, "total_sats": 900_000, "trouble": "", "page_size": 100},
+    }
+
+    def with_leaves(body):
+        return {"reply": replies[body["act"]]} if body["act"] in replies else act(body)
+
+    with served(with_leaves) as (server, browser):
+        page = browser.phone(server.new_link(), width=1280, height=800)
+        page.reads("The keys of the recovery leaf “alone” can spend")
+        page.run("document.querySelectorAll('details').forEach((details) => { details.open = true; })")
+        page.reads("assent wallet move --wallet savings --to NEW_WALLET")
+        if folder := os.environ.get("ASSENT_PICTURES"):
+            page.picture(Path(folder) / "desk-leaf-warnings.png")
+        page.press("Coins")
+        page.reads("Recovery leaf “heirs” opens about")
+        if folder:
+            page.picture(Path(folder) / "desk-leaf-coins.png")

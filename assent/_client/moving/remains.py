@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 
 from msgspec import Struct
@@ -14,7 +13,6 @@ from assent._client.payments.coins import CoinSet, Use, classify
 from assent._client.payments.selection import unlocked_coins
 from assent._client.payments.wording import summarise
 from assent._client.state import SyncedWallet
-from cluster.errors import ChainError
 from policy.profile.wording import rate, sats
 from taproot import Coin, OutPoint
 from taproot.build import DUST_SATS
@@ -54,9 +52,8 @@ def remains_of(wallet: SyncedWallet, terms: Terms, script: bytes, refused: Colle
     """Sort the coins for a payment to `script` on these terms. `refused` has the coins that a policy freezes."""
     state, name = wallet.ledger.state(), wallet.known.wallet.charter.name
     coins = classify(wallet, state)
-    unlocked: list[Coin] = []
-    with suppress(ChainError):  # the leaf's timelock blocks all of them
-        unlocked = [held.coin for held in unlocked_coins(coins, terms.leaf).values()]
+    candidates, locked = unlocked_coins(coins, terms.leaf)
+    unlocked = [held.coin for held in candidates.values()]
     allowed = [coin for coin in unlocked if coin.outpoint not in refused]
     # Coins that were refused before this run are tried again, but last and apart from the others.
     others = [coin for coin in allowed if not coins.is_refused(coin.outpoint)]
@@ -74,15 +71,15 @@ def remains_of(wallet: SyncedWallet, terms: Terms, script: bytes, refused: Colle
         _left("frozen", frozen, f"frozen, until `assent label COIN --thaw --wallet {name}`"),
         _left("policy-frozen", listed, "listed in a policy's `coins.frozen`"),
     )
-    awaited = (*_unavailable(coins, _total(unlocked)), *_open_payments(wallet))
+    awaited = (*_unavailable(coins, locked), *_open_payments(wallet))
     return Remains(tuple(movable), tuple(group for group in left if group.coins), awaited)
 
 
-def _unavailable(coins: CoinSet, unlocked_sats: int) -> Iterator[str]:
+def _unavailable(coins: CoinSet, locked: str) -> Iterator[str]:
     if unconfirmed_sats := coins.total_sats(Use.UNCONFIRMED):
         yield f"{sats(unconfirmed_sats)} is waiting for confirmations"
-    if locked_sats := coins.total_sats(Use.AVAILABLE) - unlocked_sats:
-        yield f"{sats(locked_sats)} is still locked by the recovery leaf's timelock"
+    if locked:
+        yield locked
     if taken := [held.coin for held in coins.by_use[Use.RESERVED] if held.coin.outpoint in coins.taken]:
         yield (
             f"{sats(_total(taken))} is being spent by client {', '.join(sorted(set(coins.taken.values())))} "

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from assent._client.keygen import Proposal, check_wallet_name, present_nodes
+from assent._client.keygen import Proposal, check_wallet_name, present_nodes, unfit_lock
 from assent._client.moving.shape import Wishes, successor_charter, successor_nodes
 from assent._client.records import wallet_of
+from assent._client.session import ClientSession
 from assent._client.wallets import require_complete
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ConfigError, UsageError
@@ -18,7 +19,7 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.charter_summary import participant_names
 
-__all__ = ["Move", "plan_move"]
+__all__ = ["Move", "check_locks", "plan_move"]
 
 _NUMBERED = re.compile(r"(?P<stem>.+)-(?P<number>[0-9]{1,3})")
 _MAX_NAME_CHARS = 31
@@ -74,6 +75,16 @@ def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> M
     nodes = successor_nodes(board, _present(model), wishes)
     charter = successor_charter(board, book, _present(model), _new_name(book, model, wishes), nodes, wishes)
     return Move(old, Proposal(charter, None), is_recorded=False)
+
+
+def check_locks(client: ClientSession, move: Move) -> None:
+    """Raise UsageError if a successor that is not proposed yet would inherit a passed or endless timelock."""
+    if move.successor.earlier is None and (fault := unfit_lock(client, move.successor.charter)):
+        raise UsageError(
+            f"cannot create the successor: {fault}; to keep such a leaf, create a wallet with another lock and "
+            "move into that",
+            code="leaf-not-movable",
+        )
 
 
 def _present(entry: Proposed) -> Charter:

@@ -1,6 +1,6 @@
 """A wallet's events, in its database, from which a reader resumes with a cursor (docs/reference/events.md).
 
-`payment_events` and `deposit_events` decide what is logged.
+`payment_events`, `deposit_events` and `leaf_events` decide what is logged.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from assent._client.payment_state.model import Status
 from cluster.errors import StateError, UsageError
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.payments import StopReason
+from cluster.protocol.wallets.leaf_warnings import LeafWarning
 
 __all__ = [
     "Change",
@@ -59,6 +60,8 @@ class EventType(StrEnum):
     LOOP_OUT_LOST = "loop_out.lost"
     FORWARD_SETTLED = "forward.settled"
     FORWARD_LOST = "forward.lost"
+    LEAF_OPENING = "leaf.opening"
+    LEAF_OPEN = "leaf.open"
 
 
 class EventApproval(Struct, frozen=True):
@@ -179,6 +182,7 @@ class WalletEvent(Struct, frozen=True):
     """Apart from `invoice`, since a program may credit every event that has that field."""
     loop_out: EventLoopOut | None = None
     forward: EventForward | None = None
+    leaf: LeafWarning | None = None
 
 
 class Change(Struct, frozen=True, omit_defaults=True):
@@ -191,6 +195,7 @@ class Change(Struct, frozen=True, omit_defaults=True):
     cancelled_invoice: EventInvoice | None = None
     loop_out: EventLoopOut | None = None
     forward: EventForward | None = None
+    leaf: LeafWarning | None = None
 
 
 _CHANGE = msgpack.Decoder(Change)
@@ -288,4 +293,5 @@ def _event(epoch: Epoch, number: int, time_ms: int, body: bytes) -> WalletEvent:
         change.cancelled_invoice,
         change.loop_out,
         change.forward,
+        change.leaf,
     )

@@ -116,7 +116,7 @@ class Reporter:
                 db.execute("UPDATE loop_out SET is_reported = 1 WHERE payment = ?", (loop.payment,))
 
     def report_chain(self, graph: TxGraph) -> None:
-        """Report the deposits, and store the tip. The first such call of an epoch skips those that are final."""
+        """Report the deposits and recovery leaves, and store the tip. An epoch's first call skips final deposits."""
         tip = graph.height
         if not self._trusts(graph) or (
             tip == self._epoch.height and not has_deposit_changes(self._book, tip)
@@ -130,6 +130,10 @@ class Reporter:
             if self._epoch.height is None:
                 skip_final_deposits(self._book, tip)
             self._log.append(take_deposit_changes(self._ledger, tip), now_ms)
+            if self._book.wallet.leaves:
+                from assent._client.payment_state.leaf_events import take_leaf_changes
+
+                self._log.append(take_leaf_changes(self._ledger, self._epoch.id), now_ms)
             db.execute("UPDATE event_epoch SET height = ?", (tip,))
         self._epoch = self._log.epoch
 

@@ -42,6 +42,7 @@ class CoinSet:
     `taken` maps the reserved coins that other clients are spending to those clients' names. `objections` has
     the coins that the nodes may refuse. These keep their use, because a policy can have changed, but are tried last.
     So are the coins that are `promised` to an unused intent. `unproven` has the reserved coins of loop outs.
+    `locked` describes the available coins that the payment's recovery leaf cannot spend yet.
     """
 
     wallet: SyncedWallet
@@ -51,6 +52,7 @@ class CoinSet:
     objections: dict[OutPoint, Objection]
     promised: set[OutPoint]
     unproven: list[Utxo]
+    locked: str = ""
 
     @property
     def available(self) -> dict[OutPoint, Utxo]:
@@ -93,7 +95,7 @@ class CoinSet:
 
     def explain_unavailable(self) -> str:
         """Return the sums that cannot be spent now, with what to do about each, or "" if there are none."""
-        parts = []
+        parts = [self.locked] if self.locked else []
         taken = [held.coin for held in self.by_use[Use.RESERVED] if held.coin.outpoint in self.taken]
         taken_sats = sum(coin.amount_sats for coin in taken)
         unproven_sats = sum(held.coin.amount_sats for held in self.unproven)

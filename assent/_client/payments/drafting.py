@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from assent._client.fees import terms_of
 from assent._client.payment_state.machine import PaymentState
@@ -14,7 +14,7 @@ from assent._client.payments.intending import check_fits, intent_coin
 from assent._client.payments.retry_coins import for_retry
 from assent._client.payments.selection import Selector, unlocked_coins
 from assent._client.state import SyncedWallet
-from cluster.errors import UsageError
+from cluster.errors import ChainError, UsageError
 from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
 from cluster.protocol.messages.tails import ATTEMPT_LIFE, TAIL_REVISION
 from cluster.protocol.records.payments import AttemptRecord, IntentRecord, PaymentKind, PaymentRecord, Role
@@ -66,11 +66,17 @@ def selector_for(
 ) -> Selector:
     """Return a selector over the coins that an attempt may spend. See `classify` for `released`.
 
-    Raise UsageError if one of the coins that the user chose cannot be spent now.
+    Raise UsageError if one of the coins that the user chose cannot be spent now, and ChainError if a timelock
+    blocks all coins.
     """
     building = terms_of(wallet, terms.rate_kvb, wallet.next_change(state), terms.leaf, offline=terms.offline)
     coins = classify(wallet, state, released, terms.coins)
-    candidates = unlocked_coins(coins, building.leaf)
+    if building.leaf is not None and coins.available:
+        wallet.online()  # only the backend has the times of the coins' blocks
+    candidates, locked = unlocked_coins(coins, building.leaf)
+    if locked and not candidates:
+        raise ChainError(f"no coin can be spent by this leaf yet: {locked}", code="leaf-locked")
+    coins = replace(coins, locked=locked)
     if missing := terms.coins - candidates.keys():
         advice = coins.explain_unavailable() or "see `assent coins`"
         raise UsageError(f"coin {min(missing)} cannot be spent now; {advice}", code="coin-unavailable")

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
+from assent._client.payment_state.leaf_openings import LeafOpenings
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, Attempt, Payment
 from assent._client.payment_state.refused_coins import Objection, may_be_about_coins
@@ -14,16 +15,14 @@ from assent._client.payments.wording import shown_txid
 from cluster.errors import ChainError
 from cluster.io.walletdb.database import Utxo
 from cluster.protocol.records.payments import StopReason
+from cluster.protocol.wallets.leaf_locks import day
 from policy.profile.wording import sats
 from taproot import MAX_INPUTS, Coin, OutPoint
 from taproot import Payment as Output
 from taproot.choose import Draft, NotEnough, Terms, pay, send_all, spend_with
-from taproot.leaves import AFTER_IS_TIME, OLDER_IS_TIME, Leaf
+from taproot.leaves import Leaf
 
 __all__ = ["Selector", "ancestors_of", "fee_shortfall", "unlocked_coins"]
-
-_LOCK_UNIT_S = 512
-"""The unit of a time-based relative lock (BIP 68)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,28 +210,20 @@ def fee_shortfall(state: PaymentState, txids: Collection[bytes], rate_kvb: int) 
     return max(0, sum(record.vsize * rate_kvb // 1000 - record.fee_sats for record in records))
 
 
-def unlocked_coins(coins: CoinSet, leaf: Leaf | None) -> dict[OutPoint, Utxo]:
-    """Return the available coins that `leaf`, a timelocked script path, can spend now (None: the key path).
-
-    Raise ChainError if the timelock blocks all of them.
-    """
+def unlocked_coins(coins: CoinSet, leaf: Leaf | None) -> tuple[dict[OutPoint, Utxo], str]:
+    """Return the available coins that `leaf` can spend now (None: the key path), and a description of the others."""
     available = coins.available
     if leaf is None or not available:
-        return available
-    source, height = coins.wallet.online(), coins.state.graph.height
-    delay, now_s = leaf.older & ~OLDER_IS_TIME, source.time_at(height)
-
-    def is_unlocked(held: Utxo) -> bool:
-        if leaf.after > (height if leaf.after < AFTER_IS_TIME else now_s):
-            return False
-        if leaf.older & OLDER_IS_TIME:
-            return bool(held.height) and source.time_at(held.height) + delay * _LOCK_UNIT_S <= now_s
-        return held.confirmations >= delay
-
-    unlocked = {outpoint: held for outpoint, held in available.items() if is_unlocked(held)}
-    if not unlocked:
-        raise ChainError(
-            f"recovery leaf {leaf.name} is still locked for every spendable coin; wait until its timelock expires",
-            code="leaf-locked",
-        )
-    return unlocked
+        return available, ""
+    openings = LeafOpenings.of(coins.wallet.ledger, coins.wallet.source)
+    times = {outpoint: openings.opening(leaf, held) for outpoint, held in available.items()}
+    locked = {outpoint: opens.opens_time for outpoint, opens in times.items() if not opens.is_open}
+    if not locked:
+        return available, ""
+    first, last = day(min(locked.values())), day(max(locked.values()))
+    locked_sats = sum(available[outpoint].coin.amount_sats for outpoint in locked)
+    return (
+        {outpoint: held for outpoint, held in available.items() if outpoint not in locked},
+        f"{sats(locked_sats)} is still under the timelock of recovery leaf {leaf.name}, until about {last}"
+        + (f" (part of it until about {first})" if first != last else ""),
+    )

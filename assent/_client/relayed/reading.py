@@ -16,6 +16,7 @@ from assent._client.relayed.views import info_of
 from cluster.errors import PeerError, UsageError, one_line
 from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
+from cluster.protocol.requests.leaf_tails import openings_in, warnings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinShown, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import Wanted, Wish
 from cluster.protocol.requests.wallet_payloads import (
@@ -30,6 +31,7 @@ from cluster.protocol.requests.wallet_payloads import (
     Token,
     TransactionShown,
 )
+from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [
@@ -80,9 +82,11 @@ def fetch_report(service: Reader, *, with_history: bool) -> WalletReport:
         {entry.txid: one_line(entry.summary) for entry in said.unfinished},
     )
     freshness = Freshness(said.height, said.tip_s or None, said.synced_s or None, said.trouble)
-    return WalletReport(
-        Balance(service.wallet.charter.name, **named_fields(said.funds)), freshness, history, said.left_out
+    charter = service.wallet.charter
+    balance = Balance(
+        charter.name, **named_fields(said.funds), leaf_warnings=warnings_in(said.funds, charter)
     )
+    return WalletReport(balance, freshness, history, said.left_out)
 
 
 def with_channels(service: Reader, report: WalletReport) -> WalletReport:
@@ -99,7 +103,8 @@ def fetch_coins(service: Reader) -> tuple[Utxo, ...]:
     coins = list(first.coins)
     for skip in range(COINS_PER_PAGE, min(first.count, _MAX_COINS), COINS_PER_PAGE):
         coins += service.ask(GetCoins(skip), CoinsShown).coins
-    utxos = tuple({utxo.coin: utxo for utxo in map(_utxo, coins)}.values())
+    listed = (_utxo(coin, service.wallet.charter) for coin in coins)
+    utxos = tuple({utxo.coin: utxo for utxo in listed}.values())
     if len(utxos) != first.count or sum(utxo.sats for utxo in utxos) != first.total_sats:
         raise PeerError(
             "the coins changed while they were fetched, or are too many; try again, or list them on the client",
@@ -108,7 +113,7 @@ def fetch_coins(service: Reader) -> tuple[Utxo, ...]:
     return utxos
 
 
-def _utxo(shown: CoinShown) -> Utxo:
+def _utxo(shown: CoinShown, charter: Charter) -> Utxo:
     return Utxo(
         coin=f"{shown.txid}:{shown.vout}",
         sats=shown.sats,
@@ -118,6 +123,7 @@ def _utxo(shown: CoinShown) -> Utxo:
         confirmations=shown.confirmations,
         ready=shown.use == "available" or (shown.use != "unconfirmed" and shown.confirmations > 0),
         promised=shown.use == "reserved",
+        leaves=openings_in(shown, charter),
     )
 
 

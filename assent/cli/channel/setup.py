@@ -112,7 +112,7 @@ def setup(
         wallet = proposal.existing
         if wallet is None:
             is_accepted = acknowledge_channels(call, proposal.charter, is_given=accept_unreviewed)
-            print_proposal(call.output, proposal, roster, {})
+            print_proposal(call.output, client, proposal)
             wallet = make_channel_wallet(
                 client, proposal, timeout_s, _PROPOSAL_LIFE_S, accept_unreviewed=is_accepted
             )

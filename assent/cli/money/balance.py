@@ -25,6 +25,7 @@ from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output, foreign
 from assent.events import Level
 from cluster.errors import ClusterError, one_line
+from cluster.protocol.wallets.leaf_locks import LeafOpening, day
 from policy.profile.wording import remaining, sats
 
 if TYPE_CHECKING:
@@ -43,7 +44,8 @@ def balance(call: Call, *, wallet: str) -> None:
     """Show the wallet's balance: what is available, reserved by payments, unconfirmed, frozen and in swaps.
 
     It also shows what is yours in channels, and what they can send and receive, as the running wallet service sees
-    it, or else as a command last has. Only an approver's device needs the passphrase, to ask the wallet service.
+    it, or else as a command last has. It warns from 30 days before a recovery leaf opens for a coin. Only an
+    approver's device needs the passphrase, to ask the wallet service.
 
     \b
     Examples:
@@ -112,6 +114,8 @@ def _print_balance(
     elsewhere: Mapping[str, Balance],
 ) -> None:
     sync_facts = _report_freshness(output, freshness)
+    for warning in funds.leaf_warnings:
+        output.talk(output.amounts(f"{warning.describe()}; {warning.cure(funds.wallet)}"), Level.WARNING)
     if not sys.stdout.isatty() and _parts(funds).keys() - {"available", "unconfirmed"}:
         output.talk(_listed(_parts(funds)))
     facts, lines = {**asdict(funds), **sync_facts}, [_balance_text(output, funds)]
@@ -148,7 +152,7 @@ def _capacity_lines(name: str, capacity: Capacity | None) -> list[str]:
 @passphrase_options
 @wallet_option
 def coins(call: Call, *, wallet: str) -> None:
-    """List the wallet's coins (UTXOs).
+    """List the wallet's coins (UTXOs), and when each timelocked recovery leaf opens for them.
 
     Only an approver's device needs the passphrase, to ask the wallet service.
 
@@ -336,8 +340,15 @@ def _coins_text(utxos: Sequence[Utxo]) -> str:
 
 def _coin_notes(utxo: Utxo, reserved: str) -> str:
     return _joined(
-        _quoted(utxo.label), "(frozen)" if utxo.frozen else "", f"({reserved})" if utxo.promised else ""
+        _quoted(utxo.label),
+        "(frozen)" if utxo.frozen else "",
+        f"({reserved})" if utxo.promised else "",
+        *map(_opening_note, utxo.leaves),
     )
+
+
+def _opening_note(opens: LeafOpening) -> str:
+    return f"(leaf {opens.leaf} {'is open' if opens.is_open else f'opens about {day(opens.opens_time)}'})"
 
 
 def _history_text(result: History) -> str:

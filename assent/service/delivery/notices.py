@@ -17,6 +17,7 @@ from assent.service.late_deposits import late_deposit_advice
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.records.payments import Role
+from cluster.protocol.wallets.leaf_locks import day
 
 __all__ = [
     "Asking",
@@ -97,7 +98,7 @@ def request_notice(event: WalletEvent, asking: Asking, *, amounts: bool) -> Noti
 
 
 def event_notice(event: WalletEvent, *, amounts: bool) -> Notice:
-    """Say what has happened to a payment, a deposit or an invoice."""
+    """Say what has happened to a payment, a deposit, an invoice or a recovery leaf."""
     happened = _HAPPENED.get(event.type, f"is {event.type.partition('.')[2]}")
     if (payment := event.payment) is not None:
         reason = "" if payment.reason is None else f" ({payment.reason})"
@@ -113,6 +114,11 @@ def event_notice(event: WalletEvent, *, amounts: bool) -> Notice:
         text = f"a loop out{amount} {happened}. See: assent channel loop-outs {loop.id[:12]}"
     elif (forward := event.forward) is not None:
         text = f"a forward{_amount(forward.sent_msat // 1000, amounts)} {happened}. See: assent history"
+    elif (leaf := event.leaf) is not None:
+        is_open = event.type is EventType.LEAF_OPEN
+        coins = f"coins{_amount(leaf.open_sats if is_open else leaf.sats, amounts)}"
+        when = f"is open for {coins}" if is_open else f"opens for {coins}, from about {day(leaf.opens_time)}"
+        text = f"recovery leaf {leaf.leaf} {when}; {leaf.cure(event.wallet)}"
     else:
         assert event.deposit is not None
         text = f"a deposit{_amount(event.deposit.sats, amounts)} {happened}. See: assent history"

@@ -116,7 +116,8 @@ class Notifier:
 
     def _is_news(self, event: WalletEvent) -> bool:
         is_recent = now_ms() - event.time_ms < _STALE_MS
-        return is_recent and (event.type in self._config.only.events or self._is_late_deposit(event))
+        is_warning = event.leaf is not None or self._is_late_deposit(event)
+        return is_recent and (event.type in self._config.only.events or is_warning)
 
     def _is_late_deposit(self, event: WalletEvent) -> bool:
         return event.type is EventType.DEPOSIT_CONFIRMED and self._is_moved()

@@ -152,6 +152,15 @@ CALLED_CLIENT = Field(261, "PhoneRequest", "client", str)
 INVOICE_LOCK = Field(281, "InvoiceRecord", "lock", bytes)
 """The invoice's locked preimage, with which a new host can serve it."""
 
+LEAF_WARNINGS: Field[tuple[tuple[int, int, int, int], ...]] = Field(
+    331, "Funds", "leaf_warnings", tuple[tuple[int, int, int, int], ...]
+)
+"""For each recovery leaf that opens within 30 days: its index, the sats, those that are open, and the time."""
+COIN_OPENINGS: Field[tuple[tuple[int, bool, int], ...]] = Field(
+    333, "CoinShown", "leaves", tuple[tuple[int, bool, int], ...]
+)
+"""For each timelocked recovery leaf: its index, whether it is open for the coin, and from what time."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -185,6 +194,8 @@ FIELDS: tuple[Field[Any], ...] = (
     ADDRESS_OLD_COPY,
     CALLED_CLIENT,
     INVOICE_LOCK,
+    LEAF_WARNINGS,
+    COIN_OPENINGS,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

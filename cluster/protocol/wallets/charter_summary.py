@@ -9,6 +9,7 @@ from types import MappingProxyType
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.charter import Charter, LeafPlan
+from cluster.protocol.wallets.leaf_locks import WARNING_DAYS, ChainPosition, day, opening
 from taproot import AFTER_IS_TIME, OLDER_IS_TIME
 
 _BLOCKS_PER_DAY = 144
@@ -24,7 +25,7 @@ def participant_names(charter: Charter, roster: Roster) -> tuple[str, ...]:
 
 
 def charter_lines(
-    charter: Charter, roster: Roster, thresholds: Mapping[bytes, int] = NONE_KNOWN
+    charter: Charter, roster: Roster, position: ChainPosition, thresholds: Mapping[bytes, int] = NONE_KNOWN
 ) -> tuple[str, ...]:
     """Return lines that tell an owner who can spend from a wallet: external keys, key-path signers and leaves.
 
@@ -41,14 +42,37 @@ def charter_lines(
         lines += channel_lines(charter, spec, roster)
     if charter.is_tree:
         lines.append(f"signs by the key path: {', '.join(names[i] for i in charter.favourite)}")
-    warned = ((leaf, leaf_warning(charter, leaf, thresholds)) for leaf in charter.leaves)
+    warned = ((leaf, leaf_warning(charter, leaf, position, thresholds)) for leaf in charter.leaves)
     return (
         *lines,
-        *(leaf_line(leaf, names) + (f" (WARNING: {text})" if text else "") for leaf, text in warned),
+        *(
+            leaf_line(leaf, names, position) + (f" (WARNING: {text})" if text else "")
+            for leaf, text in warned
+        ),
     )
 
 
-def leaf_warning(charter: Charter, leaf: LeafPlan, thresholds: Mapping[bytes, int]) -> str:
+def leaf_warning(
+    charter: Charter, leaf: LeafPlan, position: ChainPosition, thresholds: Mapping[bytes, int]
+) -> str:
+    """Return the warnings about a recovery leaf's threshold and timelock, or ""."""
+    return "; ".join(
+        filter(None, (_threshold_warning(charter, leaf, thresholds), _lock_warning(leaf, position)))
+    )
+
+
+def _lock_warning(leaf: LeafPlan, position: ChainPosition) -> str:
+    if not leaf.after:
+        return ""
+    opens = opening(leaf, position)
+    if opens.is_open:
+        return "that has passed, so this leaf is open"
+    if leaf.after <= position.highest and leaf.after < AFTER_IS_TIME:
+        return "this device cannot rule out that this block has been mined; check the chain's height"
+    return f"that is at most {WARNING_DAYS} days away" if position.is_near(opens.opens_time) else ""
+
+
+def _threshold_warning(charter: Charter, leaf: LeafPlan, thresholds: Mapping[bytes, int]) -> str:
     """Return a warning if a recovery leaf lets fewer signers spend than the wallet's threshold, or else "".
 
     A timelock makes a lower threshold acceptable, so there is no warning. The exception is a leaf that uses
@@ -62,13 +86,15 @@ def leaf_warning(charter: Charter, leaf: LeafPlan, thresholds: Mapping[bytes, in
     return f"elsewhere {charter.t} must sign"
 
 
-def leaf_warnings(charter: Charter, thresholds: Mapping[bytes, int]) -> dict[str, str]:
+def leaf_warnings(
+    charter: Charter, position: ChainPosition, thresholds: Mapping[bytes, int]
+) -> dict[str, str]:
     """Return the warnings for a wallet's recovery leaves, by leaf name."""
-    warnings = {leaf.name: leaf_warning(charter, leaf, thresholds) for leaf in charter.leaves}
+    warnings = {leaf.name: leaf_warning(charter, leaf, position, thresholds) for leaf in charter.leaves}
     return {name: text for name, text in warnings.items() if text}
 
 
-def leaf_line(leaf: LeafPlan, names: tuple[str, ...]) -> str:
+def leaf_line(leaf: LeafPlan, names: tuple[str, ...], position: ChainPosition) -> str:
     """Describe in one line who can spend by a recovery leaf, and when."""
     match leaf.kind:
         case "frost":
@@ -78,10 +104,10 @@ def leaf_line(leaf: LeafPlan, names: tuple[str, ...]) -> str:
         case _:
             several = ", ".join(names[i] for i in leaf.keys)
             who = f"{leaf.needed} of {several}" if leaf.needed < len(leaf.keys) else f"{several} together"
-    return f"leaf {leaf.name}: {who} can spend {lock_words(leaf.older, leaf.after)}"
+    return f"leaf {leaf.name}: {who} can spend {lock_words(leaf.older, leaf.after, position)}"
 
 
-def lock_words(older: int, after: int) -> str:
+def lock_words(older: int, after: int, position: ChainPosition) -> str:
     """Describe a relative (`older`) or absolute (`after`) timelock in plain English."""
     if older & OLDER_IS_TIME:
         return f"coins that are {(older & 0xFFFF) * 512 / 86_400:.1f} days old"
@@ -89,4 +115,4 @@ def lock_words(older: int, after: int) -> str:
         return f"coins that are {older} blocks old (about {older / _BLOCKS_PER_DAY:.0f} days)"
     if after >= AFTER_IS_TIME:
         return f"from {datetime.fromtimestamp(after, UTC):%Y-%m-%d %H:%M} UTC on"
-    return f"from block {after} on" if after else "at any time"
+    return f"from block {after} on (about {day(position.time_of(after))})" if after else "at any time"

@@ -177,6 +177,7 @@ class Handlers:
         self.members.may_ripen = self.signing.tickets.may_ripen = self.catch_up.may_ripen
         self.catch_up.is_level = self._is_level
         self.heads.lacks_code = self.chain.lacks_code = self.parts.lacks
+        self.keygen.tip_height = lambda: self.chain.tip[0] or None
         self.keygen.fitness = lambda: Fitness(
             self.members.counts_delays,
             not self.heads.anchor_fault,

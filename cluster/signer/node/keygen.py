@@ -47,13 +47,14 @@ from cluster.protocol.requests.bad_request import NOT_A_MEMBER, SUSPENDED
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.channel_wallet import Fitness, channel_spec, is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.leaf_locks import ChainPosition, lock_fault
 from cluster.protocol.wallets.scheme import KeygenError
 from cluster.protocol.wallets.wallet import Wallet, known_keys
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.vault import Vault
 from cluster.signer.node.wallet_prompts import prompt_for
 from cluster.signer.node.wallet_proposals import SIGNED, Stage, WalletProposal, WalletProposals
-from taproot import check_own_descriptor
+from taproot import Network, check_own_descriptor
 
 if TYPE_CHECKING:
     from cluster.signer.node.channel_rules import ChannelKeygen
@@ -79,6 +80,8 @@ class KeygenHandler:
         """Returns what this node has of the things that a member of a channel wallet needs."""
         self.load_channel_rules: Callable[[], ChannelKeygen | None] = lambda: None
         """Returns the same rules at each call once they have been loaded, and None if they cannot be."""
+        self.tip_height: Callable[[], int | None] = lambda: None
+        """Returns the height from this node's chain backend, if it has one that it trusts."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the proposed wallets and their key generation progress from a new or replayed log record."""
@@ -128,6 +131,7 @@ class KeygenHandler:
                 return
             try:
                 charter = self._plans.consider(charter_bytes, turn.now.wall_ms)
+                self._check_locks(charter, turn.now.wall_ms)
                 self._check_channels(charter)
             except BadMessage as bad:
                 # The client would otherwise keep waiting for this owner.
@@ -135,8 +139,17 @@ class KeygenHandler:
                 raise
             turn.store(CharterRecord(turn.now.wall_ms, request, charter_bytes), charter.wallet_id)
             plan = self.plans[charter_digest]
-            turn.ask(self.question(plan))
+            turn.ask(self.question(plan, turn.now.wall_ms))
         self._repeat(plan, message.header.sender, turn)
+
+    def _check_locks(self, charter: Charter, wall_ms: int) -> None:
+        """Refuse a passed or endless timelock. Only a proposal's arrival does this, so that no key is ever stranded."""
+        for leaf in charter.leaves:
+            if fault := lock_fault(leaf, self._position(wall_ms)):
+                raise BadMessage("keygen-lock", fault)
+
+    def _position(self, wall_ms: int) -> ChainPosition:
+        return ChainPosition.estimated(Network(self._roster.network), wall_ms // 1000, self.tip_height())
 
     def _check_channels(self, charter: Charter, terms: ChannelTerms | None = None) -> None:
         if (spec := channel_spec(charter)) is not None:
@@ -275,7 +288,7 @@ class KeygenHandler:
         turn.store(WalletRecord(turn.now.wall_ms, plan.exact, sealed), plan.charter.wallet_id)
         if rules is not None:
             rules.store_first_policy(plan, self._roster, self._profiles, turn)
-        turn.ask(self.question(plan))
+        turn.ask(self.question(plan, turn.now.wall_ms))
 
     def _finish(
         self, plan: WalletProposal, session_id: bytes, body: KeygenCertificate
@@ -371,13 +384,15 @@ class KeygenHandler:
             self._repeat(plan, coordinator, turn)
         return plan.stage
 
-    def question(self, plan: WalletProposal) -> ApprovalPrompt:
+    def question(self, plan: WalletProposal, wall_ms: int) -> ApprovalPrompt:
         """Return the owner's prompt for a wallet proposal: approve it or, once the key exists, back it up."""
         policy: tuple[str, ...] = ()
         if is_channel_wallet(plan.charter):
             rules = self.load_channel_rules()
             policy = _NO_RULES if rules is None else rules.policy_lines(plan, self._roster, self._profiles)
-        return prompt_for(plan, self._roster, self.wallets, self._suspensions.keys, policy)
+        return prompt_for(
+            plan, self._roster, self.wallets, self._suspensions.keys, self._position(wall_ms), policy
+        )
 
     @property
     def begun(self) -> tuple[WalletProposal, ...]:
@@ -405,7 +420,7 @@ class KeygenHandler:
     def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
         """Return a prompt for each wallet proposal that awaits the owner's approval or backup."""
         return tuple(
-            self.question(plan)
+            self.question(plan, wall_ms)
             for plan in self.plans.values()
             if plan.stage is Stage.MADE or (plan.stage is Stage.PROPOSED and plan.expires_at_ms >= wall_ms)
         )

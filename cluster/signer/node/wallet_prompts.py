@@ -8,6 +8,7 @@ from cluster.protocol.machine.step import ApprovalPrompt
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.charter_summary import charter_lines, participant_names
+from cluster.protocol.wallets.leaf_locks import ChainPosition
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.wallet_proposals import Stage, WalletProposal
 
@@ -17,6 +18,7 @@ def prompt_for(
     roster: Roster,
     wallets: Mapping[bytes, Wallet],
     suspended: Collection[bytes],
+    position: ChainPosition,
     policy: tuple[str, ...] = (),
 ) -> ApprovalPrompt:
     """Return the owner's prompt for a wallet proposal. `wallets` are the node's, which a proposal may name.
@@ -27,7 +29,7 @@ def prompt_for(
     lines = (
         _backup_lines(charter)
         if plan.stage is Stage.MADE
-        else _approval_lines(charter, roster, wallets, policy)
+        else _approval_lines(charter, roster, wallets, position, policy)
     )
     warnings = (
         f"WARNING: {roster.name_of(member.identity)} is suspended here, and would hold a key; if it was stolen, reject"
@@ -39,14 +41,20 @@ def prompt_for(
 
 
 def _approval_lines(
-    charter: Charter, roster: Roster, wallets: Mapping[bytes, Wallet], policy: tuple[str, ...]
+    charter: Charter,
+    roster: Roster,
+    wallets: Mapping[bytes, Wallet],
+    position: ChainPosition,
+    policy: tuple[str, ...],
 ) -> tuple[str, ...]:
     names = participant_names(charter, roster)
     members = ", ".join(names[i] for i in charter.cosigners)
     return (
         f"make wallet {charter.name}: {charter.t} of {len(charter.cosigners)} ({members}), {charter.scheme}, "
         f"{charter.network}",
-        *charter_lines(charter, roster, {wallet_id: w.charter.t for wallet_id, w in wallets.items()}),
+        *charter_lines(
+            charter, roster, position, {wallet_id: w.charter.t for wallet_id, w in wallets.items()}
+        ),
         *policy,
         "compare its fingerprint with every other owner before you approve",
     )

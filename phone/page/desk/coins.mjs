@@ -2,7 +2,7 @@
 import { hideable } from "../amounts.mjs";
 import { card, command, el, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { firstDevice, grouped, visible } from "../words.mjs";
+import { day, firstDevice, grouped, quoted, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
 import { pager } from "./paging.mjs";
 import { abridged, table, totals } from "./table.mjs";
@@ -13,8 +13,11 @@ const COLUMNS = [["name", "desk.coins.column.label"], ["long", "desk.coins.colum
 // The last page that was fetched, so that the view never waits for the first device.
 let last = {};
 
+const opening = ({ leaf, is_open: isOpen, opens_time: time }) =>
+  el("small", {}, t(isOpen ? "desk.coins.leaf.open" : "desk.coins.leaf.opens", { leaf: quoted(leaf), day: day(time * 1000) }));
+
 const cells = (coin) => [
-  [coin.label ? el("bdi", {}, visible(coin.label)) : el("span", { class: "soft" }, t("desk.coins.unlabelled")), el("small", {}, abridged(coin.address))],
+  [coin.label ? el("bdi", {}, visible(coin.label)) : el("span", { class: "soft" }, t("desk.coins.unlabelled")), el("small", {}, abridged(coin.address)), (coin.leaves ?? []).map(opening)],
   el("code", {}, `${coin.txid}:${coin.vout}`),
   t("desk.coins.confirmations", { count: coin.confirmations, number: grouped(coin.confirmations) }),
   pill(TONES[coin.use], t(`desk.coins.use.${coin.use}`)),

@@ -3,7 +3,7 @@ import { cycleDisplay, fiat, hideable, isHidden, price } from "../amounts.mjs";
 import { amount, banner, button, card, command, el, facts, icon, notice } from "../dom.mjs";
 import { has, t } from "../text.mjs";
 import { alarmBanner } from "../views/alarm.mjs";
-import { holdings, isKnown, sums } from "../views/balance.mjs";
+import { holdings, isKnown, leafWarnings, sums } from "../views/balance.mjs";
 import { channelBanners, channelsCard, channelWallets } from "../views/channels.mjs";
 import { deviceTroubles } from "../views/devices.mjs";
 import { waitingBanner } from "../views/home.mjs";
@@ -126,6 +126,7 @@ export async function overview(app) {
         alarms.map((one) => alarmBanner(app, one)),
         faults(app, held),
         frozen(app, status),
+        leafWarnings(held),
         backlog,
         [...pending, ...changes].filter((one) => one.kind !== "request" || (!backlog && one.wallet !== wallet)).map((one) => waitingBanner(app, one)),
         members.removed && notice("bad", t("desk.removed")),

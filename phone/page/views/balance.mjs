@@ -1,8 +1,8 @@
 // The balance. A phone has no chain backend, so it comes from the first device and always shows its age.
 import { cycleDisplay, fiat, hideable } from "../amounts.mjs";
-import { amount, el, facts } from "../dom.mjs";
+import { amount, command, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { ago, firstDevice } from "../words.mjs";
+import { ago, day, firstDevice, quoted } from "../words.mjs";
 
 // Return the cached balance and history at once, and refresh them in the background: often while a payment `isMoving`.
 export async function holdings(app, wallet, everyMs) {
@@ -26,6 +26,16 @@ export function sums(held) {
     ["balance.incoming", incoming, "+"], ["balance.in-swaps", held.in_swaps_sats],
   ].filter(([, sats]) => sats > 0);
   return { total, parts: total === available ? parts : [["balance.available", available], ...parts] };
+}
+
+// Return a warning for each recovery leaf that can spend coins now, or within 30 days.
+export function leafWarnings(held) {
+  return (held?.leaf_warnings ?? []).map(({ leaf, sats, open_sats: open, opens_time: time, is_relative: isRelative, commands }) => {
+    const words = { leaf: quoted(leaf), amount: hideable(open || sats), day: day(time * 1000) };
+    return notice(open ? "bad" : "warn",
+      el("b", {}, t(open ? "balance.leaf.open" : "balance.leaf.opening", words)), " ",
+      t(isRelative ? "balance.leaf.refresh" : "balance.leaf.move"), command(commands.join("\n")));
+  });
 }
 
 export function balance(app, held, price) {

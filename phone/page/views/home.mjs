@@ -6,7 +6,7 @@ import { t } from "../text.mjs";
 import { asker, firstDevice, grouped, until } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
 import { sheetBanner } from "./backup.mjs";
-import { balance, holdings, isKnown } from "./balance.mjs";
+import { balance, holdings, isKnown, leafWarnings } from "./balance.mjs";
 import { tripRows } from "./carry.mjs";
 import { channelBanners, channelsCard, channelWallets } from "./channels.mjs";
 import { deviceTroubles } from "./devices.mjs";
@@ -113,6 +113,7 @@ export async function home(app) {
         memberNews(app, members),
         status.wallets.map((one) => frozenBanner(app, status, one)),
         offlineBanner(app, held),
+        leafWarnings(held),
         deviceTroubles(app, status),
         channelBanners(app, lightning),
         !app.state.desk && !app.state.rescuer && upkeep(app, members),

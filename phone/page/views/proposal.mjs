@@ -60,7 +60,7 @@ const copy = (app, { wallet }) => ({
 });
 
 function newWallet({ wallet, lines, id, words, expires_at_ms: expiresMs }, answer) {
-  const isWarning = (line) => line.startsWith("WARNING: ");
+  const isWarning = (line) => line.includes("WARNING: ");
   const [, needed, n, holders] = lines[0].match(/^make wallet [^:]+: (\d+) of (\d+) \((.*)\), \S+, \S+$/) ?? [];
   const terms = lines.filter((line) => !isWarning(line)).map(technical);
   return {

@@ -127,7 +127,9 @@ def _advance_keygen(run: OfflineRun, owner: Owner, *, is_joining: bool) -> None:
     for proposal in [known for known in keygen.plans.values() if known.digest in named]:
         if proposal.stage is Stage.PROPOSED and proposal.expires_at_ms >= run.now.wall_ms:
             run.apply_owner_command(
-                Answer(proposal.digest, owner.wants_wallet(proposal, keygen.question(proposal)))
+                Answer(
+                    proposal.digest, owner.wants_wallet(proposal, keygen.question(proposal, run.now.wall_ms))
+                )
             )
         if proposal.stage is Stage.AGREED:
             run.do(partial(keygen.deal_ahead, proposal, run.maker))

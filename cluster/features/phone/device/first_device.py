@@ -14,6 +14,7 @@ from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.tails import named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
+from cluster.protocol.requests.leaf_tails import warnings_in
 from cluster.protocol.requests.phone_requests import (
     MAX_HISTORY,
     Holdings,
@@ -49,6 +50,7 @@ __all__ = [
     "OverviewRecord",
     "client_of",
     "fields_of",
+    "leaf_facts",
     "overview_facts",
     "payment_facts",
 ]
@@ -124,7 +126,8 @@ class FirstDevice:
     def cached(self, wallet: Wallet) -> Facts:
         """Return the stored balance and history for the page, or {} if there are none."""
         if raw := self.journal.things.get(OVERVIEW + wallet.wallet_id.hex()):
-            return overview_facts(decode(raw, OverviewRecord), self._moves(wallet))
+            cached = decode(raw, OverviewRecord)
+            return overview_facts(cached, self._moves(wallet)) | leaf_facts(cached, wallet)
         if raw := self.journal.things.get(HOLDINGS + wallet.wallet_id.hex()):
             return _holdings_facts(decode(raw, HoldingsRecord))
         return {}
@@ -206,6 +209,13 @@ def overview_facts(cached: OverviewRecord, moves: tuple[str, ...] = ()) -> Facts
         | fields_of(said.funds)
         | {"payments": payments, "history": history, "at_ms": cached.at_ms}
     )
+
+
+def leaf_facts(cached: OverviewRecord, wallet: Wallet) -> Facts:
+    """Return the warnings about recovery leaves for the page, each with the commands that end it."""
+    warnings, name = warnings_in(cached.said.funds, wallet.charter), wallet.charter.name
+    listed = [{**fields_of(warning), "commands": warning.commands(name)} for warning in warnings]
+    return {"leaf_warnings": listed} if listed else {}
 
 
 def _holdings_facts(cached: HoldingsRecord) -> Facts:

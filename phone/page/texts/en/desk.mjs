@@ -156,6 +156,8 @@ export default {
   "desk.coins.column.age": "Age",
   "desk.coins.unlabelled": "No label",
   "desk.coins.confirmations": { one: "{number} confirmation", other: "{number} confirmations" },
+  "desk.coins.leaf.open": "Recovery leaf {leaf} is open",
+  "desk.coins.leaf.opens": "Recovery leaf {leaf} opens about {day}",
   "desk.coins.use.available": "Available",
   "desk.coins.use.reserved": "Held for a payment",
   "desk.coins.use.unconfirmed": "Not spendable yet",

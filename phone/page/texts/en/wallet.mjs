@@ -2,6 +2,10 @@
 export default {
   "balance.asking": "Asking {first} for the balance…",
   "balance.unknown": "The balance is not known yet. Your money is not affected.",
+  "balance.leaf.open": "The keys of the recovery leaf {leaf} can spend {amount} now.",
+  "balance.leaf.opening": "The recovery leaf {leaf} starts to open for {amount} on about {day}.",
+  "balance.leaf.refresh": "To restart its lock, send the coins to a new address of this wallet.",
+  "balance.leaf.move": "Its date is fixed. Create a wallet with a later date, and move the coins.",
   "balance.age": "Updated {ago} from {first}",
   "balance.switch": "Switch between sat, BTC and hidden",
   "balance.available": "Available to send",

@@ -19,11 +19,13 @@ from cluster.protocol.messages.keygen import KeygenCertificate
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.charter import MAX_RECOVERY_BYTES, Charter, LeafPlan, Outsider, check_charter
 from cluster.protocol.wallets.charter_summary import charter_lines, lock_words, participant_names
+from cluster.protocol.wallets.leaf_locks import ChainPosition
 from cluster.protocol.wallets.musig2 import main_key
 from cluster.protocol.wallets.outputs import public_wallet, quorums
 from cluster.protocol.wallets.scheme_table import SCHEMES
 from taproot import OLDER_IS_TIME, ExtendedKey, Network
 
+POSITION = ChainPosition.estimated(Network.REGTEST, 1_800_000_000, 0)
 KEYS = [Outsiderly(name).entry().key for name in ("a", "b", "c")]
 ID = bytes(31) + b"\x01"
 POINT = b"\x02" + bytes(31) + b"\x01"
@@ -60,7 +62,7 @@ GOOD = [
 @pytest.mark.parametrize(("made", "world"), GOOD)
 def test_every_kind_of_charter(made: Charter, world: World) -> None:
     check_charter(made, world.roster)
-    assert [line for line in charter_lines(made, world.roster) if not line.strip()] == []
+    assert [line for line in charter_lines(made, world.roster, POSITION) if not line.strip()] == []
     assert len(participant_names(made, world.roster)) == made.n + len(made.outsiders)
     if made.scheme == "musig2":
         sets = quorums(made)
@@ -264,7 +266,7 @@ def test_owners_are_told_of_everybody_and_every_way() -> None:
         LeafPlan("weak", "pk", (2,), 1),
     )
     made, world = charter("musig2", 2, outsiders=(cosigner(),), leaves=leaves)
-    told = charter_lines(made, world.roster)
+    told = charter_lines(made, world.roster, POSITION)
     assert told == (
         f"core is no node: {KEYS[0]}",
         "signs by the key path: node0, node1",
@@ -276,7 +278,7 @@ def test_owners_are_told_of_everybody_and_every_way() -> None:
 
 def test_lock_times_in_words() -> None:
     day = int(datetime(2031, 5, 6, 7, 8, tzinfo=UTC).timestamp())
-    assert lock_words(0, 0) == "at any time"
-    assert lock_words(0, 900_000) == "from block 900000 on"
-    assert lock_words(0, day) == "from 2031-05-06 07:08 UTC on"
-    assert lock_words(OLDER_IS_TIME | 169, 0) == "coins that are 1.0 days old"
+    assert lock_words(0, 0, POSITION) == "at any time"
+    assert lock_words(0, 900_000, POSITION) == "from block 900000 on (about 2044-02-25)"
+    assert lock_words(0, day, POSITION) == "from 2031-05-06 07:08 UTC on"
+    assert lock_words(OLDER_IS_TIME | 169, 0, POSITION) == "coins that are 1.0 days old"

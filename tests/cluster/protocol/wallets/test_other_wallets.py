@@ -25,9 +25,11 @@ from cluster.protocol.wallets.backup import Backup, backup_of, every_wallet, in_
 from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.protocol.wallets.charter import Charter, LeafPlan, check_charter
 from cluster.protocol.wallets.charter_summary import leaf_warnings
+from cluster.protocol.wallets.leaf_locks import ChainPosition
 from cluster.protocol.wallets.wallet import Wallet, check_named_wallets, finished, known_keys
 from cluster.signer.node.owner_commands import Answer
 from cluster.signer.node.recovering import recovery_records
+from taproot import Network
 
 
 @dataclass
@@ -60,7 +62,7 @@ def chain() -> Chain:
     return Chain.made()
 
 
-@pytest.mark.parametrize("after", [0, 900], ids=["at once", "later"])
+@pytest.mark.parametrize("after", [0, 2_000_000_000], ids=["at once", "later"])
 def test_owners_and_commands_tell_of_a_leaf_whose_wallet_asks_fewer(after: int) -> None:
     world = World(1, 3)
     spare = world.make_wallet(0, "spare")
@@ -73,11 +75,16 @@ def test_owners_and_commands_tell_of_a_leaf_whose_wallet_asks_fewer(after: int) 
     plan = world.node("node0").plan(subject)
     assert plan is not None
     told = "1 sign there, and elsewhere 2 must"
-    [line] = [line for line in world.node("node0").keygen.question(plan).lines if line.startswith("leaf")]
+    [line] = [
+        line
+        for line in world.node("node0").keygen.question(plan, world.now.wall_ms).lines
+        if line.startswith("leaf")
+    ]
     assert line.endswith(f"(WARNING: {told})")
-    assert leaf_warnings(charter, {spare.wallet_id: 1}) == {"other": told}
-    assert leaf_warnings(charter, {spare.wallet_id: 2}) == {}
-    assert leaf_warnings(charter, {}) == {}, "nothing is known of it"
+    position = ChainPosition.estimated(Network.REGTEST, 1_800_000_000, 0)
+    assert leaf_warnings(charter, position, {spare.wallet_id: 1}) == {"other": told}
+    assert leaf_warnings(charter, position, {spare.wallet_id: 2}) == {}
+    assert leaf_warnings(charter, position, {}) == {}, "nothing is known of it"
 
 
 def test_a_backup_holds_whatever_it_needs(chain: Chain) -> None:

@@ -237,3 +237,14 @@ def test_a_client_gets_no_bundle_of_another_s_request():
     world = Two(policy=WITH_SAFE).with_wallet()
     with pytest.raises(UsageError, match=r"request$", check=has_code("unknown-id")):
         world.export(world.asks(), at="other")
+
+
+def test_the_air_gapped_signer_refuses_a_lock_that_passed_before_it_saw_the_wallet():
+    world = SafeWorld()
+    world.leaves = (LeafPlan("late", "pk", (0,), 1, after=world.now.wall_ms // 1000 + 20),)
+    view = world.propose(world.charter())
+    world.online_owners(view.charter)
+    world.run(ms=30_000)
+    world.round_trip(None, *world.offline)
+    assert world.run(lambda: view.state == "failed")
+    assert "keygen-lock" in view.codes
