@@ -71,9 +71,8 @@ This sheet's file on a stick serves as <code>scan.txt</code> too. Then follow A 
 <ol>
 <li>Restore each seed phrase into a folder of its own: d1, then d2 and so on.
 Note the node's name that is shown for d1.
-Answer yes about the fingerprint, decline any policy that is offered, choose a passphrase, and ignore the advice
-that follows.
-<pre>assent recover --backup scan.txt --datadir d1</pre>
+Answer yes about the fingerprint, choose a passphrase, and ignore the advice that follows.
+<pre>assent recover --backup scan.txt --no-restore-policy --datadir d1</pre>
 <li>Save these lines as <code>rescue.yaml</code>, with an address of your new wallet for ADDRESS:
 <pre>schema: 1
 name: rescue

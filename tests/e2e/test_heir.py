@@ -22,6 +22,8 @@ from worlds.electrumx import ElectrumX, server
 from worlds.ports import free_port
 from worlds.waiting import PATIENCE_S, eventually
 
+from cluster.protocol.wallets.backup import rules_in
+
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(not server().exists(), reason="needs ElectrumX: make peers"),
@@ -76,9 +78,7 @@ class Heir(Person):
         at.answer("Word 1 of 24: ", phrase)
         self.called.setdefault("NAME", at.see(r"belongs to node (\S+)\. ")[1])
         at.answer("fingerprint the same.*: ", "yes")
-        while "passphrase" not in at.see(r"New passphrase: |[^\n]*(\[y/N\]|[Tt]ype yes)[^\n]*: $")[0]:
-            at.type("no")
-        at.type(PASSPHRASE)
+        at.answer("New passphrase: ", PASSPHRASE)
         at.answer("[Rr]epeat.*: ", PASSPHRASE)
         assert at.end() == 0, at.screen
 
@@ -138,6 +138,7 @@ def test_an_heir_with_two_envelopes_moves_the_coins_by_the_sheets_steps(tmp_path
         }
         stick = Path(shutil.copytree(sheets["phone"].parent, tmp_path / "stick"))
         sheet = (stick / "savings.html").read_text()
+        assert len(rules_in(sheet.encode()).notes) == 3, "the first sheet has each node's set-up"
         a4, letter = (printed_and_scanned(sheet, size, tmp_path / size) for size in ("A4", "Letter"))
 
         assert devices.run("home", "backup", "check", str(sheets["home"])).returncode == 0

@@ -110,6 +110,16 @@ def test_a_newcomer_gets_no_sheet_before_it_has_its_share(world, tmp_path, monke
         assert (tmp_path / "leave.py").exists() == (step == "final")
 
 
+def test_an_air_gapped_signer_writes_its_own_sheet(world, tmp_path):
+    recovered(tmp_path, "node", "office", world.files["final"])
+    (tmp_path / "pass").touch(0o600)
+    (tmp_path / "pass").write_text("horse")
+    device = ("--datadir", str(tmp_path / "new"), "--passphrase-file", str(tmp_path / "pass"))
+    assert run(["offline", "backup", "--sheet", str(tmp_path / "vault.html"), *device]) == 0
+    assert open_backup((tmp_path / "vault.html").read_bytes())[0].sharing.epoch == 2
+    assert (tmp_path / "leave.py").exists()
+
+
 @pytest.mark.parametrize(
     ("seat", "name", "has_share"),
     [("node0", "node0", True), ("new1", "node1", True), ("client", "client", False)],
