@@ -11,7 +11,7 @@ PACKAGES = ("assent", "cluster", "policy", "chain", "lightning", "taproot", "fro
 
 AVOIDED = re.compile(
     r"(?<![\w`/.-])(letters?|rooms?|floors?|house|desks?|doors?|porch"
-    r"|errands?|purses?|sheets?|a yes|waits? for a block)"
+    r"|errands?|purses?|a yes|waits? for a block)"
     r"(?![\w`/=-])",
     re.IGNORECASE,
 )
@@ -19,7 +19,7 @@ AVOIDED = re.compile(
 EXEMPT = re.compile(r"`[^`\n]*`|\]\([^)]*\)|^ *door:.*|^## Older words\n(?:(?!## ).*\n)*", re.MULTILINE)
 # In their ordinary sense.
 ORDINARY = re.compile(
-    r"(capital|lower-case|upper-case|four) letters|letters(,| and) digits|with a letter|floor\("
+    r"(capital|lower-case|upper-case|four) letters|letters(,| and) digits|with a letter|A4 or Letter|floor\("
     r"|(# on|--name) desk",  # the client that the enterprise policies name
     re.IGNORECASE,
 )

@@ -22,7 +22,7 @@ from worlds.electrumx import ElectrumX, server
 from worlds.ports import free_port
 from worlds.waiting import PATIENCE_S, eventually
 
-from cluster.protocol.wallets.backup import rules_in
+from cluster.protocol.wallets.backup import decode_backup
 
 pytestmark = [
     pytest.mark.slow,
@@ -138,7 +138,9 @@ def test_an_heir_with_two_envelopes_moves_the_coins_by_the_sheets_steps(tmp_path
         }
         stick = Path(shutil.copytree(sheets["phone"].parent, tmp_path / "stick"))
         sheet = (stick / "savings.html").read_text()
-        assert len(rules_in(sheet.encode()).notes) == 3, "the first sheet has each node's set-up"
+        assert len(decode_backup(sheet.encode()).rules.notes) == 3, (
+            "the first sheet has the set-up of each node"
+        )
         a4, letter = (printed_and_scanned(sheet, size, tmp_path / size) for size in ("A4", "Letter"))
 
         assert devices.run("home", "backup", "check", str(sheets["home"])).returncode == 0

@@ -27,7 +27,7 @@ _DATA = re.compile(r"(?:(?!ASSENT1/)[A-Z2-7])*")
 _INSERTED = b" \t\r\n=>\\\0" + bytes(range(0x80, 0x100))
 
 Code = Sequence[str]
-"""The number, count, checksum and data of one code. Letters of the text after it may follow the data."""
+"""The number, count, checksum and data of one code. The start of the next text may follow the data."""
 
 
 class BackupError(ValueError):
