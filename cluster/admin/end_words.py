@@ -22,6 +22,9 @@ _WORDS = {
     "approve-again": "approve once more on {who}, now that its delay has passed",
     "approve-then": "approve once more on {who} then",
     "approve-later": "approve once more on {who}, {wait} after another node has heard of the change",
+    "carry-then": "only then take the change to {who}, and approve it there",
+    "carry-now": "take the change to {who}, and approve it there (`assent offline export --to {who}`, or without a "
+    "coordinator `assent member export FILE`)",
     "run": "keep {who} on for {wait} more",
     "switch-on": "switch {who} on (on a phone, open the app; if it is air-gapped, take it a bundle)",
     "switch-on-and-run": "switch {who} on, and keep it on for {wait}",

@@ -22,11 +22,15 @@ __all__ = ["Seen", "change_end", "is_enough", "is_needed"]
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What a device knows beside its board: the time, a running node's `own` countdown, and nodes that are `off`."""
+    """What a device knows beside its board: the time, a running node's `own` countdown, and nodes that are `off`.
+
+    `air_gapped` has the nodes that are known to be air-gapped signers.
+    """
 
     wall_ms: int
     own: Countdown | None = None
     off: Collection[bytes] = ()
+    air_gapped: Collection[bytes] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +135,7 @@ class _Nodes:
         gone = {*self._edits.lost, *self._edits.stolen}
         said = {key: signed.body for key, signed in board.countdowns(change.id).items() if key not in gone}
         self._gone = gone
+        self._air_gapped_spares = set(seen.air_gapped).intersection(self._edits.spares)
         self._said: Mapping[bytes, Countdown] = said | ({board.me: seen.own} if seen.own else {})
         running = {key: one for key, one in self._said.items() if one.is_running(self._now_ms)}
         off = {key for one in running.values() for key in one.off} - ({board.me} if seen.own else set())
@@ -140,6 +145,10 @@ class _Nodes:
         """Yield what a node needs in order to sign, unless it never will."""
         said, name = self._said.get(node), self._name(node)
         if node in self._gone or (said is not None and said.is_void):
+            return
+        is_unanswered = said is None or said.answer is Answer.NONE
+        if is_unanswered and node in self._air_gapped_spares and self._running:
+            yield self._by_one_trip(node)
             return
         if said is None:
             yield self._unreported(node)
@@ -165,6 +174,14 @@ class _Nodes:
             ]
             sooner_ms = self._now_ms + max(0, said.short_ms - age_ms)
             yield _Part(node, int(asks), Act(verb, name), self._now_ms + left_ms, sooner_ms, said)
+
+    def _by_one_trip(self, node: bytes) -> _Part:
+        """Return the part of an air-gapped spare. It believes the running nodes, so an earlier trip gains nothing."""
+        left_ms = max(one.delay_ms - one.age_at(self._now_ms) for one in self._running.values())
+        if left_ms <= 0:
+            return _Part(node, 4, Act("carry-now", self._name(node)))
+        until_ms = self._now_ms + left_ms
+        return _Part(node, 4, Act("carry-then", self._name(node)), until_ms, until_ms)
 
     def _updated(self, node: bytes, said: Countdown) -> Countdown:
         """Return the countdown of a phone or an air-gapped signer as it will be once it has seen the later votes."""

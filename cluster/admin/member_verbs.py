@@ -18,6 +18,7 @@ from cluster.errors import UsageError
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.members.statements import Answer, Edits, NodeEdits
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.offline import LATEST_MS
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.origin import Origin, origin_of
@@ -53,6 +54,7 @@ def members_at(node: Node, judge: Judge, now: Now) -> MembersShown:
         tuple(dealing.duties()),
         dealing.book,
         countdowns,
+        [key for key, noted in node.notes.by_node.items() if noted.note.device is Device.AIR_GAPPED],
     )
     shown = members_shown(handler.board, handler.sync, here, wall_ms=wall_ms)
     changes = (_with_catching_up(it, standings.get(bytes.fromhex(it.id)), node) for it in shown.changes)

@@ -50,6 +50,7 @@ class AtNode:
     duties: tuple[Duty, ...] = ()
     book: ShareBook | None = None
     countdowns: Mapping[bytes, Countdown] = field(default_factory=dict)
+    air_gapped: Collection[bytes] = ()
 
 
 def members_shown(
@@ -221,7 +222,9 @@ def _end(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> Cha
     from cluster.admin.member_ends import Seen, change_end  # imported late, like `node_change`
 
     own = None if node is None else node.countdowns.get(change.id)
-    return change_end(change, board, Seen(wall_ms, own, (board.me,) if own is None else ()))
+    off = (board.me,) if own is None else ()
+    air_gapped = () if node is None else node.air_gapped
+    return change_end(change, board, Seen(wall_ms, own, off, air_gapped))
 
 
 def _is_asked(change: Change, board: Board) -> bool:

@@ -165,7 +165,7 @@ def test_a_change_of_nodes_shows_the_holders_and_is_done_only_when_final(handler
     looked(phone, "nodes-progress")
     at.worker.goes_on(lambda: (world.admit_node("spare", SOLO), world.settle(12_000)))
     phone.sees("The change is done")
-    phone.reads("Old key shares keep working")
+    assert "Old key shares keep working" not in phone.text
     looked(phone, "nodes-done")
 
 

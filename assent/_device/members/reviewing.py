@@ -36,6 +36,7 @@ from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.holders import epoch_after, targets_of
 from cluster.protocol.members.statements import Edits, NodeEdits
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import digest
 from cluster.signer.node.member_rules import is_minor
@@ -43,6 +44,7 @@ from cluster.signer.node.member_rules import is_minor
 __all__ = [
     "Review",
     "absent_nodes",
+    "air_gapped_of",
     "await_starting_nodes",
     "check_fingerprint",
     "compared_with_notes",
@@ -204,6 +206,14 @@ def phones_of(voter: Voter) -> Collection[str]:
         return ()
     datadir = voter.node.datadir
     return {*PhoneBackups(datadir.beside("coordinator").path).tickets(), *noted_phones(datadir)}
+
+
+def air_gapped_of(voter: Voter) -> Collection[str]:
+    """Return the nodes whose notes say that they are air-gapped signers. Only a node can tell."""
+    if not isinstance(voter, NodeVoter):
+        return ()
+    notes = notes_of_node(voter.node, voter.board()).values()
+    return {note.name for note in notes if note.device is Device.AIR_GAPPED}
 
 
 def check_fingerprint(board: Board, proposal_id: bytes, typed: Mapping[int, str]) -> None:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from assent._device.members.inviting import Inviting
 from assent._device.members.node_vacancies import NodeOptions, Offer
-from assent._device.members.reviewing import review
+from assent._device.members.reviewing import air_gapped_of, review
 from assent._device.members.starting_policies import check_needs_no_clock, policy_lines
 from assent._device.members.voters import DELIVERY_S, Voter
 from assent._device.policies.profile_files import read_profile_files
@@ -102,6 +102,8 @@ def invite_nodes(
             advice = "the others now run `assent member approve`, which asks for these words"
         voter.wait(lambda shown: shown.delivered, DELIVERY_S)
         report_outcome(call, voter, proposal_id.hex(), "proposed")
+        if _has_only_air_gapped_voters(voter, edits):
+            advice = "keep the newcomer's fingerprint, since the air-gapped signer will ask you to compare it"
     call.output.talk(advice)
     for name in offer.choices if options.air_gapped else ():
         call.output.talk(
@@ -111,10 +113,20 @@ def invite_nodes(
         finish_proposing(call, datadir, board, proposal_id)
 
 
+def _has_only_air_gapped_voters(voter: Voter, edits: Edits) -> bool:
+    roster = voter.board().roster
+    others = {node.name for node in roster.nodes if node.identity not in {*edits.removed, voter.board().me}}
+    return bool(others) and not roster.people and others.issubset(air_gapped_of(voter))
+
+
 def _without_own(edits: Edits, vacancy: NodeVacancy) -> Edits:
     """Leave out the members that only take new keys on this device, since nobody has to connect to them yet."""
     invited = {seat.name for seat in vacancy.seats}
     return replace(edits, added=tuple(member for member in edits.added if member.name in invited))
+
+
+def _unexplained_absences(call: Call, voter: Voter, edits: Edits) -> list[str]:
+    return [name for name in disconnected_nodes(call, voter, edits) if name not in air_gapped_of(voter)]
 
 
 def _reviewed(call: Call, voter: Voter, offer: Offer, vacancy: NodeVacancy) -> NodeEdits:
@@ -136,7 +148,7 @@ def _reviewed(call: Call, voter: Voter, offer: Offer, vacancy: NodeVacancy) -> N
             talk(f"warning: {warning}", Level.WARNING)
     assert reviewed.nodes is not None  # these are edits of nodes
     show_review(call.output, replace(reviewed, nodes=replace(reviewed.nodes, newcomers=())))
-    if vacancy.own is not None and (absent := disconnected_nodes(call, voter, edits)):
+    if vacancy.own is not None and (absent := _unexplained_absences(call, voter, edits)):
         talk(absence_warning(voter.shown().me, absent), Level.WARNING)
     return (
         replace(edits, spares=with_offered_spares(call, voter, edits).spares)

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from assent._device.locating import RETIRED
 from assent._device.members.reviewing import (
     absent_nodes,
+    air_gapped_of,
     await_starting_nodes,
     check_fingerprint,
     phones_of,
@@ -106,13 +107,19 @@ def disconnected_nodes(call: Call, voter: Voter, edits: Edits) -> tuple[str, ...
 
 
 def with_offered_spares(call: Call, voter: Voter, edits: Edits) -> Edits:
-    """Ask of each computer that is not connected, and not needed, whether it is a spare. Return the new edits."""
+    """Ask of each computer that is not connected, and not needed, whether it is a spare. Return the new edits.
+
+    An air-gapped signer always is one, which saves the trip that would only fetch its receipt.
+    """
     question = (
         "{} is not connected, which makes the delay long. Is it a spare that is switched off on purpose?"
     )
     names: list[str] = []
     for name in disconnected_nodes(call, voter, edits):
-        if name in phones_of(voter):
+        if name in air_gapped_of(voter):
+            call.output.talk(f"{name} is air-gapped, so the change names it as a spare.")
+            names.append(name)
+        elif name in phones_of(voter):
             call.output.talk(
                 f"The app on {name} is closed. Open it once this is proposed, or the delay is long."
             )

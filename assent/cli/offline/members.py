@@ -28,9 +28,9 @@ def members(call: Call) -> None:
     output = call.output
     with open_signer(call.locate(may_be_pending=True), call.unlock, output.report) as signer:
         shown = answer_changes(signer, OwnerPrompts(output, signer), output.report)
-    if shown.changes or shown.unacknowledged:
+    output.give(shown, members_text(replace(shown, changes=(), resharings=())))  # both were described above
+    if shown.changes or shown.unacknowledged or shown.resharings:
         output.talk("To pass your answers on, run: assent member export FILE")
-    output.give(shown, members_text(replace(shown, changes=())))
 
 
 @click.command(short_help="Stop obeying a member at once (air-gapped signer).")

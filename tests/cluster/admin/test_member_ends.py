@@ -21,6 +21,7 @@ from cluster.protocol.members.carrying import members_for
 from cluster.protocol.members.exchange import READS_COUNTDOWNS, Offer, accept, is_countdown
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Answer, Countdown, Timing
+from cluster.protocol.messages.device_notes import Device
 from cluster.signer.node.owner_commands import PolicyProposed
 
 MINUTE_MS = 60_000
@@ -251,3 +252,20 @@ def test_the_page_has_words_for_every_act() -> None:
 
     texts = (Path(__file__).parents[3] / "phone/page/texts/en/members.mjs").read_text()
     assert all(f'"end.{act}":' in texts for act in _WORDS)
+
+
+def test_an_air_gapped_spare_is_visited_once_and_only_after_the_delay() -> None:
+    world = started()
+    world.node("node2").notes.device = Device.AIR_GAPPED
+    world.settle(11_000)
+    world.stop("node1")
+    world.stop("node2")
+    world.restart("node0")
+    successor = world.new_node("next", replaces="node1")
+    world.propose_members("node0", world.node_edits("node0", successor, spares=["node2"], node1=Exit.LOST))
+    world.wait(HOUR_MS)
+    end = shown(world, "node0").end
+    assert [(act.do, act.who) for act in end.acts if act.who != "node0"] == [("carry-then", "node2")]
+    assert end.until_ms == pytest.approx(world.now.wall_ms + 47 * HOUR_MS, abs=MINUTE_MS)
+    world.wait(2 * DAY_MS)
+    assert shown(world, "node0").end == ChangeEnd(None, (Act("carry-now", "node2"),))

@@ -65,7 +65,8 @@ def ask_about_changes(run: SignerRun, owner: Owner, only: bytes = b"") -> dict[b
         board = run.node.members.board  # an earlier answer may have made the question needless
         if change.id not in board.open or not needs_approval(board, change, board.me):
             continue
-        if only not in {b"", change.id}:
+        is_settled = board.linked(change.id) is not None and run.node.members.has_signed(change.id)
+        if is_settled or only not in {b"", change.id}:
             continue
         approved = owner.votes(change, run.now)
         if approved is None:
@@ -87,7 +88,8 @@ def _report_answer(run: SignerRun, change: Change, owner: Owner) -> None:
     if handler.board.linked(change.id):
         made = "has its signatures" if change.body.edits.wallets else "is made"
         owner.tell(f"{name} {made}; this device is in epoch {handler.board.history.current.number}")
-    if standing.answer is Answer.YES and standing.wait_ms and change.id in handler.board.open:
+    is_early = standing.answer is Answer.YES and standing.wait_ms and not handler.has_signed(change.id)
+    if is_early and change.id in handler.board.open:
         due = end_date(run.now.wall_ms + standing.wait_ms, in_utc=True)
         owner.tell(
             f"{name} is approved, but not signed; approve it again once its delay has passed, "

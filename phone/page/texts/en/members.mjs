@@ -108,6 +108,8 @@ export default {
   "end.approve-again": "Approve it once more on “{who}”, now that its wait is over.",
   "end.approve-then": "Approve it once more on “{who}” then.",
   "end.approve-later": "Approve it once more on “{who}”, {wait} after another device has heard of it.",
+  "end.carry-then": "Only then take the change to “{who}”, and approve it there.",
+  "end.carry-now": "Take the change to “{who}”, and approve it there. A computer must export it.",
   "end.run": "Keep “{who}” on for {wait} more.",
   "end.switch-on": "Switch “{who}” on.",
   "end.catch-up": "Keep “{who}” online until it knows whether anybody has refused this. That takes 10 minutes at most.",
