@@ -85,6 +85,7 @@ nav:
       - Recover:
           - guides/recover.md
           - guides/stolen-device.md
+          - guides/lose-the-first-device.md
           - guides/restore-a-device.md
           - guides/reach-the-wallet.md
           - guides/resume-a-client.md

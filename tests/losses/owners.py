@@ -18,12 +18,15 @@ from btclib.tx import Tx
 from e2e import warm
 from e2e.terminals import Terminal
 from losses.clock.sitecustomize import BEHIND_NS
+from losses.phones import Handset, shifted_now
 from losses.set_ups import Made, Owner
 from pages.typed_commands import found
 from worlds.waiting import PATIENCE_S
 
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.machine.step import Now
 from taproot import Network, address_to_script
 
 HOUR_S = 3_600
@@ -37,7 +40,8 @@ T = TypeVar("T")
 class Owners:
     """A copy of a set-up. The spare is switched off, the other nodes run, and the wallet has one coin.
 
-    `called` maps the page's example names and placeholders to those of this cluster.
+    `called` maps the page's example names and placeholders to those of this cluster. `holders` names the devices with
+    a share, and `typed` has every command with its device.
     """
 
     def __init__(self, made: Made, root: Path, chain: RegtestChain, server: ChainServer, stack: ExitStack):
@@ -53,13 +57,19 @@ class Owners:
         self.payer, self.running = self.first, list[str]()
         self.called = {"URL": server.url, "home": self.first}
         self.skipped_s, self.seed_phrases = 0, dict(made.seed_phrases)
+        self.holders, self.air_gapped = list(self.set_up.nodes), list(self.set_up.air_gapped)
+        self.handset = Handset(root, made.phone) if made.phone else None
+        self.moved_from = dict[str, str]()
+        self.typed = list[tuple[str, str]]()
+        stack.callback(lambda: self.handset and self.handset.close())
         self._terminals = dict[str, list[Terminal]]()
         self._coin = chain.fund(address_to_script(made.address, Network.REGTEST))
+        self.first_backup = self.datadir(self.first).backup_file("savings").read_text()
 
     def switch_on(self) -> None:
         """Start what `assent run` starts, but as warm processes."""
         self.types("chain use URL", self.first)
-        self.running += self.set_up.nodes[:-1]
+        self.running += (name for name in self.set_up.nodes[:-1] if not self.is_in_hand(name))
         coordinator = self.owner(self.first).home / ".local/share/assent/coordinator"
         started = [self.begins(f"coordinator run --json --datadir {coordinator}", self.first)]
         started += [self.begins("node run --json", name) for name in self.running]
@@ -69,6 +79,8 @@ class Owners:
 
     def switch_off(self, name: str) -> None:
         """Cut a device's power."""
+        if self.is_in_hand(name):
+            self.handset.close()
         for terminal in self._terminals.pop(name, ()):
             terminal.kill()
         if (self.root / name / ".local/share/assent/run.log").exists():
@@ -80,6 +92,7 @@ class Owners:
         self.switch_off(name)
         self.seed_phrases.pop(name, None)
         shutil.rmtree(self.root / name)
+        self.holders = [other for other in self.holders if other != name]
         self.treasurers = [other for other in self.treasurers if other != name]
 
     def let_pass(self, seconds: int) -> None:
@@ -88,13 +101,34 @@ class Owners:
         with (self.root / "clock").open("r+b", buffering=0) as file:
             file.write((self.skipped_s * 10**9).to_bytes(8, sys.byteorder))
 
+    def now(self) -> Now:
+        return shifted_now(self.root)
+
+    def is_in_hand(self, name: str) -> bool:
+        return self.handset is not None and name == "phone"
+
+    def restore_phone(self, link: str, backup: str) -> None:
+        """Restore the phone in a new browser from its seed phrase, and leave the app open."""
+        self.handset = self.handset or Handset(self.root)
+        self.handset.restore(link, backup, self.seed_phrases["phone"])
+
+    def datadir(self, name: str) -> DataDir:
+        return DataDir(self.root / name / ".local/share/assent", "regtest")
+
     # Commands.
 
     def owner(self, name: str) -> Owner:
-        return Owner(self.root, name)
+        owner = Owner(self.root, name)
+        owner.moved_from = self.moved_from.get(name, "")
+        return owner
 
     def types(self, line: str, at: str, *exits: int, **called: str) -> dict[str, Any]:
         """Run a command to its end, confirming what it asks, and return its JSON result."""
+        self.typed.append((line, at))
+        return self.looks(line, at, *exits, **called)
+
+    def looks(self, line: str, at: str, *exits: int, **called: str) -> dict[str, Any]:
+        """Like `types`, for a command that only the test needs."""
         owner, words = self.owner(at), self._words(line, at, called, ("--yes", "--passphrase-file"))
         done = warm.run([*owner.program, *words, "--json"], owner.full_env)
         assert done.returncode in (exits or (0,)), (at, words, done.stdout, done.stderr)
@@ -102,6 +136,7 @@ class Owners:
 
     def begins(self, line: str, at: str, *, prompts: bool = False, **called: str) -> Terminal:
         """Start a command in a terminal. If it `prompts`, the caller types the passphrase."""
+        self.typed.append((line, at))
         terminal = self.owner(at).gives(
             *self._words(line, at, called, () if prompts else ("--passphrase-file",))
         )
@@ -145,6 +180,10 @@ class Owners:
         return "\n".join(f"--- {name}\n{text[-1_500:]}" for name, text in screens)
 
     # The coins.
+
+    @property
+    def coin_sats(self) -> int:
+        return self._coin[2]
 
     @property
     def has_broadcast(self) -> bool:

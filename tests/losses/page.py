@@ -29,3 +29,11 @@ def policy(page: str, title: str) -> str:
     """The policy that a section has."""
     [text] = re.findall(r"^```yaml\n(.*?)^```$", section(page, title), re.MULTILINE | re.DOTALL)
     return str(text)
+
+
+def part(page: str, title: str, count: int) -> Sequence[str]:
+    """Like `steps`, but for the text under one heading of any level, up to the next heading."""
+    parts = re.split(r"^#+ ", (GUIDES / f"{page}.md").read_text(encoding="utf-8"), flags=re.MULTILINE)
+    [lines] = [typed(text) for text in parts if text.startswith(title)]
+    assert len(lines) == count, (page, title, lines)
+    return lines

@@ -11,7 +11,6 @@ from losses.routines import (
     await_question,
     epoch,
     introduce,
-    lose_first_device,
     other_owners,
     pay,
     suspend,
@@ -31,8 +30,8 @@ def pay_without_device(owners: Owners, lost: str) -> None:
     pay(owners)
 
 
-def replace_first_device(owners: Owners, lost: str) -> None:
-    lose_first_device(owners, lost)
+def replace_coordinator(owners: Owners, lost: str) -> None:
+    owners.lose(lost)
     suspend(owners, lost)
     replace, join, connect, approve, use_chain, take = steps(PAGE, "No coordinator is left", 6)
     host, listen = owners.running[0], {"192.168.1.30:7711": f"127.0.0.1:{free_port()}"}
@@ -53,7 +52,7 @@ def replace_first_device(owners: Owners, lost: str) -> None:
 
 
 def rescue_without_first_device(owners: Owners, lost: str) -> None:
-    lose_first_device(owners, lost)
+    owners.lose(lost)
     stop, run, use_chain, rescue, look, agree = steps("rescue-everything", "Without a coordinator", 6)
     *_, approve = steps("rescue-everything", "2. Approve on each node", 3)
     signers = owners.set_up.nodes[1:][: owners.set_up.threshold]

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import re
-import shutil
 from collections.abc import Callable
 
 from e2e.joined import ASKED, COMMON, FRIEND, OWN
 from e2e.terminals import Terminal
 from losses.owners import DAY_S, HOUR_S, WAITS, Owners
 from losses.page import steps
-from losses.set_ups import AMOUNTS, SOLO, TIERS
-from worlds.started import RESCUE
 
 NEW_ADDRESS = FRIEND
 """An address that no policy names."""
+
+SUCCESSOR = "new"
+"""The successor's computer. Its node keeps the name of the lost one."""
+
+NOT_RUNNING = 3
 
 
 def suspend(owners: Owners, lost: str) -> None:
@@ -119,28 +121,48 @@ def other_owners(owners: Owners) -> list[str]:
     return owners.running[1 : owners.set_up.threshold]
 
 
-def move_phone_to_computer(owners: Owners) -> None:
-    """Recover the phone's node on an empty device, from its seed phrase and a backup."""
-    recover, new_policy, set_policy, run, end_quarantine = steps("restore-a-device", "Move a phone", 5)
-    home, data = owners.root / "phone", owners.root / "phone" / ".local"
-    owners.switch_off("phone")
-    shutil.copy(data / "share/assent/regtest/backup/savings.json", home)
-    shutil.rmtree(data)
-    (home / "words").touch(0o600)
-    (home / "words").write_text(owners.seed_phrases["phone"])
-    files = {name: str(home / name) for name in ("savings.json", "solo.yaml")}
-    files["/media/key/assent.anchor"] = str(home / "anchor")
-    owners.types(f"{recover} --words-file {home / 'words'}", "phone", **files)
-    if owners.set_up == TIERS:
-        new_policy = new_policy.replace("new solo", f"new tiers {' '.join(AMOUNTS)}")
-    owners.types(new_policy, "phone", ADDRESS=RESCUE, **files)
-    owners.types(set_policy, "phone", **files)
-    owners.types(run, "phone")
-    owners.types(end_quarantine, "phone")
-    owners.running.append("phone")
+def delay_s(owners: Owners, lost: str) -> int:
+    """Return how long the replacement of a node waits."""
+    if owners.set_up.name == "couple" and lost != owners.spare:
+        return 14 * DAY_S
+    return (3 if owners.set_up.name == "tiers" else 2) * DAY_S
 
 
-def lose_first_device(owners: Owners, lost: str) -> None:
-    owners.lose(lost)
-    if owners.set_up in (SOLO, TIERS):  # the shop's cells cover a "phone" that is a computer already
-        move_phone_to_computer(owners)
+def stages(owners: Owners, name: str) -> list[str]:
+    """Return the stage of each resharing, or none while the device is no member or restarts."""
+    shown = owners.looks("member list", name, 0, NOT_RUNNING, WAITS)
+    return [resharing["stage"] for resharing in shown.get("resharings", ())]
+
+
+def pay_largest_without_signer(owners: Owners) -> None:
+    """Approve 30 BTC on home and the phone of the three tiers, and see it broadcast after 3 days and no sooner."""
+    payment = owners.types(
+        f"pay {NEW_ADDRESS} 30btc --fee 2sat/vB --expires 7d --wait 0s", owners.payer, WAITS
+    )
+    request_id, number = payment["payment"]["request_id"], payment["payment"]["number"]
+    await_question(owners, owners.payer, request_id)
+    owners.types(f"approve {request_id} --number {number}", owners.payer)
+
+    def has_tapped() -> bool:
+        asked = owners.handset.taps("pending")["pending"]
+        return any(owners.handset.taps("answer", id=each["id"], yes=True, number=number) for each in asked)
+
+    owners.handset.open()
+    owners.until(has_tapped, "the phone asks")
+    owners.let_pass(3 * DAY_S - HOUR_S)
+    owners.handset.open()
+
+    def still_waits() -> bool:
+        has_tapped()
+        return "offline" in str(owners.types(f"explain {request_id}", owners.payer))
+
+    owners.until(still_waits, "home waits for the signer")
+    assert not owners.has_broadcast
+    owners.let_pass(HOUR_S)
+    owners.handset.open()
+
+    def is_broadcast() -> bool:
+        has_tapped()
+        return owners.has_broadcast
+
+    owners.until(is_broadcast, "the payment is broadcast")

@@ -8,9 +8,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from e2e import warm
-from e2e.joined import Devices
+from e2e.joined import ASKED, OWN, Devices
+from e2e.stick import Walk
 from e2e.terminals import Person, Terminal
+from losses.phones import PAGE, Handset
+from worlds.phone_owner import SocketWorld
+from worlds.ports import free_port
 from worlds.started import NODES, RESCUE, TREASURERS
+from worlds.waiting import PATIENCE_S
 
 CLOCK = Path(__file__).with_name("clock")
 
@@ -22,6 +27,7 @@ class Owner(Person):
     """The owner of a device whose processes follow the file `clock` beside the home directories."""
 
     starts_as_release_2 = False
+    moved_from = ""
 
     @property
     def env(self) -> dict[str, str]:
@@ -34,7 +40,7 @@ class Owner(Person):
 
     @property
     def passphrase(self) -> str:
-        return f"the passphrase of {self.name}"
+        return f"the passphrase of {self.moved_from or self.name}"
 
     def gives(self, *words: str) -> Terminal:
         return Terminal(*words, env=self.env, program=self.program, is_warm=True)
@@ -46,20 +52,30 @@ class Owner(Person):
 
 @dataclass(frozen=True)
 class SetUp:
-    """The answers to `assent start`. An `earlier` set-up has release 2's policies, and so no rescue address."""
+    """The answers to `assent start`. An `earlier` set-up has release 2's policies, and so no rescue address.
+
+    If it is `in_hand`, the phone is the app and the three tiers' signer is air-gapped. Otherwise all are computers.
+    """
 
     name: str
     treasurers: tuple[str, ...] = ()
     earlier: bool = False
+    in_hand: bool = False
 
     def __str__(self) -> str:
-        return f"release-2-{self.name}" if self.earlier else self.name
+        return f"{'release-2-' * self.earlier}{self.name}{'-in-hand' * self.in_hand}"
 
     @property
     def nodes(self) -> tuple[str, ...]:
         """The first device, the others, and last the spare, or the till that was a node in release 2."""
         nodes = NODES[self.name]
+        if self.air_gapped:
+            return (*nodes[:-1], *self.air_gapped)
         return (*nodes[:-1], "till") if self.earlier and self.name == "shop" else nodes
+
+    @property
+    def air_gapped(self) -> tuple[str, ...]:
+        return ("offline",) if self.in_hand and self.name == "tiers" else ()
 
     @property
     def threshold(self) -> int:
@@ -68,9 +84,12 @@ class SetUp:
 
 SOLO, COUPLE, SHOP = SetUp("solo"), SetUp("couple"), SetUp("shop")
 TIERS = SetUp("tiers")
-"""Its signer is a computer that is switched off here, and air-gapped in the matrix on the state machines."""
-AMOUNTS = ("--small-up-to", "100000sat", "--offline-above", "0.05btc", "--offline", "spare")
+"""Its signer is a computer that is switched off."""
+SOLO_IN_HAND, TIERS_IN_HAND = SetUp("solo", in_hand=True), SetUp("tiers", in_hand=True)
+AMOUNTS = ("--small-up-to", "100000sat", "--offline-above", "0.05btc")
+"""These are not the suggested ones, so a device that forgets them shows."""
 COMPANY = SetUp("company", TREASURERS)
+READY = (SOLO, TIERS, COUPLE, COMPANY, SHOP)
 LOCKED_COMPANY = SetUp("company", TREASURERS[:2], earlier=True)
 LOCKED_SHOP = SetUp("shop", earlier=True)
 
@@ -83,6 +102,7 @@ class Made:
     root: Path
     address: str
     seed_phrases: dict[str, str]
+    phone: SocketWorld | None = None
 
     def copy(self, root: Path) -> None:
         """Copy all devices into `root`."""
@@ -98,12 +118,49 @@ def make(set_up: SetUp, root: Path) -> Made:
     owners = devices.people = {name: Owner(root, name) for name in devices.people}
     owners[devices.host].starts_as_release_2 = set_up.earlier
     rescue = () if set_up.earlier else ("--rescue-to", RESCUE)
+    options = ("--set-up", set_up.name, *rescue, *(AMOUNTS if set_up.name == "tiers" else ()))
+    phone = Handset(root)
     try:
-        address = devices.all_the_way("--set-up", set_up.name, *rescue, *(AMOUNTS if set_up == TIERS else ()))
+        if set_up.in_hand:
+            address = _with_phone(devices, phone, options)
+        else:
+            address = devices.all_the_way(*options, *(("--offline", "spare") if set_up == TIERS else ()))
+        phone.close()
         papers = {name: [owner.paper[str(n)] for n in range(1, 25)] for name, owner in owners.items()}
-        return Made(set_up, root, address, {name: " ".join(words) for name, words in papers.items()})
+        seed_phrases = {name: " ".join(words) for name, words in papers.items()}
+        return Made(set_up, root, address, seed_phrases, phone.storage if set_up.in_hand else None)
     finally:
+        phone.close()
         for terminal in devices.typed.values():
             terminal.kill()
         for name in set_up.nodes:
             owners[name].stop()
+
+
+def _with_phone(devices: Devices, phone: Handset, options: tuple[str, ...]) -> str:
+    """Set up home, the app and a third device, which is air-gapped in the three tiers. Return the first address."""
+    third, walk, app = devices.names[-1], Walk(devices), phone.load()
+    stick = ("--out", walk.stick.at_home) if third == "offline" else ()
+    home = devices.start(*options, "--phone", "--page", PAGE, "--door", f"127.0.0.1:{free_port()}", *stick)
+    link = home.see(r"\n    (http://\S+)\n")[1]
+    app.does(lambda: app.phone.look(link))
+    words = app.does(lambda: app.phone.create(app.secret, b"passkey", "phone", "node"))["words"]
+    devices.people["phone"].paper = {str(n): word for n, word in enumerate(words, 1)}
+    seated = app.begin(lambda: app.phone.sit(link, app.secret))
+    home.see(r"joined: [^\n(]*\bphone\b")
+    if stick:
+        walk.introduces()
+        codes = {third: walk.brings_plan()[1]}
+    else:
+        codes = {third: devices.join(third).see(OWN)[1]}
+    plan = seated.result(PATIENCE_S)
+    codes |= {"home": home.see(OWN)[1], "phone": " ".join(plan["own"])}
+    home.type(codes[home.see(ASKED)[1]])
+    made = app.begin(lambda: app.phone.agree({name: codes[name] for name in plan["asked"]}, app.secret))
+    if stick:
+        walk.brings_codes(codes)
+        walk.makes_key()
+    else:
+        devices.typed[third].type(codes[devices.typed[third].see(ASKED)[1]])
+        devices.addresses()
+    return made.result(PATIENCE_S)["address"]

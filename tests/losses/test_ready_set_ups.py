@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from functools import cache
 
 import pytest
 from losses.owners import Owners, opened
@@ -17,40 +16,33 @@ from losses.payouts import (
     pay_without_device,
     pay_without_till,
     pay_without_treasurer,
-    replace_first_device,
+    replace_coordinator,
     rescue_without_first_device,
 )
-from losses.set_ups import COMPANY, COUPLE, LOCKED_COMPANY, LOCKED_SHOP, SHOP, SOLO, TIERS, Made, SetUp, make
-from losses.successors import free_locked_shop, replace_node
+from losses.set_ups import COMPANY, COUPLE, LOCKED_COMPANY, LOCKED_SHOP, READY, SHOP, Made, SetUp
+from losses.successors import free_locked_shop, pay_with_new_node
 
 pytestmark = pytest.mark.slow
 
 Story = Callable[[Owners, str], None]
-READY = (SOLO, TIERS, COUPLE, COMPANY, SHOP)
 CELLS: list[tuple[SetUp, str, Story]] = [
-    *((set_up, set_up.nodes[0], replace_first_device) for set_up in READY),
+    *((set_up, set_up.nodes[0], replace_coordinator) for set_up in READY),
     *((set_up, set_up.nodes[0], rescue_without_first_device) for set_up in READY),
     *((set_up, name, pay_without_device) for set_up in READY for name in set_up.nodes[1:]),
     *((COMPANY, name, pay_without_treasurer) for name in COMPANY.treasurers),
     *((COMPANY, name, pay_with_successor) for name in COMPANY.treasurers),
     (SHOP, "till", pay_without_till),
     (LOCKED_COMPANY, "theo", free_locked_company),
-    *((set_up, name, replace_node) for set_up in READY for name in set_up.nodes),
+    *((set_up, name, pay_with_new_node) for set_up in READY for name in set_up.nodes),
     (LOCKED_SHOP, "phone", free_locked_shop),
 ]
 ROTATION = [
-    (COUPLE, "ann", replace_first_device),
+    (COUPLE, "ann", replace_coordinator),
     (COUPLE, "ann", rescue_without_first_device),
-    (COUPLE, "bob", replace_node),
+    (COUPLE, "bob", pay_with_new_node),
     (LOCKED_SHOP, "phone", free_locked_shop),
 ]
 """The cells that always run. Making a set-up costs more than a cell, so all but the last share one."""
-
-
-@pytest.fixture(scope="module")
-def made(tmp_path_factory: pytest.TempPathFactory) -> Callable[[SetUp], Made]:
-    """Each set-up, made when it is first needed."""
-    return cache(lambda set_up: make(set_up, tmp_path_factory.mktemp("made")))
 
 
 @pytest.mark.parametrize(
