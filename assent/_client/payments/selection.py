@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
-from assent._client.payment_state.leaf_openings import LeafOpenings
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, Attempt, Payment
 from assent._client.payment_state.refused_coins import Objection, may_be_about_coins
@@ -15,7 +14,6 @@ from assent._client.payments.wording import shown_txid
 from cluster.errors import ChainError
 from cluster.io.walletdb.database import Utxo
 from cluster.protocol.records.payments import StopReason
-from cluster.protocol.wallets.leaf_locks import day
 from policy.profile.wording import sats
 from taproot import MAX_INPUTS, Coin, OutPoint
 from taproot import Payment as Output
@@ -215,6 +213,10 @@ def unlocked_coins(coins: CoinSet, leaf: Leaf | None) -> tuple[dict[OutPoint, Ut
     available = coins.available
     if leaf is None or not available:
         return available, ""
+    # Imported late, since few payments use a leaf.
+    from assent._client.payment_state.leaf_openings import LeafOpenings
+    from cluster.protocol.wallets.leaf_locks import day
+
     openings = LeafOpenings.of(coins.wallet.ledger, coins.wallet.source)
     times = {outpoint: openings.opening(leaf, held) for outpoint, held in available.items()}
     locked = {outpoint: opens.opens_time for outpoint, opens in times.items() if not opens.is_open}

@@ -8,7 +8,6 @@ from datetime import UTC, datetime
 from msgspec import Struct
 
 from cluster.protocol.wallets.charter import LeafPlan
-from policy.judging.heights import CHECKPOINTS, DRIFT_PERCENT
 from taproot import AFTER_IS_TIME, OLDER_IS_TIME, Network
 from taproot.leaves import Leaf
 
@@ -24,8 +23,8 @@ _LOCK_UNIT_S = 512
 _LAST_DAY_S = 253_402_214_400
 """9999-12-31, the last day that `datetime` can write."""
 
-_KNOWN_BLOCKS = CHECKPOINTS | {Network.TESTNET4: (123_613, 1_772_013_387_000)}
-"""Testnet4's block is from the same source as the checkpoints. It is too irregular for the swaps' estimates."""
+_TESTNET4_BLOCK = {Network.TESTNET4: (123_613, 1_772_013_387_000)}
+"""From the same source as the swaps' checkpoints, which omit testnet4 because its blocks are too irregular."""
 
 _TEST_CHAIN_GROWTH = 5_000_000
 """How far a test network may be above its built-in height, since its blocks can come at any rate."""
@@ -65,7 +64,10 @@ class ChainPosition:
     @classmethod
     def estimated(cls, network: Network, now_s: int, tip_height: int | None = None) -> ChainPosition:
         """Return the position by the clock and a built-in block, or by the chain backend's height if there is one."""
-        height, time_ms = _KNOWN_BLOCKS.get(network, (0, 0))
+        # Imported late, since everyday commands know their tip and need no policy code.
+        from policy.judging.heights import CHECKPOINTS, DRIFT_PERCENT
+
+        height, time_ms = (CHECKPOINTS | _TESTNET4_BLOCK).get(network, (0, 0))
         now_s = max(now_s, time_ms // 1000)  # an air-gapped signer's clock may have been reset
         dated = Block(height, time_ms // 1000 or now_s)
         lowest, highest = height, height + _TEST_CHAIN_GROWTH
