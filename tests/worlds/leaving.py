@@ -84,7 +84,7 @@ def _frost():
 
 
 def _reshared():
-    world = _world(2, 3)
+    world = SeededNodeWorld(seed=2)  # another key than that of `frost`
     world.stop("node1")
     edits = world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=Exit.LOST)
     world.change_nodes(edits, OPEN, "node0", "node2")

@@ -216,9 +216,9 @@ def test_a_terminal_hides_the_words_and_asks_again_after_a_mistake(kit):
 
 
 WATCHED = """
-import runpy, sys
+import os, runpy, sys
 def watch(event, arguments):
-    is_write = event == "open" and set(arguments[1] or "w") & set("wax+")
+    is_write = event == "open" and arguments[2] & (os.O_WRONLY | os.O_RDWR | os.O_CREAT)
     if is_write or event.startswith(("socket.", "subprocess.", "os.system", "os.exec", "ctypes.")):
         print("forbidden", event, file=sys.stderr)
 sys.addaudithook(watch)

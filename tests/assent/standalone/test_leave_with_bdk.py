@@ -5,6 +5,7 @@ import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
+from itertools import zip_longest
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -13,6 +14,7 @@ from worlds.btcd import FAUCET, MINER, Btcd, peers, program
 from worlds.core_double import CoreDouble
 from worlds.electrumx import ElectrumX, server
 from worlds.leaving import (
+    CASES,
     HEIR_XPUB,
     LOCK_BLOCKS,
     SPENDERS,
@@ -25,7 +27,7 @@ from worlds.leaving import (
 from worlds.seeded import datadir_in, recovered
 
 from assent.cli.commands import run
-from taproot import WalletPath
+from taproot import WalletPath, same_wallet
 
 BDK = peers() / "bdk"
 GUIDE = (Path(__file__).parents[3] / "docs/guides/leave-assent.md").read_text()
@@ -86,13 +88,9 @@ def envelope(tmp_path_factory, at_client):
             shutil.copy(printed / name, kept)
         # zbar can miss one code of a full page, and the script then asks for another resolution.
         for dpi in ("300", "250", "400"):
-            subprocess.run(
-                ["pdftoppm", "-r", dpi, "-gray", "-png", printed / "sheet.pdf", kept / "page"], check=True
-            )
-            assert typed(kept, "zbarimg", is_checked=False).returncode in {
-                0,
-                4,
-            }  # 4: the first page has no code
+            pages = ["-f", "2", printed / "sheet.pdf", kept / "page"]  # the first has no code
+            subprocess.run(["pdftoppm", "-r", dpi, "-gray", *pages], check=True)
+            typed(kept, "zbarimg", png="pgm")
             scanned = (kept / "scanned.txt").read_text()
             if all(code in scanned for code in codes_in(file_of(shape))):
                 break
@@ -154,16 +152,31 @@ def test_the_sweeping_python_has_no_assent(tmp_path):
     assert b"No module named 'assent'" in done.stderr
 
 
-@pytest.mark.parametrize("turn", range(max(map(len, SPENDERS.values()))))
-def test_bdk_sweeps_each_shape_by_each_path_from_a_scanned_sheet(chain, envelope, turn):
+@pytest.mark.parametrize("shape", SPENDERS)
+def test_a_scanned_sheet_gives_the_public_descriptors(envelope, shape):
+    typed(envelope(shape), "python3 leave.py scanned.txt --public")
+    assert (
+        same_wallet(wallet_in(file_of(shape)).public, (envelope(shape) / "public.txt").read_text(), 1) is None
+    )
+
+
+def turns():
+    """Divide the cases so that no wallet is swept twice at once. The two reshared shapes are one wallet."""
+    by_wallet = {}
+    for shape, signers in CASES:
+        by_wallet.setdefault(shape.removesuffix("-twice"), []).append((shape, signers))
+    return [list(filter(None, turn)) for turn in zip_longest(*by_wallet.values())]
+
+
+@pytest.mark.parametrize("cases", turns())
+def test_bdk_sweeps_each_shape_by_each_path_from_a_scanned_sheet(chain, envelope, cases):
     jobs = []
-    for shape, spenders in SPENDERS.items():
-        for signers, path in list(spenders.items())[turn : turn + 1]:
-            folder = envelope(shape)
-            typed(folder, "python3 leave.py scanned.txt --public")
-            said = typed(folder, "python3 leave.py scanned.txt >", secrets=secrets_of(signers)).stderr
-            assert f"Spend by path {path}:" in said
-            jobs.append((folder, shape, path))
+    for shape, signers in cases:
+        folder, path = envelope(shape), SPENDERS[shape][signers]
+        typed(folder, "python3 leave.py scanned.txt --public")
+        said = typed(folder, "python3 leave.py scanned.txt >", secrets=secrets_of(signers)).stderr
+        assert f"Spend by path {path}:" in said
+        jobs.append((folder, shape, path))
     sweep(chain, jobs, gap=100)  # the next test has the guide's gap limit
 
 
