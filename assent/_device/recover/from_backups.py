@@ -139,10 +139,10 @@ def recover_from_backups(
     _report_shares(backups, () if options.epoch else sharings(entry.identity), progress)
     progress(RestoredFromBackups())
     progress(settings_restored(settings, settings.suspended if settings else (), roster, companions))
+    offer.report(datadir, progress)
     _report_next_steps(config, datadir, history.current.number, progress)
     report_incomplete(backups, "node", progress)
     _report_other_wallets(history, entry.identity, backups, progress)
-    offer.report(datadir, progress)
     return RecoveredNode(
         *recovered_fields(config, datadir),
         anchor=config.anchor,

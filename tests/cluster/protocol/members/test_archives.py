@@ -48,7 +48,7 @@ from cluster.protocol.records.members import LinkRecord, Suspended
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.subject import describe
 from cluster.protocol.wallets.backup import BackupError, read_backup, write_backup
-from cluster.protocol.wallets.backup_channels import settings_in
+from cluster.protocol.wallets.backup_channels import rules_in, settings_in
 from cluster.protocol.wallets.backup_paper import qr_parts
 
 pytestmark = pytest.mark.slow
@@ -121,7 +121,7 @@ def code_of(call, *args):
 def test_only_a_backup_with_links_has_version_2(story):
     first, third = (json.loads(story.files[epoch].read_bytes()) for epoch in (1, 3))
     assert (first["version"], third["version"], third["epoch"]) == (1, 2, 3)
-    assert third.keys() - first.keys() == {"epoch", "links", "channels"}  # the last has the suspensions
+    assert third.keys() - first.keys() == {"epoch", "links"}
 
 
 def test_a_printout_gains_only_optional_codes(story):
@@ -173,7 +173,11 @@ def test_a_node_rewrites_its_backup_after_a_link_and_its_last_acknowledgement(st
     )
     for links, is_rewritten in (((), 1), ((first,), 1), ((first, open_link), 1), ((first, last, later), 0)):
         settings = settings_in(world.backup())
-        file.write_bytes(write_backup(backup.with_links(links, len(links) + 1), settings=settings))
+        file.write_bytes(
+            write_backup(
+                backup.with_links(links, len(links) + 1), settings=settings, rules=rules_in(world.backup())
+            )
+        )
         told = []
         refresh_backups(
             party,

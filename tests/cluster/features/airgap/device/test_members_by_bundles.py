@@ -12,7 +12,7 @@ from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.members import ask_about_changes, without_bundle
 from cluster.features.airgap.device.round_trip import OfflineRun, VerifiedBundle
 from cluster.features.airgap.protocol import bundled_members
-from cluster.features.airgap.protocol.bundled_members import is_wrapper
+from cluster.features.airgap.protocol.bundled_members import NOTE, BundledMembers, is_wrapper
 from cluster.protocol.members.exchange import accept, everything
 from cluster.protocol.messages.codec import BadMessage, stored_message
 from cluster.protocol.messages.kinds import Kind
@@ -91,7 +91,8 @@ def test_the_spare_and_the_online_nodes_show_the_same_date_and_it_is_true(world)
 
 
 def test_one_round_trip_after_the_delay_completes_a_change(world):
-    assert not wrappers(world.export())
+    unchanged = BundledMembers.of(wrappers(world.export())).offer
+    assert not unchanged.links and {statement.author for statement in unchanged.statements} <= {NOTE}
     world.propose_members("node0", new_approver(world))
     world.wait(2 * DAY_MS)
     assert world.epochs() == {1}

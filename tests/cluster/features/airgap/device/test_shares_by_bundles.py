@@ -11,6 +11,7 @@ from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.errors import signer_names
 from cluster.features.airgap.device.waiting import awaited_acknowledgements, awaited_dealings
 from cluster.features.airgap.protocol import bundled_members
+from cluster.features.airgap.protocol.bundled_members import NOTE
 from cluster.protocol.members.dealing_statements import WalletCopy
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.nodes import Exit
@@ -141,7 +142,11 @@ def test_only_a_newcomer_gets_copies_of_the_wallet(world):
     def copies(seat):
         world.trip(seat)
         statements = world.keepers[seat].visit.brought.members.offer.statements
-        return sum(isinstance(read_statement(statement), WalletCopy) for statement in statements)
+        return sum(
+            isinstance(read_statement(statement), WalletCopy)
+            for statement in statements
+            if statement.author != NOTE
+        )
 
     assert (copies(SPARE), copies("vault"), copies("vault")) == (0, 2, 0)
 
