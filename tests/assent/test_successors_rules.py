@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 from worlds.controlled import call
-from worlds.noting import ACME, HOME, PHONE, SIGNER, THIEF, NotingWorld
+from worlds.noting import ACME, AMOUNTS, HOME, PHONE, SIGNER, THIEF, NotingWorld
 from worlds.started import RESCUE
 
 from assent._device.members.starting_policies import PolicySource
@@ -23,9 +23,10 @@ from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.device_notes import NotedPayees, NotedRange
-from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.table import note
 from cluster.protocol.roster.device_notes import sign_note
 from cluster.signer.judge.noted_policy import noted_policy
+from cluster.signer.judge.profiles import Texts
 
 HUGE = Tiers(10**12, 10**12 + 1, SIGNER)
 
@@ -39,21 +40,21 @@ def digest(text):
     return profile_of_texts(text, "").digest
 
 
-def chosen(world, inviter, name, *, replaces=True, **device):
+def chosen(world, inviter, name, *, replaces=True, given=None, **device):
     """Choose a newcomer's policy at a node that has heard no heartbeat since it started."""
-    own = SimpleNamespace(
-        wallet=None, text=world.node(inviter).judge.profiles.kept[NO_WALLET].text, base=None
-    )
+    names = {charter.wallet_id: charter.name for charter in world.board(inviter).current_charters()}
+    records = sorted(world.node(inviter).judge.profiles.kept.items())
+    own = [SimpleNamespace(wallet=names.get(key), text=record.text, base=None) for key, record in records]
     node = SimpleNamespace(
         status=lambda: SimpleNamespace(heads=SimpleNamespace(peers=[])),
-        policies=lambda: [own],
+        policies=lambda: own,
         payee_lists=tuple,
         changes=list,
         backup=lambda wallet: call(world, inviter, GetBackup(wallet)),
     )
     board = world.board(inviter)
     old = board.history.nodes[world.key(name)] if replaces else None
-    return PolicySource(node, board, **device).choose(name, old)
+    return PolicySource(node, board, **device).choose(name, old, given)
 
 
 def reviewed(world, approver, text):
@@ -199,11 +200,11 @@ def test_a_thiefs_policy_is_not_passed_on_for_a_second_wallet():
     world.make_wallet(1, "savings")
     world.settle(6_000)
     world.stop(HOME)
-    note = world.notes("coord")[HOME]
+    last = world.notes("coord")[HOME]
     thiefs = noted_policy(profile_of_texts(world.ready(HOME, "tiers", rescue=THIEF), ""))
     for number, charter in enumerate(world.board(PHONE).current_charters(), 1):
-        own = ((charter.wallet_id, note.policy.digest),)
-        forged = replace(note, changed_ms=note.changed_ms + number, policy=thiefs, own_policies=own)
+        own = ((charter.wallet_id, last.policy.digest),)
+        forged = replace(last, changed_ms=last.changed_ms + number, policy=thiefs, own_policies=own)
         world.spread(sign_note(forged, world.seats[HOME].identity, world.roster.cluster_id))
         assert not any(THIEF in policy.text for policy in chosen(world, PHONE, HOME).policies)
 
@@ -223,3 +224,58 @@ def test_no_descriptor_in_a_peers_note_is_parsed(monkeypatch):
     chosen(world, PHONE, HOME)
     reviewed(world, PHONE, world.ready(HOME, "solo").replace("48h", "49h"))
     assert parsed and not any("costly" in text for text in parsed)
+
+
+def company(*payees):
+    world = NotingWorld("company", payees, people=dict.fromkeys(("ann", "ben"), ("treasurer",)))
+    world.set(SIGNER, world.ready(SIGNER, "company", payees=payees))
+    return world
+
+
+def test_a_stolen_company_node_cannot_leave_its_successor_without_treasurers():
+    world = company(ACME)
+    text = stolen(world, HOME, world.ready(HOME, "drawer"))
+    assert "treasurer: 2" in chosen(world, PHONE, HOME).policies[0].text
+    assert reviewed(world, SIGNER, text)[1] == {"no-treasurer"}
+
+
+def test_a_spare_does_not_guess_the_set_up_among_edited_policies():
+    world = company()
+    world.set(SIGNER, world.ready(SIGNER, "drawer"))
+    world.set(PHONE, world.ready(PHONE, "company").replace("48h", "96h"))
+    stolen(world, HOME, world.ready(HOME, "solo"))
+    for name in (HOME, "office"):
+        with pytest.raises(UsageError, match="--policy"):
+            chosen(world, SIGNER, name, replaces=name == HOME)
+
+
+def test_a_ready_policy_does_not_replace_edited_ones_unnoticed():
+    world = company()
+    for name in (PHONE, SIGNER):
+        world.set(name, world.ready(name, "company").replace("48h", "96h"))
+    text = stolen(world, HOME, world.ready(HOME, "solo"))
+    assert "96h" in chosen(world, PHONE, HOME).policies[0].text
+    line, codes, _ = reviewed(world, SIGNER, text)
+    assert codes == {"unconfirmed"} and "agrees" not in line
+
+
+def test_a_stricter_policy_that_is_not_passed_on_is_named():
+    world = NotingWorld("solo")
+    world.set(HOME, world.ready(HOME, "tiers", tiers=AMOUNTS))
+    assert any("LOOSER than that of the old" in text for text in chosen(world, PHONE, HOME).warnings)
+
+
+@pytest.mark.parametrize("has_file", [False, True])
+def test_a_wallets_own_policy_passes_on_if_the_inviter_has_the_same(has_file):
+    world = NotingWorld("solo")
+    savings = world.make_wallet(1, "savings").wallet_id
+    for name in (HOME, PHONE):
+        profiles, text = world.node(name).judge.profiles, world.ready(name, "tiers", tiers=AMOUNTS)
+        world.write(name, note(profiles.entry_of(Texts(text), savings, at_ms=1, policy_ms=1), savings))
+        world.restart(name)
+    world.settle(12_000)
+    choice = chosen(world, PHONE, HOME, given=Texts(world.ready(HOME, "solo")) if has_file else None)
+    digests = {policy.wallet_id: policy.digest for policy in choice.policies}
+    assert digests.get(savings, choice.policies[0].digest) == digest(
+        world.ready(HOME, "tiers", tiers=AMOUNTS)
+    )

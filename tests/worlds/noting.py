@@ -23,10 +23,10 @@ THIEF, ACME, BOLT = (script_to_address(b"\x00\x14" + bytes([n]) * 20, Network.RE
 class NotingWorld(SeededNodeWorld):
     """Home and the phone have the ready policy `kind`, and the third node the spare's."""
 
-    def __init__(self, kind="tiers", payees=()):
+    def __init__(self, kind="tiers", payees=(), **options):
         self.devices = {HOME: Device.COMPUTER, PHONE: Device.PHONE, SIGNER: Device.COMPUTER}
         self.tiers = AMOUNTS if kind == "tiers" else None
-        super().__init__(policy="")
+        super().__init__(policy="", **options)
         for name in self.node_names:
             self.set(name, self.ready(name, "drawer" if name == SIGNER else kind, payees=payees))
 

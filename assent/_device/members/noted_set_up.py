@@ -8,17 +8,20 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from assent._device.policies.ready import built_in_policy_texts
-from cluster.features.pairing.departures import Rules, departures, rules_in_notes
-from cluster.features.pairing.protocol.set_ups import COMPANY, SPARE
+from cluster.features.pairing.departures import Rules, departures, rules_in_notes, unconfirmed
+from cluster.features.pairing.protocol.set_ups import COMPANY, SPARE, TILL
 from cluster.features.pairing.protocol.tiers import TIERS, Tiers, tiers_in
 from cluster.features.pairing.ready_policies import Ready, payee_names, rebuilt, recognised
 from cluster.protocol.members.board import Board
 from cluster.protocol.messages.device_notes import DeviceNote, NotedPayees
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.signer.judge.noted_policy import noted_policy
+from policy.comparing.diff import Direction, compare
 from policy.profile.profile import Profile
 
 __all__ = ["NotedSetUp", "Reported"]
+
+_NOT_LOOSER = frozenset({Direction.SAME, Direction.TIGHTER})
 
 _SPARE_SATS = 100_000_000
 """The amount in a spare's ready policy, unless the set-up `tiers` has put its larger amount there."""
@@ -26,17 +29,23 @@ _SPARE_SATS = 100_000_000
 
 @dataclass(frozen=True, slots=True)
 class Reported:
-    """A leaving node's policy. `looser` says how it is looser than the others', each as the end of a sentence."""
+    """A leaving node's policy. `looser` says how it is looser than the others', each as the end of a sentence.
 
-    is_ready: bool
+    Only a ready policy `is_replaceable`, since an edited one may differ from the others on purpose.
+    """
+
+    is_replaceable: bool
     looser: tuple[str, ...]
-    is_of_spare: bool
 
 
 class NotedSetUp:
     """The ready policies of a wallet's nodes, as the node with the policy `own` knows them."""
 
-    def __init__(self, board: Board, own: Profile | None, notes: Mapping[bytes, DeviceNote]) -> None:
+    def __init__(
+        self, board: Board, own: Profile | None, notes: Mapping[bytes, DeviceNote], *, is_air_gapped: bool
+    ) -> None:
+        self._default = own
+        self._is_air_gapped = is_air_gapped
         self._roster, self._me = board.roster, board.me
         self._first_roles = {node.role for node in board.history.first.nodes}
         self._notes = dict(notes)
@@ -60,9 +69,11 @@ class NotedSetUp:
         """The ready policy for an everyday device that this spare invites, or None if the notes disagree on it."""
         if self._own_sats != _SPARE_SATS:
             return TIERS
-        votes = Counter(ready.kind for ready in self.ready.values() if ready.kind in {"solo", TIERS, COMPANY})
+        noted = (key for key, note in self._notes.items() if note.policy is not None)
+        kinds = (self.ready[key].kind if key in self.ready else "" for key in noted)
+        votes = Counter(kind for kind in kinds if kind not in {SPARE, TILL})
         (kind, count), *rest = votes.most_common() or [("solo", 0)]
-        return kind if all(count > other for _, other in rest) else None
+        return kind if kind in {"solo", TIERS, COMPANY} and all(count > other for _, other in rest) else None
 
     @cached_property
     def tiers(self) -> Tiers | None:
@@ -95,24 +106,52 @@ class NotedSetUp:
         scripts = tuple(script for script in lists[0].scripts if all(script in it.scripts for it in lists))
         return NotedPayees(all(it.has_own for it in lists), scripts, ())
 
-    def judged(self, profile: Profile, leaving: NodeEntry, *, is_air_gapped: bool) -> Reported:
-        """Compare a policy that a leaving node has reported with those of the nodes that stay."""
-        choices, network = noted_policy(profile), self._roster.network
-        ready = recognised(choices.digest, leaving.name, [choices], self._roster, built_in_policy_texts())
-        kind = "" if ready is None else ready.kind
-        notes = (note for key, note in self._notes.items() if key != leaving.identity)
-        staying = rules_in_notes(notes, self._roster, built_in_policy_texts(), self._roster.name_of(self._me))
-        found = departures(Rules(leaving.name, kind, choices), leaving.role, staying, network)
-        looser = [departure.text for departure in found if departure.is_looser]
-        kinds = [rules.kind for rules in staying]
-        if kind and payee_names(choices.payees, network) and not any(it.choices.payees for it in staying):
+    def judged(self, profile: Profile, leaving: NodeEntry, wallet_id: bytes, own: Profile | None) -> Reported:
+        """Compare the policy that a leaving node has reported for a wallet with those of the nodes that stay.
+
+        `own` is this node's policy for that wallet.
+        """
+        new, network = self._rules(leaving.name, profile), self._roster.network
+        notes = (note for key, note in self._notes.items() if key not in {leaving.identity, self._me})
+        comparable = (note for note in notes if wallet_id not in dict(note.own_policies))
+        staying = [] if own is None else [self._rules(self._roster.name_of(self._me), own)]
+        is_spare = any(rules.kind == SPARE for rules in staying)
+        staying += rules_in_notes(comparable, self._roster, built_in_policy_texts())
+        is_as_own = own is not None and not is_spare and compare(own, profile).direction in _NOT_LOOSER
+        if is_as_own and own != self._default:  # the others' default policies say nothing about this one
+            return Reported(bool(new.kind), ())
+        found = departures(new, leaving.role, staying, network)
+        found += [] if is_as_own else unconfirmed(new, staying)
+        ignored = {"no-treasurer", "unconfirmed"} if self._is_air_gapped else set()
+        looser = [it.text for it in found if it.is_looser and it.code not in ignored]
+        if (
+            new.kind
+            and payee_names(new.choices.payees, network)
+            and not any(it.choices.payees for it in staying)
+        ):
             looser.append("lists payees that no other node confirms")
-        if kind == TIERS and self.own_kind == SPARE and TIERS not in kinds:
+        if new.kind == TIERS and is_spare and all(rules.kind != TIERS for rules in staying):
             looser.append("has amounts that no other node confirms")
-        if kind == SPARE and COMPANY in kinds and not is_air_gapped:
-            looser.append("asks no treasurer, and suits only an air-gapped signer")
-        # Of three or more first nodes, one is the spare.
-        is_last = leaving.role in self._first_roles and kinds == ["solo"] * max(2, len(self._first_roles) - 1)
-        if kind == "solo" and is_last:
+        if new.kind == "solo" and self._is_last_spare(leaving):
             looser.append("is that of an everyday device, though no other node is the spare")
-        return Reported(bool(kind), tuple(looser), is_last or kind in {SPARE, "couple-spare"})
+        # A spare's policy is the usual one beside edited ones, so that alone is only worth a warning.
+        is_usual = new.kind == SPARE and all(it.code == "unconfirmed" for it in found if it.is_looser)
+        return Reported(bool(new.kind) and not is_usual, tuple(looser))
+
+    def is_spare(self, leaving: NodeEntry) -> bool:
+        """Return True if a leaving node's successor should get a spare's policy. No thief gains by that."""
+        if self.own_kind.startswith("couple"):
+            return leaving.role not in self.ready[self._me].choices.partners
+        claimed = self.ready.get(leaving.identity)
+        is_claimed = claimed is not None and claimed.kind == SPARE
+        return self.own_kind == "solo" and (is_claimed or self._is_last_spare(leaving))
+
+    def _is_last_spare(self, leaving: NodeEntry) -> bool:
+        """Return True if all other first nodes are everyday devices. Of three or more, one is the spare."""
+        kinds = [ready.kind for key, ready in self.ready.items() if key != leaving.identity]
+        return leaving.role in self._first_roles and kinds == ["solo"] * max(2, len(self._first_roles) - 1)
+
+    def _rules(self, name: str, profile: Profile) -> Rules:
+        choices = noted_policy(profile)
+        ready = recognised(choices.digest, name, [choices], self._roster, built_in_policy_texts())
+        return Rules(name, "" if ready is None else ready.kind, choices)

@@ -139,7 +139,9 @@ class PolicySource:
         self._own_for_channels = tuple(policy for policy in own if policy.wallet_id in self._channel_wallets)
         self._me = board.roster.name_of(board.me)
         self._notes = {} if node is None else notes_of_node(node, board)
-        self._set_up = NotedSetUp(board, next(map(profile_in, self._own), None), self._notes)
+        self._set_up = NotedSetUp(
+            board, next(map(profile_in, self._own), None), self._notes, is_air_gapped=is_air_gapped
+        )
 
     def choose(self, name: str, predecessor: NodeEntry | None, given: Texts | None = None) -> Choice:
         """Return the policies of the new node `name`. Raise UsageError if none is known or `given`.
@@ -149,29 +151,38 @@ class PolicySource:
         known, unknown = self._of_peer(predecessor) if predecessor else ({}, [])
         if predecessor is None:
             return self._choose(name, None, given, known, unknown)
-        default = _most_common(self._ordinary(known))
-        reported = {
-            policy: self._set_up.judged(profile_in(policy), predecessor, is_air_gapped=self._is_air_gapped)
-            for policy in self._ordinary(known)
+        own = {policy.wallet_id: policy for policy in self._own}
+        refused, warnings = self._refused(predecessor, known, own)
+        trusted = {key: policy for key, policy in known.items() if key not in refused}
+        trusted |= {
+            key: starting_policy(_texts(own[key], name), self._network) for key in refused if key in own
         }
-        refused = {policy for policy, it in reported.items() if it.is_ready and it.looser}
-        trusted = {key: policy for key, policy in known.items() if policy not in refused}
-        if given is None and default is not None and default in refused:
-            choice = self._for_newcomer(name, predecessor, is_spare=reported[default].is_of_spare)
+        if given is None and _most_common(self._ordinary(known)) in refused.values():
+            choice = self._for_newcomer(name, predecessor, is_spare=self._set_up.is_spare(predecessor))
             choice = Choice(
                 _merged(choice.policies, self._for_channels(predecessor) | trusted), choice.origin
             )
         else:
             choice = self._choose(name, predecessor, given, trusted, unknown)
-        warnings = [
-            (_NOT_PASSED_ON if it.is_ready else _PASSED_ON).format(name=predecessor.name, departure=text)
-            for it in (reported.values() if given is None else ())
-            for text in it.looser
-        ]
+        new = {policy.wallet_id: policy for policy in choice.policies}
+        for key, policy in refused.items():
+            warnings += _looser(new.get(key, choice.policies[0]), [policy], predecessor.name)
         old = self._notes.get(predecessor.identity)
         if old and self._is_computer and old.device in {Device.PHONE, Device.ASKING}:
             warnings.append(_STOPS_ASKING.format(name=old.name))
-        return Choice(choice.policies, choice.origin, (*choice.warnings, *warnings))
+        return Choice(choice.policies, choice.origin, tuple(dict.fromkeys((*choice.warnings, *warnings))))
+
+    def _refused(self, old: NodeEntry, known: _ByWallet, own: _ByWallet) -> tuple[_ByWallet, list[str]]:
+        """Return the reported policies that must not pass to a successor, and the warnings about all of them."""
+        refused, warnings = {}, []
+        for key in (key for key in known if key not in self._channel_wallets):
+            mine = own.get(key) or own.get(NO_WALLET)
+            reported = self._set_up.judged(profile_in(known[key]), old, key, mine and profile_in(mine))
+            wording = _NOT_PASSED_ON if reported.is_replaceable else _PASSED_ON
+            warnings += [wording.format(name=old.name, departure=text) for text in reported.looser]
+            if reported.is_replaceable and reported.looser:
+                refused[key] = known[key]
+        return refused, warnings
 
     def _choose(
         self,
@@ -362,7 +373,7 @@ class PolicySource:
             and not self._is_air_gapped
         ):
             raise UsageError(
-                "the other nodes' notes disagree on this wallet's set-up, so one may be a thief's; give the new "
+                "the other nodes' notes do not agree on a ready set-up for this wallet; give the new "
                 "node's policy with --policy FILE, or run this on an everyday device",
                 code="no-policy",
             )

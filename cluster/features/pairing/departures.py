@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from cluster.features.pairing.protocol.set_ups import SET_UPS, SPARE, TILL
+from cluster.features.pairing.protocol.set_ups import COMPANY, SET_UPS, SPARE, TILL
 from cluster.features.pairing.ready_policies import address_of, payee_names, rebuilt
 from cluster.protocol.messages.device_notes import DeviceNote, NotedPolicy
 from cluster.protocol.roster.roster import Roster
 from policy.profile.wording import sats
 
-__all__ = ["Departure", "Rules", "choices_text", "departures", "listed", "rules_in_notes"]
+__all__ = ["Departure", "Rules", "choices_text", "departures", "listed", "rules_in_notes", "unconfirmed"]
 
 _MOST_LISTED = 8
 _COUPLE = frozenset(SET_UPS["couple"])
@@ -60,6 +60,15 @@ def departures(new: Rules, role: str, others: Iterable[Rules], network: str) -> 
     ]
 
 
+def unconfirmed(new: Rules, others: Sequence[Rules]) -> list[Departure]:
+    """Return a departure if a policy is a ready one, and only edited policies could say whether it is the right one."""
+    edited = [other.node for other in others if not other.kind]
+    if not new.kind or not edited or any(other.kind not in {"", SPARE, TILL} for other in others):
+        return []
+    text = f"is `{new.kind}`, and may be LOOSER than the edited policy of {' and '.join(edited)}"
+    return [Departure("unconfirmed", text)]
+
+
 def choices_text(choices: NotedPolicy, network: str) -> str:
     """Return a policy's tiers, rescue address and number of known payees, on one line."""
     parts = [_tiers_text(choices)] if choices.signer and len(choices.amounts) == 2 else []
@@ -100,6 +109,10 @@ def _from_one(new: Rules, role: str, other: Rules, network: str) -> Iterator[Dep
         yield Departure("other-amounts", text, is_higher)
     elif new.kind and other.kind and not _share_a_set_up(new.kind, other.kind):
         yield Departure("other-set-up", f"is `{new.kind}`, but at {{nodes}} it is `{other.kind}`")
+    if (new.kind, other.kind) == (SPARE, COMPANY):
+        yield Departure(
+            "no-treasurer", "asks NO TREASURER, unlike at {nodes}, and suits only an air-gapped signer"
+        )
     if mine.rescue != theirs.rescue:
         text = f"has {_rescue_text(mine, network)}, but at {{nodes}} it is {_rescue_text(theirs, network)}"
         yield Departure("other-rescue", text, bool(mine.rescue))

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.admin.member_reviews import ChangeReview
 from cluster.admin.resharing_replies import NodeChange, Risk
-from cluster.features.pairing.departures import Rules, choices_text, departures, rules_in_notes
+from cluster.features.pairing.departures import Rules, choices_text, departures, rules_in_notes, unconfirmed
 from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.features.pairing.ready_policies import has_ranges, recognised
 from cluster.protocol.members.board import Board
@@ -63,7 +63,9 @@ def with_compared_policies(
             for key, it in rules.items()
             if key == new.replaces and not any(s.choices.signer for s in staying)
         ]
-        found = departures(policy, new.entry.role, staying, board.roster.network)
+        found = departures(policy, new.entry.role, staying, board.roster.network) + unconfirmed(
+            policy, staying
+        )
         found += [
             it
             for it in departures(policy, new.entry.role, old, board.roster.network)
@@ -116,5 +118,5 @@ def _described(policy: Rules, agreeing: Sequence[Rules], board: Board) -> str:
     what = f"the ready policy `{policy.kind}`" if policy.kind else "the same as this node's"
     text = f"{what} ({choices_text(policy.choices, board.roster.network)})"
     same = "the same tiers as" if policy.choices.signer else "which agrees with"
-    names = [it.node for it in agreeing if it.choices.signer or not policy.choices.signer]
+    names = [it.node for it in agreeing if it.kind and (it.choices.signer or not policy.choices.signer)]
     return f"{text}, {same} {' and '.join(names)}" if names else text

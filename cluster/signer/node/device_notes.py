@@ -64,8 +64,9 @@ class NoteKeeper(NoteSync):
         super().apply(entry, wallet_id)
         if isinstance(entry, PolicyMissed):
             self.missed = None if entry.note is None else entry
-        elif isinstance(entry, PolicyRecord):
-            self.missed = None
+        elif isinstance(entry, PolicyRecord) and self.missed is not None and self.missed.note is not None:
+            if _digests_in(decode(self.missed.note.body, DeviceNote)) == self._digests():
+                self.missed = None
         elif isinstance(entry, BootRecord):
             self._has_booted = True
         elif isinstance(entry, NoteKept) and entry.note.node == self._identity.public:
