@@ -15,7 +15,7 @@ from assent._device.joining.prepare import begin_setup, setup_datadir
 from assent._device.members.codes import compare
 from assent._device.members.entering import Applicant, NewcomerOwner, applicant_at, offered
 from assent._device.members.new_device import EnterOptions, NewDevice
-from assent._device.members.starting_policies import check_needs_no_clock
+from assent._device.members.sent_policies import check_needs_no_clock
 from assent.events import Progress
 from cluster.errors import ClusterError, Refused
 from cluster.features.airgap.device.envelope import InvitationEnvelope

@@ -12,7 +12,7 @@ from assent._device.joining.prepare import begin_setup, setup_datadir
 from assent._device.members.codes import CodeReader, compare
 from assent._device.members.line import Line, listening, relayed
 from assent._device.members.new_device import EnterOptions, NewDevice
-from assent._device.members.starting_policies import profile_in
+from assent._device.members.sent_policies import profile_in
 from assent._device.processes.processes import in_background, stop_device
 from assent.events import Event, Progress
 from cluster.errors import PeerError, Refused

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 
 from assent._device.members.devices import node_named
 from assent._device.members.node_changes import Cluster
-from assent._device.members.starting_policies import Choice, PolicySource, own_policies
+from assent._device.members.sent_policies import own_policies
+from assent._device.members.starting_policies import Choice, PolicySource
 from assent._device.members.vacancies import check_names, listen_endpoint
 from assent._device.members.voters import NodeVoter, Voter
 from assent._device.renewal.renewal import check_renewable

@@ -13,7 +13,7 @@ from msgspec import Struct
 from assent._client.keeping import uses_store
 from assent._client.noted import noted_phones
 from assent._device.losses import recognise, wallet_views
-from assent._device.members.starting_policies import own_policies, profile_in
+from assent._device.members.sent_policies import own_policies, profile_in
 from assent._device.members.voters import NodeVoter, Voter
 from assent._device.policies.noted import notes_of_node
 from assent._device.policies.ready import built_in_policy_texts

@@ -18,13 +18,13 @@ from itertools import product
 from msgspec.structs import replace
 
 from assent._device.members.noted_set_up import NotedSetUp
+from assent._device.members.sent_policies import own_policies, profile_in
 from assent._device.policies.differences import difference_lines
 from assent._device.policies.noted import notes_of_node
-from assent._device.policies.profile_files import profile_of
 from assent._device.policies.ready import built_in_policy_texts, has_new_keys
 from assent.node import Node
 from cluster.admin.pending import Difference
-from cluster.errors import ClusterError, ConfigError, UsageError, one_line
+from cluster.errors import ClusterError, UsageError
 from cluster.features.channels.signer.policy import first_channel_texts
 from cluster.features.pairing.protocol.admission.policies import Policies, StartingPolicy
 from cluster.features.pairing.protocol.set_ups import (
@@ -46,9 +46,8 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.signer.judge.profiles import Profiles, Texts
 from policy.comparing.diff import Direction, compare
 from policy.linting.offline import offline
-from policy.profile.profile import Profile
 
-__all__ = ["Choice", "PolicySource", "check_needs_no_clock", "own_policies", "policy_lines", "profile_in"]
+__all__ = ["Choice", "PolicySource"]
 
 _ByWallet = dict[bytes, StartingPolicy]
 
@@ -87,42 +86,6 @@ class Choice:
     policies: Policies
     origin: str
     warnings: tuple[str, ...] = ()
-
-
-def own_policies(node: Node, board: Board) -> Policies:
-    """Return a running node's default policy and its wallets' own, with their payee lists."""
-    ids = {charter.name: wallet_id for wallet_id, charter in board.charters.items()} | {None: NO_WALLET}
-    payees, network = node.payee_lists(), board.roster.network
-    return tuple(
-        starting_policy(Texts(shown.text, shown.base or "", payees), network, ids[shown.wallet])
-        for shown in node.policies()
-        if shown.wallet in ids
-    )
-
-
-def profile_in(policy: StartingPolicy) -> Profile:
-    """Parse a policy."""
-    return profile_of(Texts(policy.text, policy.base, policy.payees), "the policy")
-
-
-def check_needs_no_clock(policies: Policies) -> None:
-    """Raise ConfigError if a policy has a rule that an air-gapped signer cannot enforce."""
-    for remark in (remark for policy in policies for remark in offline(profile_in(policy))):
-        raise ConfigError(
-            f"the new node's policy does not suit an air-gapped signer ({one_line(remark.path)} {remark.text}); "
-            "invite it with --policy and a file that passes `assent policy lint --offline`",
-            code="policy-needs-clock",
-        )
-
-
-def policy_lines(policies: Policies, wallets: Mapping[bytes, str]) -> Iterator[str]:
-    """Yield each policy's digest, rescue address and number of payee files. `wallets` has names by wallet id."""
-    for policy in policies:
-        rescue, name = profile_in(policy).rescue, wallets.get(policy.wallet_id, policy.wallet_id.hex()[:16])
-        scope = "policy" if policy.wallet_id == NO_WALLET else f"policy for wallet {name}"
-        to = "NO rescue address" if rescue is None else f"rescue to {' '.join(rescue.to.words)}"
-        files = f", payee files: {len(policy.payees)}" if policy.payees else ""
-        yield f"{scope} {policy.digest.hex()[:16]}: {to}{files}"
 
 
 class PolicySource:

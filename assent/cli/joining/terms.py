@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._device.members.starting_policies import policy_lines
+from assent._device.members.sent_policies import policy_lines
 from assent.cli.call import Call
 from assent.cli.joining.screen import custom_policy_lines
 from assent.cli.unreviewed import acknowledge

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from assent._device.members.inviting import Inviting
 from assent._device.members.node_vacancies import NodeOptions, Offer
 from assent._device.members.reviewing import air_gapped_of, review
-from assent._device.members.starting_policies import check_needs_no_clock, policy_lines
+from assent._device.members.sent_policies import check_needs_no_clock, policy_lines
 from assent._device.members.voters import DELIVERY_S, Voter
 from assent._device.policies.profile_files import read_profile_files
 from assent.cli.call import Call

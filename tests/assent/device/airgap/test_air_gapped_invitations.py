@@ -9,7 +9,7 @@ from worlds.codes import has_code
 from assent._device.airgap.entering import answer_invitation
 from assent._device.members.carried import carried, hand_in, open_invitations
 from assent._device.members.new_device import EnterOptions
-from assent._device.members.starting_policies import check_needs_no_clock
+from assent._device.members.sent_policies import check_needs_no_clock
 from assent.events import ignore
 from cluster.errors import ClusterError
 from cluster.features.airgap.device.envelope import InvitationEnvelope

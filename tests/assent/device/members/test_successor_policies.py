@@ -7,7 +7,8 @@ from profiles.shipped import texts
 from worlds.nodes import OPEN, NodeWorld
 
 from assent._device.members import starting_policies
-from assent._device.members.starting_policies import PolicySource, profile_in
+from assent._device.members.sent_policies import profile_in
+from assent._device.members.starting_policies import PolicySource
 from cluster.features.channels.signer.policy import first_channel_texts
 from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
