@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 
 from losses.owners import Owners
@@ -17,6 +18,7 @@ def restore_device(owners: Owners, lost: str) -> None:
     recover(owners, f"{line} --anchor {owners.root / 'anchor'}", lost, backup)
     if lost not in owners.air_gapped:
         owners.types(typed(section("restore-a-device", "3."))[0], lost)
+        owners.types(re.findall(r"`assent (clock confirm)`", section("restore-a-device", "Limits"))[0], lost)
         owners.running.append(lost)
 
 

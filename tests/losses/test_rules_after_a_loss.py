@@ -115,6 +115,9 @@ def refill(owners: Owners, before: Table) -> None:
     owners.let_pass(DAY_S + HOUR_S)
     for name in owners.running:
         owners.looks("status", name)
+    if owners.handset:  # a phone counts the day once its owner confirms the date, as any approval does
+        owners.handset.open()
+        owners.handset.taps("confirm-clock")
     differences = {}
 
     def is_same() -> bool:
