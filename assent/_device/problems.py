@@ -114,6 +114,7 @@ _REMINDERS = {
     ProblemCode.BACKUP_COPY_OUTDATED,
     ProblemCode.NO_RESCUE,
     ProblemCode.COPIED_RULES_DIFFER,
+    ProblemCode.POLICIES_DIFFER,
     ProblemCode.LOSSES_UNCHECKED,
     ProblemCode.NO_DRILL,
     ProblemCode.NO_DEPOSIT,

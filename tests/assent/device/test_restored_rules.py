@@ -257,7 +257,7 @@ def test_the_doctor_names_the_payees_on_which_nodes_differ(tmp_path):
         wallets=[SimpleNamespace(name="vault")],
     )
     more, fewer = policy_problems(node, status)
-    assert more.code == fewer.code == "policies-differ"
+    assert more.code == fewer.code == "policies-differ" and more.code.is_reminder
     assert more.text.endswith(f"{PHONE}: {ACME}") and fewer.text.endswith(f"{PHONE}: bolt ({BOLT})")
 
 
