@@ -140,7 +140,9 @@ class PolicySource:
         refused, warnings = {}, []
         for key in (key for key in known if key not in self._channel_wallets):
             mine = own.get(key) or own.get(NO_WALLET)
-            reported = self._set_up.judged(profile_in(known[key]), old, key, mine and profile_in(mine))
+            reported = self._set_up.judged(
+                profile_in(known[key]), old, key, None if mine is None else profile_in(mine)
+            )
             wording = _NOT_PASSED_ON if reported.is_replaceable else _PASSED_ON
             warnings += [wording.format(name=old.name, departure=text) for text in reported.looser]
             if reported.is_replaceable and reported.looser:
