@@ -37,7 +37,7 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.signer.judge.grants import ActiveGrant
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
-from cluster.signer.node.device_notes import OUTDATED_ADVICE, POLICY_OUTDATED
+from cluster.signer.node.device_notes import POLICY_OUTDATED
 from cluster.signer.node.freezes import Issued
 from cluster.signer.node.kept_policies import sealed_policies
 from cluster.signer.node.node import MISSING_ADVICE, Node
@@ -196,8 +196,8 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
             yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
     if node.members.board.history.split is not None:
         yield Alarm("roster-split", name_of(node.me), SPLIT_ADVICE)
-    if node.notes.missed is not None:
-        yield Alarm(POLICY_OUTDATED, name_of(node.me), OUTDATED_ADVICE)
+    if missed := node.notes.missed_text():
+        yield Alarm(POLICY_OUTDATED, name_of(node.me), missed)
     for code in node.chain.alarms(now.wall_ms):
         yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
     if all(entry.identity in node.members.sync.unable for entry in node.roster.coordinators):

@@ -45,9 +45,10 @@ class PolicyRestored(Event, frozen=True):
     """A restored node has its policies again."""
 
     def describe(self) -> str:
-        """Return what differs from before."""
+        """Return what differs from before, and the next commands."""
         return (
-            "Restored the policy. Its budgets count as used up until their windows pass, and grants are gone."
+            "Restored the policy. Its budgets count as used up until their windows pass, and grants are gone.\n"
+            "Once the node runs (`assent run --background`), confirm the date with `assent clock confirm`."
         )
 
 
@@ -68,8 +69,9 @@ class PolicyNotRestored(Event, frozen=True):
             lines += [f"  {command}" for command in self.commands]
         else:
             lines.append(
-                "Recover it again from a newer backup that it wrote itself, or run `assent policy set FILE` with your "
-                "saved copy.\nA ready policy from `assent policy new` lacks your amounts, rescue address and payees."
+                "Recover it again into a new --datadir from a backup that has it, or run "
+                "`assent policy set FILE` with your saved copy.\n"
+                "A ready policy from `assent policy new` lacks your amounts, rescue address and payees."
             )
         return "\n".join(lines)
 
@@ -109,7 +111,10 @@ class PolicyOffer:
         if self.found is None:
             own = self.notes.get(self.entry.identity)
             if own is None:
-                return "these backups have no policy that its seed phrase signed"
+                return (
+                    "these backups have no policy that its seed phrase signed; if the sheet has ASSENT1/NOTES codes, "
+                    "the scan lacks them"
+                )
             return "its policy is not a ready one, and only a backup file that it wrote itself has that"
         if self.found.later_ms is not None:
             return (

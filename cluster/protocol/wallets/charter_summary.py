@@ -12,6 +12,7 @@ from cluster.protocol.wallets.charter import Charter, LeafPlan
 from cluster.protocol.wallets.leaf_locks import WARNING_DAYS, ChainPosition, day, opening
 from taproot import AFTER_IS_TIME, OLDER_IS_TIME
 
+_YEARS = range(2_020, 2_200)
 _BLOCKS_PER_DAY = 144
 
 NONE_KNOWN: Mapping[bytes, int] = MappingProxyType({})
@@ -67,6 +68,8 @@ def _lock_warning(leaf: LeafPlan, position: ChainPosition) -> str:
     opens = opening(leaf, position)
     if opens.is_open:
         return "that has passed, so this leaf is open"
+    if leaf.after in _YEARS:  # only a test network is still below such a height
+        return f"{leaf.after} is a block height, not a year; write a date as after({leaf.after}-01-31)"
     if leaf.after <= position.highest and leaf.after < AFTER_IS_TIME:
         return "this device cannot rule out that this block has been mined; check the chain's height"
     return f"that is at most {WARNING_DAYS} days away" if position.is_near(opens.opens_time) else ""

@@ -21,14 +21,13 @@ from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.noted_policy import noted_policy
 from cluster.signer.judge.profiles import Profiles
 from cluster.signer.node.kept_settings import SettingsKeeper
+from policy.profile.wording import sats
+from taproot import Network, script_to_address
 
 POLICY_OUTDATED = "policy-outdated"
 """The alarm code for a restored node whose peers show that it had another policy after its backup was made."""
 
-OUTDATED_ADVICE = (
-    "this node had another policy after its backup was made; compare `assent policy show` with `assent doctor`, "
-    "and set the right policy, or the present one again, with `assent policy set`"
-)
+OUTDATED_ADVICE = "set the right policy, or the present one again, with `assent policy set`"
 
 
 class NoteKeeper(NoteSync):
@@ -76,6 +75,19 @@ class NoteKeeper(NoteSync):
         """Return False for a record that a later one has replaced."""
         return entry == self.missed if isinstance(entry, PolicyMissed) else super().needs(entry, wallet_id)
 
+    def missed_text(self) -> str:
+        """Return what the later policy was and what to do, or "" if this node has missed none."""
+        if self.missed is None or self.missed.note is None:
+            return ""
+        policy = decode(self.missed.note.body, DeviceNote).policy
+        facts = []
+        if policy is not None:
+            network = Network(self._roster.network)
+            facts += [f"tiers up to {' and '.join(map(sats, policy.amounts))}"] if policy.amounts else []
+            facts += [f"rescue to {script_to_address(script, network)}" for script in policy.rescue]
+        later = f" ({', '.join(facts)})" if facts else ""
+        return f"after its backup was made, this node had other policies{later}; {OUTDATED_ADVICE}"
+
     def dismiss_missed(self, turn: Turn) -> None:
         """End the alarm about an outdated policy. Its owner has set one, which may be the present one."""
         if self.missed is not None:
@@ -88,7 +100,7 @@ class NoteKeeper(NoteSync):
             _digests_in(noted.note),
         ):
             turn.store(PolicyMissed(turn.now.wall_ms, noted.signed))
-            turn.notify(Notice(self._identity.public, "", OUTDATED_ADVICE, POLICY_OUTDATED))
+            turn.notify(Notice(self._identity.public, "", self.missed_text(), POLICY_OUTDATED))
 
     def tick(self, turn: Turn) -> int | None:
         """Sign a note if the stored one is no longer true, and pass the notes on."""

@@ -177,7 +177,7 @@ def test_a_node_that_was_restored_with_an_outdated_policy_raises_an_alarm_until_
         return {alarm.code for alarm in heads_facts(world.node(HOME), world.now).alarms}
 
     world.restart(HOME)
-    assert "policy-outdated" in alarms()
+    assert "policy-outdated" in alarms() and "20,000 sat" in world.node(HOME).notes.missed_text()
     assert world.notes(PHONE)[HOME].policy.digest == digest(world.ready(HOME, "tiers"))
     world.propose_policy(HOME, newer)
     assert "policy-outdated" not in alarms()

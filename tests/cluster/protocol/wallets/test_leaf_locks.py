@@ -64,6 +64,7 @@ def charter():
         (SIGNET, None, 293_176, "cannot rule out"),
         (SIGNET, 1_000, 9_000, ""),
         (TESTNET, None, 2035, "has passed"),
+        (REGTEST, 151, 2035, "not a year"),
         (TESTNET, None, 123_614, "cannot rule out"),
         (TESTNET, None, 6_000_000, ""),
         (TESTNET, None, 20_350_131, "100 years"),
