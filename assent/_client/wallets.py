@@ -8,21 +8,23 @@ from pathlib import Path
 from assent._client.records import wallet_of, wallets_of_client
 from assent.node import process_of
 from cluster.admin.status_replies import WalletShown
-from cluster.errors import ConfigError, Refused, StateError, UsageError
+from cluster.errors import ClusterError, ConfigError, Refused, StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.protocol.members.copies import newest_roster, open_backup
+from cluster.protocol.members.copies import newest_roster, open_backup, wallet_in
 from cluster.protocol.messages.states import Stage
-from cluster.protocol.roster.roster import Roster
+from cluster.protocol.roster.roster import Holders, Roster
 from cluster.protocol.wallets.backup import MAX_FILE_BYTES, Backup, made_ms_in
 from cluster.protocol.wallets.channel_wallet import is_channel_scheme, meant
 from cluster.protocol.wallets.wallet import Wallet
-from taproot import same_wallet
+from taproot import CHANGE, RECEIVE, same_wallet
 
 __all__ = [
     "known_thresholds",
+    "present_holders",
     "require_complete",
     "running_channel_wallets",
     "running_wallet",
@@ -84,18 +86,52 @@ def known_thresholds(datadir: DataDir) -> dict[bytes, int]:
 
 
 def scan_advice(datadir: DataDir, wallet: Wallet) -> str:
-    """Return the line that says how other software must scan for this wallet's coins, which no descriptor says."""
+    """Return the line that says how other software must scan for this wallet's coins, which no descriptor says.
+
+    All addresses that were handed out may be unpaid, so the gap limit covers them, and Assent's own beyond them.
+    """
     name = wallet.charter.name
+    caveat = ""
     if read_config(datadir).is_client_or_viewer:
         with opened(datadir, "client") as party:
             made_ms = wallet_of(wallets_of_client(party), name).made_ms
+        used = _used_indexes(datadir, wallet)
     else:
         made_ms = made_ms_in(process_of(datadir).backup(name).file.encode())
+        summary = running_wallet(datadir, name)[0]
+        used = max(summary.next_receive, summary.next_change, _used_indexes(datadir, wallet))
+        if (client := datadir.beside("client")).config_file.exists():
+            try:
+                used = max(used, _used_indexes(client, wallet))
+            except ClusterError:
+                caveat = " This device's client cannot be read now, and may have handed out later addresses."
     day = f" ({datetime.fromtimestamp(made_ms / 1000, UTC).date()} UTC)" if made_ms else ""
     return (
         f"In other software, scan from the wallet's first day{day} with a gap limit of at least "
-        f"{wallet.public.gap_limit:,}, or it can miss coins."
+        f"{used + wallet.public.gap_limit:,}, or it can miss coins.{caveat}"
     )
+
+
+def _used_indexes(datadir: DataDir, wallet: Wallet) -> int:
+    """Return the index after the highest, on either branch, that a client's records or the last sync show as used."""
+    indexes = [0]
+    if read_config(datadir).is_client_or_viewer:
+        with opened(datadir, "client") as party:
+            for entry in wallets_of_client(party).wallets.values():
+                if entry.wallet is not None and entry.wallet.wallet_id == wallet.wallet_id:
+                    indexes += [entry.next_address, *entry.wallet.next_indexes]
+    if datadir.coins_file(wallet.wallet_id).exists():
+        with WalletDb.opened(datadir, wallet) as book:
+            indexes += [book.next_index(RECEIVE), book.next_index(CHANGE)]
+    return max(indexes)
+
+
+def present_holders(datadir: DataDir, wallet: Wallet) -> Holders | None:
+    """Return who holds the newest shares that this data directory knows, or None if those are the first."""
+    if not read_config(datadir).is_client_or_viewer:
+        return wallet.holders
+    with opened(datadir, "client") as party:
+        return None if party.board is None else wallet_in(party.board.history, wallet.origin).holders
 
 
 def verify_descriptor(wallet: Wallet, file: Path) -> None:

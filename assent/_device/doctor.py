@@ -16,6 +16,7 @@ from assent._client.backups.copies import (
     has_shares_outside,
     may_lack_channels,
     no_copy_warning,
+    old_shares_warning,
 )
 from assent._client.held_programs import HoldReason
 from assent._client.hold.notices import held_wallets
@@ -295,16 +296,14 @@ def _check_copy(datadir: DataDir, name: str, wallet_id: str) -> Iterator[Problem
     present = Node(datadir).backup(name).file.encode()
     holders = open_backup(present)[1].holders
     if holders and not has_shares_outside(datadir, wallet_id, holders):
-        fault = f"lacks the present shares (share epoch {holders.number})"
+        yield Problem(ProblemCode.BACKUP_COPY_OUTDATED, *old_shares_warning(name, holders))
     elif may_lack_channels(datadir, wallet_id, name, present):
-        fault = "is older than its channels, and may not recover them all"
-    else:
-        return
-    yield Problem(
-        ProblemCode.BACKUP_COPY_OUTDATED,
-        f"the verified copy of wallet {name}'s backup {fault}",
-        f"make a new copy with `assent backup show --wallet {name} --out FILE`, then run `assent backup check FILE`",
-    )
+        yield Problem(
+            ProblemCode.BACKUP_COPY_OUTDATED,
+            f"the verified copy of wallet {name}'s backup is older than its channels, and may not recover them all",
+            f"make a new copy with `assent backup show --wallet {name} --out FILE`, then run "
+            "`assent backup check FILE`",
+        )
 
 
 def _check_losses(node: Node, progress: Progress) -> Iterator[Problem]:

@@ -9,11 +9,18 @@ from pathlib import Path
 import click
 from msgspec.structs import asdict
 
-from assent._client.backups.backups import export_backup, report_shares, verify_copy, verify_written
+from assent._client.backups.backups import (
+    VerifiedCopy,
+    export_backup,
+    report_shares,
+    verify_copy,
+    verify_written,
+)
 from assent._client.backups.sheet import write_sheet
 from assent._device.policies.noted import unprintable_policies
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
+from assent.cli.phrase_command import PhraseCommand
 from assent.events import Level
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
@@ -157,7 +164,7 @@ def _write_files(out: Path, content: bytes, parts: Sequence[str]) -> list[str]:
     return files
 
 
-@backup.command("check")
+@backup.command("check", cls=PhraseCommand)
 @common
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option(
@@ -202,7 +209,7 @@ def backup_check(call: Call, *, file: Path, words: bool, words_file: Path | None
         {
             "file": str(file),
             "wallet": name,
-            "whole": True,
+            "whole": copy.has_present_shares,
             "confirmed": copy.is_confirmed,
             "stage": copy.stage,
             "words": list(copy.fingerprint),
@@ -210,9 +217,17 @@ def backup_check(call: Call, *, file: Path, words: bool, words_file: Path | None
             **_shares_field(copy.shares),
             **({"lacks_channels": True} if copy.lacks_channels else {}),
         },
-        f"{file}: a whole copy of wallet {name}"
-        + (" as it was, but it lacks present channels; make a new one" if copy.lacks_channels else ""),
+        f"{file}: {_verdict(copy)}",
     )
+
+
+def _verdict(copy: VerifiedCopy) -> str:
+    name = copy.wallet.charter.name
+    if not copy.has_present_shares:
+        return f"a copy of wallet {name} without its present shares; make a new one"
+    if copy.lacks_channels:
+        return f"a whole copy of wallet {name} as it was, but it lacks present channels; make a new one"
+    return f"a whole copy of wallet {name}"
 
 
 def _check_words(call: Call, file: Path, words_file: Path | None) -> None:
@@ -221,6 +236,10 @@ def _check_words(call: Call, file: Path, words_file: Path | None) -> None:
 
     call.output.talk(_WHERE_TO_TYPE, Level.WARNING)
     checked = check_phrase(file, call.network, partial(read_words, words_file))
+    call.output.talk(
+        f"This backup has share epoch {checked.share_epoch}. Compare that with the number after 'shares' on the "
+        "newest sheet; if it is lower, the backup is outdated or its ASSENT1/LINKS codes were not scanned."
+    )
     restores = "that member, which holds no share"
     if checked.has_share:
         restores = f"its share of wallet {checked.wallet}, whose threshold is {checked.threshold}"

@@ -23,6 +23,7 @@ from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.mainnet import typed_acknowledgement
 from assent.cli.output import words_table
+from assent.cli.phrase_command import PhraseCommand
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import read_words
 from assent.events import Level, Progress
@@ -87,7 +88,7 @@ class _TerminalPrompts:
         return self.call.new_passphrase()
 
 
-@click.command()
+@click.command(cls=PhraseCommand)
 @common
 @passphrase_options
 @click.option(

@@ -39,8 +39,8 @@ def descriptor(call: Call, *, wallet: str, plain: bool) -> None:
     """Print the wallet's output descriptor, with key origin and checksum.
 
     Import it into Bitcoin Core or Sparrow to create a watch-only wallet. Set the gap limit there (Core's `range`) to
-    at least 1,000, or it can miss coins, since Assent's devices skip addresses. Sparrow cannot watch a MuSig2 wallet.
-    `assent pages your-own-node` has the steps for Sparrow.
+    the number that this names, 1,000 or more, or it can miss coins, since Assent's devices skip addresses. Sparrow
+    cannot watch a MuSig2 wallet. `assent pages your-own-node` has the steps for Sparrow.
     """
     datadir = call.locate()
     selected, _ = shown_wallet(datadir, wallet)

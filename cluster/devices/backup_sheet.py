@@ -17,8 +17,6 @@ from taproot import RECEIVE, WalletPath
 
 __all__ = ["is_sheet", "require_share", "sheet_html"]
 
-_START = '<!doctype html>\n<html lang="en">'
-
 # The steps take the first page. Three codes fit the width of A4, and four rows of them the height of Letter.
 _STYLE = """
 @page { margin: 10mm }
@@ -43,7 +41,8 @@ figcaption { margin-top: -.5mm; overflow-wrap: anywhere }
 svg { display: block; shape-rendering: crispEdges }
 """
 
-_PAGE = """{start}
+_PAGE = """<!doctype html>
+<html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
@@ -65,6 +64,7 @@ The sheet holds no secret and cannot spend, but whoever finds it sees the wallet
 <b>Never type a phrase into a website, or show it to anybody.</b>
 Scan all {count} QR codes of the following pages into one text file, <code>scan.txt</code>, in any order:
 paste them from any QR app, or scan the paper at 300 dpi and run <code>zbarimg *.png &gt; scan.txt</code>.
+If a code is missed, scan again at another resolution, or that code alone, and add the result.
 This sheet's file on a stick serves as <code>scan.txt</code> too. Then follow A or B, in a terminal in that folder.</p>
 <p>Where to find Assent and <code>leave.py</code> (owner, fill this in): __________________________________</p>
 <h2>A. With Assent, on Linux (<code>make install</code> in its source folder installs it)</h2>
@@ -105,7 +105,7 @@ because one stolen device can forge both script and sheet.
 <b>Whoever sees them can take the coins.</b>
 <li>Import both into a wallet that accepts Taproot descriptors (only BDK was tested). Check the first address,
 scan from the creation date with a gap limit of 1000, and send all coins to your new wallet.
-Keep the seed phrases until all coins have arrived.
+If coins are missing, scan again with 20,000. Keep the seed phrases until all coins have arrived.
 </ol>
 <div id="codes">{codes}</div>
 </html>
@@ -120,7 +120,6 @@ def sheet_html(backup_file: bytes, script_sha256: str) -> str:
     name, epoch = wallet.charter.name, _epoch(backup, shares)
     warnings = (f'<p class="warning">{escape(text)}</p>' for text in _warnings(wallet, shares))
     return _PAGE.format(
-        start=_START,
         style=_STYLE,
         name=escape(name),
         network=escape(wallet.charter.network),
@@ -147,8 +146,11 @@ def require_share(backup_file: bytes, node: bytes) -> None:
 
 
 def is_sheet(data: bytes) -> bool:
-    """Return True for the sheet's own file, as opposed to a scan of its printout."""
-    return data.startswith(_START.encode())
+    """Return True for the sheet's own file, as opposed to a scan of its printout.
+
+    A browser that saves the page again may change its first lines and its encoding, but keeps its attributes.
+    """
+    return b"data-code=" in data.replace(b"\0", b"")
 
 
 def _epoch(backup: Backup, shares: Sharing) -> str:

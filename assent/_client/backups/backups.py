@@ -158,8 +158,8 @@ class CopyHasOldShares(Event, frozen=True):
         """Return the advice to make the copy again."""
         return (
             f"{self.file} restores only earlier shares (it has share epoch {self.share_epoch}, and this device "
-            f"{self.current_share_epoch}), and none of a node that joined since; make a new copy with "
-            "`assent backup show`"
+            f"{self.current_share_epoch}), and none of a node that joined since; if it is a scan, add the "
+            "ASSENT1/LINKS codes, or else make a new copy with `assent backup show`"
         )
 
 
@@ -241,6 +241,7 @@ class VerifiedCopy:
     epoch: int
     shares: Sharing | None = None
     lacks_channels: bool = False
+    has_present_shares: bool = True
 
 
 def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
@@ -276,7 +277,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     role, name, stage = read_config(datadir).role, wallet.charter.name, "verified"
     given, lacks_channels = read_user_file(path, max_bytes=MAX_FILE_BYTES), False
     if role in {"client", "viewer"}:
-        name = _import_wallet(datadir, path, copy, wallet, progress)
+        name, has_present_shares = _import_wallet(datadir, path, copy, wallet, progress)
         give_client(swaps, wallet, datadir)
     else:
         original, _ = open_backup(content := export_backup(datadir, name).content)
@@ -284,7 +285,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         if lacks_channels := not set(channels_in(content)[0]) <= set(channels_in(given)[0]):
             progress(CopyLacksChannels(str(path)))
         _report_rules(path, given, content, progress)
-        report_epoch(path, copy, history_of(original), progress)
+        has_present_shares = report_epoch(path, copy, history_of(original), progress)
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
     if role in {"node", "client"}:
@@ -299,7 +300,9 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     if not wallet.may_receive:
         progress(CopyIncomplete(str(path)))
     words, epoch = match_words("wallet", copy.recovery_data), copy.epoch
-    return VerifiedCopy(wallet, name, stage, role == "node", words, epoch, copy.sharing, lacks_channels)
+    return VerifiedCopy(
+        wallet, name, stage, role == "node", words, epoch, copy.sharing, lacks_channels, has_present_shares
+    )
 
 
 def _report_rules(path: Path, given: bytes, present: bytes, progress: Progress) -> None:
@@ -377,17 +380,20 @@ def check_copy(path: Path, copy: Backup, original: Backup) -> None:
         )
 
 
-def report_epoch(path: Path, copy: Backup, own: History, progress: Progress) -> None:
-    """Report which shares a copy restores, and warn if it lacks one of this device's links."""
+def report_epoch(path: Path, copy: Backup, own: History, progress: Progress) -> bool:
+    """Report which shares a copy restores, and warn of a missing link. Return True if it has the present shares."""
     copied, first = history_of(copy), copy.read_charter()
     shares, current = sharing_in(copied, first), sharing_in(own, first)
     report_shares(first.name, shares, progress, current)
     if shares.epoch < current.epoch:
         progress(CopyHasOldShares(str(path), shares.epoch, current.epoch))
-    elif not _follows(chain_of(copied, first), chain_of(own, first)):
+        return False
+    if not _follows(chain_of(copied, first), chain_of(own, first)):
         progress(CopyHasRivalShares(str(path)))
-    elif any(not is_share_link(link) and id_of(link) not in copied.links for link in copied_links(own)):
+        return False
+    if any(not is_share_link(link) and id_of(link) not in copied.links for link in copied_links(own)):
         progress(CopyOutdated(str(path), copied.current.number, own.current.number))
+    return True
 
 
 def _follows(copied: ShareChain | None, own: ShareChain | None) -> bool:
@@ -396,8 +402,10 @@ def _follows(copied: ShareChain | None, own: ShareChain | None) -> bool:
     return copied is not None and copied.current.follows(own.current)
 
 
-def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, progress: Progress) -> str:
-    """Add the wallet and the roster links that this client lacks, and return the wallet's name on this client."""
+def _import_wallet(
+    datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, progress: Progress
+) -> tuple[str, bool]:
+    """Add the wallet and the roster links that this client lacks. Return its name here, and `report_epoch`."""
     with opened(datadir, "client") as party:
         party.need_roster()
         book = wallets_of_client(party)
@@ -418,9 +426,10 @@ def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, p
         except BackupError as error:
             raise ConfigError(str(error), code="invalid-backup") from None
         _import_links(party, copy, at_ms)
-        report_epoch(path, copy, party.need_board().history, progress)
+        has_present_shares = report_epoch(path, copy, party.need_board().history, progress)
         entries = wallets_of_client(party).wallets.items()
-        return next(name for name, entry in entries if entry.charter.wallet_id == wallet.wallet_id)
+        name = next(name for name, entry in entries if entry.charter.wallet_id == wallet.wallet_id)
+        return name, has_present_shares
 
 
 def _import_links(party: Party, copy: Backup, at_ms: int) -> None:

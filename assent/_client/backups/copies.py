@@ -19,6 +19,7 @@ __all__ = [
     "has_shares_outside",
     "may_lack_channels",
     "no_copy_warning",
+    "old_shares_warning",
     "store_copy",
 ]
 
@@ -68,6 +69,14 @@ def has_shares_outside(datadir: DataDir, wallet_id: str, holders: Holders) -> bo
     """Return True if such a copy is known to restore the shares of this epoch."""
     of_release_7 = f"shares-{holders.number}"
     return any(_marker(datadir, wallet_id, kind).exists() for kind in (_shares_kind(holders), of_release_7))
+
+
+def old_shares_warning(name: str, holders: Holders) -> tuple[str, str]:
+    """Return what is missing while `has_shares_outside` is False for the wallet `name`, and what to do."""
+    return (
+        f"the verified copy of wallet {name}'s backup lacks the present shares (share epoch {holders.number})",
+        f"make a new copy with `assent backup show --wallet {name} --out FILE`, then run `assent backup check FILE`",
+    )
 
 
 def may_lack_channels(datadir: DataDir, wallet_id: str, name: str, present: bytes) -> bool:

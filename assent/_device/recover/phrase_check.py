@@ -12,6 +12,7 @@ from assent._device.recover.common import check_network, entry_of_seed
 from assent._device.recover.epochs import known_epochs
 from assent.events import ignore
 from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.copies import sharing_in
 from cluster.signer.node.recovering import recovery_records
 
 __all__ = ["CheckedPhrase", "check_phrase"]
@@ -26,6 +27,7 @@ class CheckedPhrase(Struct, frozen=True):
     has_share: bool
     threshold: int
     epoch: int
+    share_epoch: int
 
 
 def check_phrase(backup_file: Path, network: str | None, read_seed: Callable[[], Seed]) -> CheckedPhrase:
@@ -44,4 +46,7 @@ def check_phrase(backup_file: Path, network: str | None, read_seed: Callable[[],
     finally:
         seed.wipe()
     charter, role = backups[0][1].charter, roster.role_of(entry.identity)
-    return CheckedPhrase(charter.name, role, entry.name, node is not None, charter.t, history.current.number)
+    share_epoch = sharing_in(history, backups[0][1].first_charter).epoch
+    return CheckedPhrase(
+        charter.name, role, entry.name, node is not None, charter.t, history.current.number, share_epoch
+    )

@@ -5,9 +5,15 @@ from __future__ import annotations
 import click
 
 from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
-from assent._client.backups.copies import has_copy_outside, no_copy_warning
+from assent._client.backups.copies import (
+    has_copy_outside,
+    has_shares_outside,
+    no_copy_warning,
+    old_shares_warning,
+)
 from assent._client.labels import set_label
 from assent._client.members.known import node_beside
+from assent._client.wallets import present_holders
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import known_wallet
@@ -43,7 +49,7 @@ def receive(call: Call, *, wallet: str, name: str, key: str | None, qr: bool, no
     """Show a new receiving address.
 
     It is one that no client has handed out, and that comes after every address that the chain shows as paid.
-    On mainnet, this warns until `assent backup check` has verified a copy of the backup on this device.
+    On mainnet, this warns until `assent backup check` has verified a backup with the present shares on this device.
 
     \b
     Examples:
@@ -93,7 +99,12 @@ def _warn_of_no_copy(call: Call, datadir: DataDir, name: str) -> None:
     """Repeat the doctor's warning on mainnet, except to a viewer, who need not be an owner."""
     if datadir.network != MAINNET or read_config(datadir).role == "viewer":
         return
-    charter = known_wallet(datadir, name).wallet.charter
-    parties = filter(None, (datadir, node_beside(datadir)))
-    if not any(has_copy_outside(party, charter.wallet_id.hex()) for party in parties):
-        call.output.talk("warning: " + "; ".join(no_copy_warning(name or charter.name)), Level.WARNING)
+    wallet = known_wallet(datadir, name).wallet
+    wallet_id, name = wallet.wallet_id.hex(), name or wallet.charter.name
+    parties = list(filter(None, (datadir, node_beside(datadir))))
+    if not any(has_copy_outside(party, wallet_id) for party in parties):
+        call.output.talk("warning: " + "; ".join(no_copy_warning(name)), Level.WARNING)
+        return
+    holders = present_holders(datadir, wallet)
+    if holders and not any(has_shares_outside(party, wallet_id, holders) for party in parties):
+        call.output.talk("warning: " + "; ".join(old_shares_warning(name, holders)), Level.WARNING)

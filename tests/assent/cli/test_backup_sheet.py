@@ -11,6 +11,7 @@ from worlds.reshared import ResharedWorld
 from worlds.seeded import datadir_in, recovered, seed_of
 
 from assent._client.backups.backups import ExportedBackup
+from assent._client.backups.copies import has_copy_outside
 from assent._client.backups.leaving_files import leaving_files
 from assent.cli.commands import run
 from cluster.devices.backup_sheet import sheet_html
@@ -61,6 +62,8 @@ def test_the_sheet_names_the_wallet_and_has_every_code_and_the_script_beside_it(
         json.loads(world.files["final"].read_bytes())["made"],
         "3 of these 4 are needed: the seed phrases of node0, node1, node2, office.",
         "<td>2 (shares 2)",
+        "If coins are missing, scan again with 20,000",
+        "scan again at another resolution, or that code alone",
         sha256(beside["leave.py"]).hexdigest(),
     ):
         assert fact in text
@@ -171,3 +174,42 @@ def test_a_scan_serves_as_the_roster_of_a_coordinator(world, tmp_path):
     codes = "".join(f"QR-Code:{code}" for code in qr_parts(open_backup(world.files["final"].read_bytes())[0]))
     (tmp_path / "scan.txt").write_bytes("\r\n".join(re.findall(".{1,5}", codes)).encode("utf-16"))
     assert recovered(tmp_path, "coordinator", "", tmp_path / "scan.txt", seat="coord").name == "coord"
+
+
+def scan_of(world, folder, without="no series"):
+    codes = qr_parts(open_backup(world.files["final"].read_bytes())[0])
+    (folder / "scan.txt").write_text("\n".join(code for code in codes if without not in code))
+    return folder / "scan.txt"
+
+
+def test_a_scan_without_the_present_shares_is_not_whole_and_receive_still_warns(
+    world, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setattr("assent.cli.money.receive.MAINNET", "regtest")
+    recovered(tmp_path, "client", "client", world.files["final"])
+    client = ("--datadir", str(datadir_in(tmp_path).root))
+    for without, is_whole in (("/LINKS/", False), ("no series", True)):
+        command = ["backup", "check", str(scan_of(world, tmp_path, without)), *client]
+        assert run(command) == 0
+        assert ("a whole copy" in capsys.readouterr().out) == is_whole
+        assert run([*command, "--json"]) == 0
+        assert json.loads(capsys.readouterr().out)["whole"] == is_whole
+        assert run(["receive", "--no-sync", *client]) == 0
+        assert ("lacks the present shares (share epoch 2)" in capsys.readouterr().err) != is_whole
+
+
+@pytest.mark.parametrize(("without", "epoch"), [("/LINKS/", 1), ("no series", 2)])
+def test_the_check_of_a_phrase_prints_the_share_epoch(world, tmp_path, capsys, without, epoch):
+    assert check_words(scan_of(world, tmp_path, without), seed_of("node0").words(), tmp_path) == 0
+    out, err = capsys.readouterr()
+    assert f"share epoch {epoch}. Compare" in err
+    assert json.loads(out)["share_epoch"] == epoch
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_sheet_that_a_browser_saved_again_is_no_paper_copy(world, sheet, tmp_path, encoding):
+    recovered(tmp_path, "client", "client", world.files["final"])
+    datadir, saved = datadir_in(tmp_path), tmp_path / "saved.html"
+    saved.write_text(sheet.read_text().replace("<!doctype html>", "<!DOCTYPE html><!-- saved -->"), encoding)
+    assert run(["backup", "check", str(saved), "--datadir", str(datadir.root)]) == 0
+    assert not has_copy_outside(datadir, open_backup(sheet.read_bytes())[1].wallet_id.hex())

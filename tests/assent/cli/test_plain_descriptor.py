@@ -61,3 +61,27 @@ def test_an_unknown_first_day_is_not_invented(tmp_path, capsys):
     del fields["made"]
     assert run(["descriptor", *client_of(tmp_path, json.dumps(fields).encode())]) == 0
     assert f"first day {GAP}" in capsys.readouterr().err
+
+
+def test_the_gap_limit_covers_every_address_that_was_skipped_or_handed_out(tmp_path, capsys):
+    client = client_of(tmp_path, file_of("tree"))
+    for command, gap in (
+        (["address", "--used", "1000"], "2,000"),
+        (["receive", "--no-sync"], "2,001"),
+        (["address", "--used-change", "1500"], "2,500"),
+    ):
+        assert run([*command, *client]) == 0
+        assert run(["descriptor", *client]) == 0
+        assert f"gap limit of at least {gap}," in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_nodes_gap_limit_covers_the_addresses_of_the_client_on_its_device(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    home = Home.make(tmp_path, OPEN)
+    home.lay_down_client()
+    assert run(["address", "--used", "1000", "--datadir", "client"]) == 0
+    (tmp_path / "client").rename(tmp_path / "node0" / "client")
+    with home.running():
+        assert run(["descriptor", "--datadir", "node0"]) == 0
+    assert "gap limit of at least 2,000," in capsys.readouterr().err

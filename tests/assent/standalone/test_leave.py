@@ -104,6 +104,7 @@ def test_a_channel_wallet_is_explained_and_others_are_not(kit):
     assert "Close every channel with Assent" in kit.run(file_of("channels"), TWO).stderr
     said = kit.run(file_of("frost"), TWO).stderr
     assert "CHANNEL WALLET" not in said
+    assert "If coins are missing, scan again with 20,000" in said
     assert (
         f"from {json.loads(file_of('frost'))['made']} with a gap limit of at least {DEFAULT_GAP_LIMIT}"
         in said
@@ -213,6 +214,38 @@ def test_a_terminal_hides_the_words_and_asks_again_after_a_mistake(kit):
     assert same_wallet(wallet_in(file_of("frost")).public, neutered(printed), 1) is None
     assert first[:20] not in terminal.screen
     assert " ".join(second[:3]) not in terminal.screen
+
+
+@pytest.mark.parametrize("options", [[], ["--check"]])
+def test_no_mistake_on_a_terminal_leaves_the_next_words_to_the_shell(kit, options):
+    terminal = Terminal(program=[*kit.command(file_of("one-of-two")), *options])
+    words = secret_of("node1").split()
+    terminal.answer("from word 1: ", " ".join(words[:2]))
+    terminal.answer("from word 3: ", "zzzz")
+    terminal.see("word 3 of phrase 1 is not on the BIP 39 list")
+    terminal.answer("from word 1: ", "")
+    terminal.answer("from word 1: ", " ".join(words[:2]))
+    terminal.answer("from word 3: ", "")
+    terminal.answer("from word 3: ", " ".join(words[2:]))
+    assert terminal.end() == 0
+
+
+def test_a_terminal_says_when_the_phrases_suffice_for_a_leaf_and_only_then_ends_at_enter(kit):
+    terminal = Terminal(program=kit.command(file_of("tree")))
+    terminal.answer("phrase 1, from word 1: ", secret_of("node0"))
+    terminal.answer("phrase 2, from word 1: ", "")
+    terminal.see("needs 2, and got 1")
+    terminal.answer("phrase 2, from word 1: ", secret_of("node1"))
+    terminal.see("suffice to spend by path 1: .*Press Enter to end")
+    terminal.answer("phrase 3, from word 1: ", "")
+    assert terminal.end() == 0
+    assert "Spend by path 1:" in terminal.screen
+
+
+@pytest.mark.parametrize("shape", ["frost", "tree", "reshared", "reshared-twice", "made-after-resharing"])
+def test_a_check_prints_the_share_epoch_of_the_sheet(kit, shape):
+    epoch = re.search(r"\(shares (\d+)\)", sheet_html(file_of(shape), ""))[1]
+    assert f"share epoch {epoch}. Compare" in kit.run(file_of(shape), secret_of("node0"), "--check").stderr
 
 
 WATCHED = """

@@ -174,6 +174,17 @@ def test_a_bad_backup_is_named(kit, fault):
     assert named in refusal(kit.run(make(), TWO))
 
 
+def test_an_unreadable_link_can_be_omitted_for_the_first_phrases_only(kit):
+    hint, torn = "or omit all ASSENT1/LINKS codes", _codes("reshared", "ASSENT1/LINKS/1/")
+    cut = next(code for code in codes_in(file_of("reshared")) if "/LINKS/1/" in code)[:99]
+    assert hint in refusal(kit.run(torn, TWO))
+    assert hint in refusal(kit.run(f"{torn}\n{cut}", TWO))
+    assert hint not in refusal(kit.run(_codes(without="ASSENT1/2/"), TWO))
+    omitted = _codes("reshared", "ASSENT1/LINKS/")
+    assert kit.run(omitted, TWO).returncode == 0
+    assert "LINKS codes were not scanned" in refusal(kit.run(omitted, secret_of("new1")))
+
+
 def test_the_word_list_must_be_bip_39s_with_any_line_ends(kit):
     path = kit.folder / "english.txt"
     words = path.read_bytes()

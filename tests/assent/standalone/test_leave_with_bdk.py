@@ -129,7 +129,7 @@ def sweep(chain, jobs, gap):
 
     def send(job):
         folder, shape, path = job
-        (folder / "sweep.py").write_text(PROGRAM.replace("request, 1000,", f"request, {gap},"))
+        (folder / "sweep.py").write_text(PROGRAM.replace("GAP_LIMIT = 1000", f"GAP_LIMIT = {gap}"))
         drafted = typed(folder, "python3 sweep.py draft", SERVER=chain.server, ADDRESS=MINER, PATH=path)
         assert f"first address: {addresses[shape][0]}" in drafted.stderr
         assert f"sat to {MINER}" in typed(folder, "python3 sweep.py sign").stderr
