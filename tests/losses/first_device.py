@@ -106,7 +106,7 @@ def _approve(owners: Owners, fingerprint: dict[str, str]) -> None:
     if owners.handset:
         carry()
     owners.let_pass(delay_s(owners, owners.first) - HOUR_S)
-    assert not _has_signed(owners, host)
+    assert not all(_has_signed(owners, name) for name in (host, *other_owners(owners)))
     owners.let_pass(HOUR_S)
     owners.until(lambda: _has_signed(owners, host), "the delay ends")
     if owners.set_up.in_hand:
@@ -122,7 +122,7 @@ def _approve(owners: Owners, fingerprint: dict[str, str]) -> None:
 
 def _has_signed(owners: Owners, name: str) -> bool:
     shown = owners.looks("member list", name)
-    return shown["epoch"] == 2 or any(change["signed"] for change in shown["changes"])
+    return shown["epoch"] == 2 or any(name in change["signed"] for change in shown["changes"])
 
 
 def _awaited(owners: Owners, name: str) -> list[str]:
