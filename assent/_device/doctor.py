@@ -13,6 +13,7 @@ from assent._client.backend.sync_progress import SyncProgress
 from assent._client.backups.copies import (
     has_complete_copy_outside,
     has_copy_outside,
+    has_policies_outside,
     has_shares_outside,
     may_lack_channels,
     no_copy_warning,
@@ -65,7 +66,7 @@ from cluster.process.control_socket import process_at
 from cluster.process.party import opened
 from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.states import Stage
-from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.protocol.wallets.backup_channels import channels_in, rules_in
 from policy.linting.losses import single_losses
 
 __all__ = ["Problem", "ProblemCode", "find_problems", "lacks_wallet"]
@@ -303,6 +304,13 @@ def _check_copy(datadir: DataDir, name: str, wallet_id: str) -> Iterator[Problem
             f"the verified copy of wallet {name}'s backup is older than its channels, and may not recover them all",
             f"make a new copy with `assent backup show --wallet {name} --out FILE`, then run "
             "`assent backup check FILE`",
+        )
+    elif not has_policies_outside(datadir, wallet_id, rules_in(present).notes):
+        yield Problem(
+            ProblemCode.BACKUP_COPY_OUTDATED,
+            f"the verified copy of wallet {name}'s backup lacks a node's present policy",
+            f"print new sheets with `assent backup show --wallet {name} --sheet FILE.html`, then run "
+            "`assent backup check` on a scan or a copy",
         )
 
 

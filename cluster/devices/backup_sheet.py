@@ -65,7 +65,8 @@ The sheet holds no secret and cannot spend, but whoever finds it sees the wallet
 Scan all {count} QR codes of the following pages into one text file, <code>scan.txt</code>, in any order:
 paste them from any QR app, or scan the paper at 300 dpi and run <code>zbarimg *.png &gt; scan.txt</code>.
 If a code is missed, scan again at another resolution, or that code alone, and add the result.
-This sheet's file on a stick serves as <code>scan.txt</code> too. Then follow A or B, in a terminal in that folder.</p>
+A PDF becomes images with <code>pdftoppm -r 300 -png FILE page</code>, and this sheet's HTML file serves as
+<code>scan.txt</code> as it is. Then follow A or B, in a terminal in that folder.</p>
 <p>Where to find Assent and <code>leave.py</code> (owner, fill this in): __________________________________</p>
 <h2>A. With Assent, on Linux (<code>make install</code> in its source folder installs it)</h2>
 <ol>
@@ -82,7 +83,7 @@ tiers: [{{name: none, when: {{pays_only: own}}, then: refuse}}]
 rescue: {{to: ADDRESS, fee: 200000sat}}</pre>
 <li>Run these for each folder, always with the name of d1's node for NAME.
 The second keeps running, so open a new terminal after it.
-Ignore warnings about a coordinator, and “not in quarantine”.
+Answer yes to the third. Ignore warnings about the policy or a coordinator, and “not in quarantine”.
 <pre>assent policy set rescue.yaml --datadir d1
 assent node run --rescue NAME=tcp://127.0.0.1:7000 --datadir d1
 assent quarantine end --datadir d1</pre>

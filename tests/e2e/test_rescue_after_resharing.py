@@ -19,6 +19,7 @@ from assent.demo.local_cluster import CLIENT, NETWORK
 from assent.node import Node
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.wallets.backup_channels import rules_in
 
 pytestmark = pytest.mark.slow
 
@@ -67,7 +68,8 @@ def test_a_client_from_the_first_backup_rescues_with_the_present_holders(tmp_pat
         present = world.current(world.wallet).holders
         rival = replace(present, id=bytes(32))
         for holders, expected in ((None, ["copy-outdated"]), (rival, ["copy-outdated"]), (present, [])):
-            store_copy(datadir, wallet_id, Path("/dev/null"), is_complete=True, holders=holders)
+            notes = rules_in(Node(datadir).backup("").file.encode()).notes
+            store_copy(datadir, wallet_id, Path("/dev/null"), is_complete=True, holders=holders, notes=notes)
             status = SimpleNamespace(wallets=Node(datadir).wallets(), channels=())
             assert [problem.code for problem in _check_backups(datadir, status)] == expected
         asking = cluster.begin(

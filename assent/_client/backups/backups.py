@@ -10,9 +10,18 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from assent._client.backups.copies import store_copy
+from assent._client.backups.events import (
+    CopyHasOldShares,
+    CopyHasRivalShares,
+    CopyIncomplete,
+    CopyLacksChannels,
+    CopyLacksPolicies,
+    CopyLacksSettings,
+    CopyOutdated,
+)
 from assent._client.backups.swaps import clients_swaps, give_client, swaps_of_file
 from assent._client.records import wallet_of, wallets_of_client
-from assent.events import Event, Level, Progress
+from assent.events import Event, Progress
 from assent.node import Node, process_of
 from cluster.devices.backup_sheet import is_sheet
 from cluster.devices.client_wallets import ClientWallets, Proposed
@@ -55,10 +64,6 @@ from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [
     "BackupShares",
-    "CopyHasOldShares",
-    "CopyHasRivalShares",
-    "CopyIncomplete",
-    "CopyOutdated",
     "ExportedBackup",
     "VerifiedCopy",
     "birthdays",
@@ -71,110 +76,6 @@ __all__ = [
     "verify_copy",
     "verify_written",
 ]
-
-
-class CopyIncomplete(Event, frozen=True):
-    """An intact copy of a backup was made before every owner had acknowledged the wallet."""
-
-    level = Level.WARNING
-    file: str
-
-    def describe(self) -> str:
-        """Return the advice to make the copy again."""
-        return (
-            f"{self.file} restores the shares, but lacks the owners' acknowledgements; once the wallet shows "
-            "addresses, make a new copy with `assent backup show`"
-        )
-
-
-class CopyOutdated(Event, frozen=True):
-    """An intact copy of a backup lacks a change of members that this device knows."""
-
-    level = Level.WARNING
-    file: str
-    epoch: int
-    current_epoch: int
-
-    def describe(self) -> str:
-        """Return the advice to make the copy again."""
-        return (
-            f"{self.file} restores the shares, but lacks a change of members (it has epoch {self.epoch}, and this "
-            f"device {self.current_epoch}); make a new copy with `assent backup show`"
-        )
-
-
-class CopyLacksSettings(Event, frozen=True):
-    """An intact copy of a backup lacks this node's present suspensions and settings."""
-
-    level = Level.WARNING
-    file: str
-
-    def describe(self) -> str:
-        """Return the advice to make the copy again."""
-        return (
-            f"{self.file} restores the shares, but not this node's present suspensions, chain backends and payers; "
-            "make a new copy on this node with `assent backup show`"
-        )
-
-
-class CopyLacksPolicies(Event, frozen=True):
-    """An intact copy of a backup lacks the present policies of these nodes."""
-
-    level = Level.WARNING
-    file: str
-    nodes: tuple[str, ...]
-
-    def describe(self) -> str:
-        """Return the advice to make the copy again."""
-        return (
-            f"{self.file} restores the shares, but not the present policy of {', '.join(self.nodes)}; make a new copy "
-            "on a node with `assent backup show`"
-        )
-
-
-class CopyLacksChannels(Event, frozen=True):
-    """An intact copy of a channel wallet's backup lacks a note that this member has."""
-
-    level = Level.WARNING
-    file: str
-
-    def describe(self) -> str:
-        """Return the advice to make the copy again."""
-        return (
-            f"{self.file} restores the shares, but cannot recover all present channels; make a new copy on this "
-            "node with `assent backup show`"
-        )
-
-
-class CopyHasOldShares(Event, frozen=True):
-    """An intact copy of a backup was made before the wallet's present shares were dealt."""
-
-    level = Level.WARNING
-    file: str
-    share_epoch: int
-    current_share_epoch: int
-
-    def describe(self) -> str:
-        """Return the advice to make the copy again."""
-        return (
-            f"{self.file} restores only earlier shares (it has share epoch {self.share_epoch}, and this device "
-            f"{self.current_share_epoch}), and none of a node that joined since; if it is a scan, add the "
-            "ASSENT1/LINKS codes, or else make a new copy with `assent backup show`"
-        )
-
-
-class CopyHasRivalShares(Event, frozen=True):
-    """An intact copy of a backup leads to shares that do not follow from this device's."""
-
-    level = Level.WARNING
-    file: str
-
-    def describe(self) -> str:
-        """Return the advice to make the copy again."""
-        return (
-            f"{self.file} restores the shares of a rival change of nodes, not those that count on this device; once "
-            "`assent member list` shows the change as done, make a new copy with `assent backup show`"
-        )
 
 
 class BackupShares(Event, frozen=True):
@@ -296,6 +197,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
             is_complete=wallet.may_receive,
             holders=wallet.holders,
             is_scan=has_codes(given) and not is_sheet(given),
+            notes=decode_backup(given).rules.notes,
         )
     if not wallet.may_receive:
         progress(CopyIncomplete(str(path)))

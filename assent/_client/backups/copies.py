@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
+from contextlib import suppress
+from hashlib import sha256
 from pathlib import Path
 
 from cluster.errors import ClusterError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.device_notes import DeviceNote, SignedNote
 from cluster.protocol.roster.roster import Holders
 from cluster.protocol.wallets.backup import MAX_FILE_BYTES
 from cluster.protocol.wallets.backup_channels import channels_in
@@ -16,6 +21,7 @@ from cluster.protocol.wallets.backup_channels import channels_in
 __all__ = [
     "has_complete_copy_outside",
     "has_copy_outside",
+    "has_policies_outside",
     "has_shares_outside",
     "may_lack_channels",
     "no_copy_warning",
@@ -32,13 +38,16 @@ def store_copy(
     is_complete: bool,
     holders: Holders | None,
     is_scan: bool = False,
+    notes: Sequence[SignedNote] = (),
 ) -> bool:
     """Record the path of a verified copy, and return True, if it `is_scan` of paper or on another disk than `datadir`.
 
     `is_complete` says that the copy has every owner's acknowledgement, and `holders` which later shares it restores.
+    `notes` are the nodes' notes in it.
     """
     if is_scan or (copy.exists() and os.stat(copy).st_dev != os.stat(datadir.path).st_dev):
         kinds = ["outside", "complete"] if is_complete else ["outside"]
+        kinds += [_policies_kind(notes)] if notes else []
         for kind in kinds + ([_shares_kind(holders)] if holders else []):
             write_private(_marker(datadir, wallet_id, kind), f"{copy.absolute()}\n".encode())
         return True
@@ -71,6 +80,11 @@ def has_shares_outside(datadir: DataDir, wallet_id: str, holders: Holders) -> bo
     return any(_marker(datadir, wallet_id, kind).exists() for kind in (_shares_kind(holders), of_release_7))
 
 
+def has_policies_outside(datadir: DataDir, wallet_id: str, notes: Sequence[SignedNote]) -> bool:
+    """Return True if such a copy is known to have the policies in these notes, or if there are none."""
+    return not notes or _marker(datadir, wallet_id, _policies_kind(notes)).exists()
+
+
 def old_shares_warning(name: str, holders: Holders) -> tuple[str, str]:
     """Return what is missing while `has_shares_outside` is False for the wallet `name`, and what to do."""
     return (
@@ -96,6 +110,15 @@ def may_lack_channels(datadir: DataDir, wallet_id: str, name: str, present: byte
     except (ClusterError, OSError):
         return own.exists() and own.stat().st_mtime_ns > marker.stat().st_mtime_ns
     return not set(needed) <= set(channels_in(copy)[0])
+
+
+def _policies_kind(notes: Sequence[SignedNote]) -> str:
+    policies = []
+    for signed in notes:
+        with suppress(ValueError):
+            note = decode(signed.body, DeviceNote)
+            policies.append(encode((signed.node, note.policy, note.own_policies)))
+    return f"policies-{sha256(b''.join(sorted(policies))).hexdigest()[:16]}"
 
 
 def _shares_kind(holders: Holders) -> str:

@@ -15,7 +15,9 @@ from worlds.spends import STRANGER, payment
 from worlds.started import RESCUE
 
 from assent._client.backups.backups import _report_rules
+from assent._client.backups.copies import store_copy
 from assent._client.signing.phones import known_phones
+from assent._device import doctor
 from assent._device.policies.checks import policy_problems
 from assent._device.policies.noted import unprintable_policies, warn_of_departures
 from assent._device.policies.policies import active_texts
@@ -177,7 +179,7 @@ def test_a_node_that_was_restored_with_an_outdated_policy_raises_an_alarm_until_
         return {alarm.code for alarm in heads_facts(world.node(HOME), world.now).alarms}
 
     world.restart(HOME)
-    assert "policy-outdated" in alarms() and "20,000 sat" in world.node(HOME).notes.missed_text()
+    assert "policy-outdated" in alarms() and "20_000sat" in world.node(HOME).notes.missed_text()
     assert world.notes(PHONE)[HOME].policy.digest == digest(world.ready(HOME, "tiers"))
     world.propose_policy(HOME, newer)
     assert "policy-outdated" not in alarms()
@@ -328,3 +330,16 @@ def test_a_payee_that_is_a_descriptor_comes_back(tiers, tmp_path):
     world = NotingWorld("solo", [f'{{descriptor: "{supplier}", first: 0, last: 4}}'])
     restored, _ = restore(tmp_path, HOME, printed(world.backup(PHONE)))
     assert restored == world.node(HOME).judge.profiles.digest_for(NO_WALLET)
+
+
+def test_the_doctor_asks_for_new_sheets_after_any_node_has_changed_its_policy(tmp_path, monkeypatch):
+    world = NotingWorld()
+    restore(tmp_path, PHONE, file := world.backup(PHONE))
+    datadir, wallet_id = datadir_in(tmp_path), world.wallet.wallet_id.hex()
+    node = SimpleNamespace(backup=lambda name: SimpleNamespace(file=world.backup(PHONE).decode()))
+    monkeypatch.setattr(doctor, "Node", lambda datadir: node)
+    notes = rules_in(file).notes
+    store_copy(datadir, wallet_id, tmp_path, is_complete=True, holders=None, is_scan=True, notes=notes)
+    assert not list(doctor._check_copy(datadir, "vault", wallet_id))
+    world.set(HOME, world.ready(HOME, "tiers", tiers=LOWER))
+    assert [problem.code for problem in doctor._check_copy(datadir, "vault", wallet_id)] == ["copy-outdated"]

@@ -12,7 +12,8 @@ from worlds.policed import FRIENDS
 from worlds.seeded import SeededWorld, datadir_in, recovered, seed_of
 
 from assent._client.addresses.addresses import mark_used, new_address
-from assent._client.backups.backups import CopyOutdated, export_backup, verify_copy
+from assent._client.backups.backups import export_backup, verify_copy
+from assent._client.backups.events import CopyOutdated
 from assent._device.audit import load_record_log
 from assent._device.recover.events import CompanionRemoved, EpochRestored
 from assent._device.recover.from_store import store_location

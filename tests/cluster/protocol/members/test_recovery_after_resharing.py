@@ -12,7 +12,8 @@ from worlds.reshared import POLICY, ResharedWorld
 from worlds.seeded import datadir_in, recovered, seed_of
 from worlds.spends import RESCUE, sweep
 
-from assent._client.backups.backups import BackupShares, CopyHasOldShares, verify_copy
+from assent._client.backups.backups import BackupShares, verify_copy
+from assent._client.backups.events import CopyHasOldShares
 from assent._device.recover.events import MemberFound, NewWordsNeeded
 from assent._device.recover.from_store import store_location
 from assent.cli.commands import run
