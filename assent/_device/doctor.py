@@ -308,7 +308,7 @@ def _check_copy(datadir: DataDir, name: str, wallet_id: str) -> Iterator[Problem
     elif not has_policies_outside(datadir, wallet_id, rules_in(present).notes):
         yield Problem(
             ProblemCode.BACKUP_COPY_OUTDATED,
-            f"the verified copy of wallet {name}'s backup lacks a node's present policy",
+            f"the verified copy of wallet {name}'s backup may lack a node's present policy",
             f"print new sheets with `assent backup show --wallet {name} --sheet FILE.html`, then run "
             "`assent backup check` on a scan or a copy",
         )

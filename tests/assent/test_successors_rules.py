@@ -279,3 +279,23 @@ def test_a_wallets_own_policy_passes_on_if_the_inviter_has_the_same(has_file):
     assert digests.get(savings, choice.policies[0].digest) == digest(
         world.ready(HOME, "tiers", tiers=AMOUNTS)
     )
+
+
+@pytest.mark.parametrize("name", [HOME, "office"])
+def test_a_spare_with_a_wallets_own_policy_never_hands_out_its_own(name):
+    world = company()
+    world.set(SIGNER, drawer := world.ready(SIGNER, "drawer"))
+    world.propose_policy(SIGNER, drawer.replace("48h", "96h"), world.wallet.wallet_id)
+    stolen(world, HOME, world.ready(HOME, "drawer"))
+    with pytest.raises(UsageError, match="--policy"):
+        chosen(world, SIGNER, name, replaces=name == HOME)
+
+
+def test_a_node_with_a_wallets_own_policy_still_vouches_for_the_tiers():
+    world = NotingWorld()
+    stricter = world.ready(PHONE, "tiers", tiers=Tiers(20_000, 1_000_000, SIGNER))
+    world.propose_policy(PHONE, stricter, world.wallet.wallet_id)
+    world.settle(6_000)
+    assert not chosen(world, SIGNER, HOME).warnings
+    stolen(world, HOME, world.ready(HOME, "solo"))
+    assert chosen(world, SIGNER, HOME).policies[0].digest == digest(world.ready(HOME, "tiers"))

@@ -228,7 +228,12 @@ def verify_written(datadir: DataDir, path: Path, content: bytes, wallet: Wallet)
     if read_user_file(path, max_bytes=MAX_FILE_BYTES) != content:
         raise ConfigError(f"{path} differs from what was written; use another disk", code="invalid-backup")
     return store_copy(
-        datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive, holders=wallet.holders
+        datadir,
+        wallet.wallet_id.hex(),
+        path,
+        is_complete=wallet.may_receive,
+        holders=wallet.holders,
+        notes=decode_backup(content).rules.notes,
     )
 
 

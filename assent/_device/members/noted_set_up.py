@@ -106,17 +106,16 @@ class NotedSetUp:
         scripts = tuple(script for script in lists[0].scripts if all(script in it.scripts for it in lists))
         return NotedPayees(all(it.has_own for it in lists), scripts, ())
 
-    def judged(self, profile: Profile, leaving: NodeEntry, wallet_id: bytes, own: Profile | None) -> Reported:
+    def judged(self, profile: Profile, leaving: NodeEntry, own: Profile | None) -> Reported:
         """Compare the policy that a leaving node has reported for a wallet with those of the nodes that stay.
 
         `own` is this node's policy for that wallet.
         """
         new, network = self._rules(leaving.name, profile), self._roster.network
         notes = (note for key, note in self._notes.items() if key not in {leaving.identity, self._me})
-        comparable = (note for note in notes if wallet_id not in dict(note.own_policies))
         staying = [] if own is None else [self._rules(self._roster.name_of(self._me), own)]
         is_spare = any(rules.kind == SPARE for rules in staying)
-        staying += rules_in_notes(comparable, self._roster, built_in_policy_texts())
+        staying += rules_in_notes(notes, self._roster, built_in_policy_texts())
         is_as_own = own is not None and not is_spare and compare(own, profile).direction in _NOT_LOOSER
         if is_as_own and own != self._default:  # the others' default policies say nothing about this one
             return Reported(bool(new.kind), ())

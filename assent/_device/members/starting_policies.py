@@ -117,8 +117,9 @@ class PolicySource:
         own = {policy.wallet_id: policy for policy in self._own}
         refused, warnings = self._refused(predecessor, known, own)
         trusted = {key: policy for key, policy in known.items() if key not in refused}
+        stand_ins = {} if self._set_up.own_kind == SPARE else own
         trusted |= {
-            key: starting_policy(_texts(own[key], name), self._network) for key in refused if key in own
+            key: starting_policy(_texts(own[key], name), self._network) for key in refused if key in stand_ins
         }
         if given is None and _most_common(self._ordinary(known)) in refused.values():
             choice = self._for_newcomer(name, predecessor, is_spare=self._set_up.is_spare(predecessor))
@@ -141,7 +142,7 @@ class PolicySource:
         for key in (key for key in known if key not in self._channel_wallets):
             mine = own.get(key) or own.get(NO_WALLET)
             reported = self._set_up.judged(
-                profile_in(known[key]), old, key, None if mine is None else profile_in(mine)
+                profile_in(known[key]), old, None if mine is None else profile_in(mine)
             )
             wording = _NOT_PASSED_ON if reported.is_replaceable else _PASSED_ON
             warnings += [wording.format(name=old.name, departure=text) for text in reported.looser]
@@ -331,14 +332,9 @@ class PolicySource:
         kind = self._own_kind
         if kind is None and is_spare and not self._tiers:  # this node's own policy is an everyday device's
             kind = "couple-spare" if self._set_up.own_kind.startswith("couple") else SPARE
-        if (
-            kind is None
-            and self._set_up.own_kind == SPARE
-            and len(self._own) == 1
-            and not self._is_air_gapped
-        ):
+        if kind is None and self._set_up.own_kind == SPARE and not self._is_air_gapped:
             raise UsageError(
-                "the other nodes' notes do not agree on a ready set-up for this wallet; give the new "
+                "this spare cannot tell from the nodes' notes which policy an everyday device needs; give the new "
                 "node's policy with --policy FILE, or run this on an everyday device",
                 code="no-policy",
             )
