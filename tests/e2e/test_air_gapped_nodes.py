@@ -2,6 +2,7 @@
 
 import re
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 from e2e.joined import QUICK
@@ -10,7 +11,7 @@ from e2e.terminals import Person, Terminal
 from e2e.test_newcomers import Office, compare
 from e2e.warm import WarmCluster
 from worlds.nodes import OPEN
-from worlds.releases import PROGRAMS, release
+from worlds.releases import PROGRAMS, any_popen, needs_release, release
 from worlds.spends import STRANGER, payment
 from worlds.suppliers import ACME
 
@@ -69,9 +70,19 @@ class Carrier(Office):
         cluster.finish(asking).need()
 
 
+class OldSpareCluster(WarmCluster):
+    """The spare's node runs release 14, since an earlier release cannot open the records of this one's."""
+
+    def words(self, name, *words, passphrase=False):
+        command = super().words(name, *words, passphrase=passphrase)
+        is_old = (name, *words[:2]) == ("spare", "node", "run")
+        return [PROGRAMS[14], *command[len(self.program(name)) :]] if is_old else command
+
+
 @pytest.fixture
-def carrier(tmp_path):
-    with WarmCluster(tmp_path / "c", NODES, kdf_memory_mib=19) as cluster, ExitStack() as stack:
+def carrier(tmp_path, request):
+    kind = partial(OldSpareCluster, popen=any_popen) if "number" in request.fixturenames else WarmCluster
+    with kind(tmp_path / "c", NODES, kdf_memory_mib=19) as cluster, ExitStack() as stack:
         cluster.create()
         cluster.accept_roster()
         cluster.start(COORDINATOR, *cluster.nodes)
@@ -171,6 +182,7 @@ def test_a_lost_node_is_replaced_by_an_air_gapped_one_with_the_air_gapped_spares
     carrier.until(lambda: carrier.stage() == "done")
 
 
+@needs_release(14)
 @pytest.mark.parametrize("number", [release(14), release(13)])
 def test_a_signer_of_an_earlier_release_takes_new_shares_and_pays(carrier, number):
     def old_signer():
@@ -189,6 +201,7 @@ def test_a_signer_of_an_earlier_release_takes_new_shares_and_pays(carrier, numbe
     carrier.until(lambda: carrier.stage() == "done")
 
 
+@needs_release(14)
 @pytest.mark.parametrize("number", [release(13)])
 def test_an_earlier_signer_skips_a_proposed_payee_and_goes_on_signing(carrier, number):
     def old_signer():

@@ -18,6 +18,8 @@ from cluster.io.walletdb.backend_config import NodeBackend
 from cluster.process.config import read_config, write_config
 from cluster.process.config_edit import store_chain, store_gateway
 from cluster.process.gateway_config import GatewayConfig
+from cluster.protocol.members.copies import open_backup
+from cluster.protocol.wallets.backup import write_backup
 from cluster.protocol.wallets.backup_channels import settings_in
 
 pytestmark = pytest.mark.slow
@@ -117,10 +119,17 @@ def test_a_stale_backup_shows_its_wider_list_of_payers_with_its_date(lost: Lost)
         assert shown in said
 
 
-def test_another_devices_backup_says_that_every_node_may_pay(lost: Lost) -> None:
+def test_another_devices_backup_restores_the_settings_in_this_nodes_note(lost: Lost) -> None:
     home, said = lost.recover(
         "from-other", "--backup", str(root_of(lost.devices, "phone").backup_file("savings"))
     )
+    assert "as they were on 20" in said and "EVERY node may pay" not in said
+    assert "home" in read_config(home.beside("coordinator")).door.payers
+
+
+def test_a_backup_without_notes_says_that_every_node_may_pay(lost: Lost, tmp_path) -> None:
+    (plain := tmp_path / "plain.json").write_bytes(write_backup(open_backup(lost.newest.read_bytes())[0]))
+    home, said = lost.recover("from-plain", "--backup", str(plain))
     assert "No settings of this node were found" in said and "EVERY node may pay" in said
     assert read_config(home.beside("coordinator")).door is None
 

@@ -45,7 +45,8 @@ def result_of(old):
     """Return all that a migration decides, except the time at which it ran."""
     old.node.away = True
     kinds = [record.kind for record in old.payment_records()]
-    return old("payments", "--most", "1000"), old("balance"), old.sql(EVIDENCE), kinds
+    funds = old("balance") | {"leaf_warnings": None}  # their dates are estimated from the present
+    return old("payments", "--most", "1000"), funds, old.sql(EVIDENCE), kinds
 
 
 @contextmanager

@@ -14,7 +14,7 @@ RELEASED = Path(__file__).with_name("releases") / "error-codes.txt"
 @pytest.mark.slow
 def test_the_reference_finds_every_code_that_the_source_sets():
     files = [file for package in ("assent", "cluster") for file in (ROOT / package).rglob("*.py")]
-    literals = {code for file in files for code in re.findall(r'\bcode="([^"]+)"', file.read_text())}
+    literals = {code for file in files for code in re.findall(r'(?<![\w-])code="([^"]+)"', file.read_text())}
     assert literals - all_codes() == set()
 
 

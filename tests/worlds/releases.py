@@ -41,10 +41,11 @@ class MixedCluster(AnchoredCluster):
         self.start(*running)
 
 
-def _popen(command, **streams):
+def any_popen(command, **streams):
+    """Start an earlier release as usual, and this one warm."""
     return (subprocess.Popen if command[0] in PROGRAMS.values() else Warm)(command, **streams)
 
 
 def mixed(first):
     """Return the class of a cluster that starts with this release, as the `kind` for `channel_cluster`."""
-    return partial(MixedCluster, first=first, popen=_popen)
+    return partial(MixedCluster, first=first, popen=any_popen)
