@@ -108,7 +108,8 @@ def restored_holders(heads: Heads, board: Board, edits: Edits) -> tuple[str, ...
     restored = {peer.name for peer in heads.peers if peer.was_restored}
     if heads.lineage or heads.quarantine is not None:
         restored.add(board.roster.name_of(board.me))
-    holders = {key for _, after in targets_of(board, edits) for key in after.holders}
+    targets = targets_of(board, edits) if edits.wallets else ()
+    holders = {key for _, after in targets for key in after.holders}
     present = board.history.current.nodes.present
     return tuple(node.name for key, node in present.items() if key in holders and node.name in restored)
 

@@ -46,6 +46,7 @@ def test_only_a_computer_that_is_really_off_may_be_a_spare(tmp_path, monkeypatch
         reviewing.time, "sleep", lambda _: peers.update(office=PeerShown("office", 0, False, ""))
     )
     monkeypatch.setattr(voting, "absent_nodes", absent)
+    monkeypatch.setattr(voting, "air_gapped_of", lambda _: ())
     monkeypatch.setattr(NodeVoter, "board", lambda _: None)
     monkeypatch.setattr(voting, "is_needed", lambda *_: False)
     monkeypatch.setattr(voting, "spare_keys", lambda _, names: [name.encode() for name in names])

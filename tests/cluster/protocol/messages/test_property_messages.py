@@ -52,6 +52,7 @@ from cluster.signer.node.owner_commands import Answer, Freeze, MembersAnswered, 
 MAX_CALLS = 500_000
 RARE = {
     Kind.INSTRUCTION,
+    Kind.DEVICE_NOTES,
     *(kind for kind in Kind if kind >= Kind.ORACLE_OFFER),
     Kind.WALLET_RELAY,
     Kind.WALLET_RELAY_REPLY,
