@@ -20,7 +20,7 @@ __all__ = ["leaf_problems"]
 
 def leaf_problems(client: DataDir, progress: Progress) -> Iterator[Problem]:
     """Sync the client's wallets that have a timelocked leaf, and yield each leaf that opens within 30 days."""
-    if not client.config_file.exists():
+    if not (client.config_file.exists() and client.database.exists()):
         return
     with opened(client, "client") as party:
         entries = {} if party.roster is None else wallets_of_client(party).wallets
