@@ -70,7 +70,9 @@ def test_an_older_note_never_displaces_a_newer_one_also_after_a_snapshot():
     for seat in ("coord", PHONE):
         world.snapshot(seat)
         world.restart(seat)
+    before = stored(world, "coord")
     world.spread(older)
+    assert stored(world, "coord") == before  # the peers would soon repair a displaced note
     assert all(world.notes(seat)[HOME].policy.amounts[0] == 20_000 for seat in EVERYBODY)
 
 
