@@ -115,7 +115,8 @@ def change_words(rule: ChangeRule) -> str:
     cancel = f", cancelled by {', '.join(rule.cancel)}" if rule.cancel else ""
     members = "" if rule.or_after_ms is None else f", contested members after {duration(rule.or_after_ms)}"
     payees = f", and one proposal for all nodes may add a payee to {rule.payees}" if rule.payees else ""
-    return f"{', '.join(who) or 'the owner'} after {duration(rule.cooldown_ms)}{cancel}{members}{payees}"
+    amounts = ", and one proposal for all nodes may change amounts" if rule.amounts else ""
+    return f"{', '.join(who) or 'the owner'} after {duration(rule.cooldown_ms)}{cancel}{members}{payees}{amounts}"
 
 
 def rescue_words(rule: RescueRule | None) -> str:

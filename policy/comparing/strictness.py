@@ -192,6 +192,7 @@ def _change(new: Layers, old: Layers) -> bool:
         and mine.contested_delay_ms >= theirs.contested_delay_ms
         and set(mine.cancel) >= set(theirs.cancel)
         and (bool(theirs.payees) or not mine.payees)
+        and (theirs.amounts or not mine.amounts)
     )
 
 

@@ -343,6 +343,7 @@ def _change(profile: Profile) -> list[Sentence]:
         Sentence("Changes", 0, "The owner may tighten it at once."),
         Sentence("Changes", rule.line, text + default),
         *_proposed_payees(rule),
+        *_proposed_amounts(profile),
         *_contested(profile),
     ]
 
@@ -353,6 +354,15 @@ def _proposed_payees(rule: ChangeRule) -> list[Sentence]:
         "The owner must consent too, unless two of those who must agree have."
     )
     return [Sentence("Changes", rule.line, text)] if rule.payees else []
+
+
+def _proposed_amounts(profile: Profile) -> list[Sentence]:
+    text = (
+        "One proposal for all nodes may raise or lower amounts, with the same consents and delay. "
+        "The owner must consent too, unless two of those who must agree have."
+    )
+    is_allowed = profile.change.amounts and (profile.base is None or profile.base.change.amounts)
+    return [Sentence("Changes", profile.change.line, text)] if is_allowed else []
 
 
 def _contested(profile: Profile) -> list[Sentence]:

@@ -168,6 +168,11 @@ _CHANGE = (
         "and the cooldown; the owner must consent too, unless two of those who must agree have; only the `pays_only` "
         "of tiers may use the list, and a base must have this key too",
     ),
+    (
+        "`amounts`",
+        "with `true`, one proposal changes amounts and payment counts without this node's owner, once two of those "
+        "who must agree have, and the cooldown has passed; a base must have this key too",
+    ),
 )
 
 _CONDITIONS = (

@@ -28,6 +28,7 @@ class ChangeRule:
     The owners of the nodes with the roles in `nodes` must approve, and so must `people`. Any of them can cancel
     the change, as can approvers with a role in `cancel` and this node's owner. `or_after_ms` is None unless
     written; see `contested_delay_ms`. `payees` names the list to which one proposal for all nodes may add a payee.
+    With `amounts`, such a proposal may change amounts without this node's owner.
     """
 
     nodes: tuple[str, ...] = ()
@@ -37,6 +38,7 @@ class ChangeRule:
     line: int = 0
     or_after_ms: int | None = None
     payees: str = ""
+    amounts: bool = False
 
     @property
     def contested_delay_ms(self) -> int:
@@ -59,4 +61,5 @@ class ChangeRule:
             self.line,
             base.or_after_ms if self.or_after_ms is None else max(self.or_after_ms, base.contested_delay_ms),
             self.payees if base.payees else "",
+            self.amounts and base.amounts,
         )

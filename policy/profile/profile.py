@@ -375,9 +375,10 @@ def _tier(tier: Tier) -> Plain:
 
 
 def _change(rule: ChangeRule) -> Plain:
-    # Both are omitted if unset, to keep older digests.
+    # These are omitted if unset, to keep older digests.
     extra: tuple[Plain, ...] = () if rule.or_after_ms is None else (rule.or_after_ms,)
     extra += ("payees",) if rule.payees else ()
+    extra += ("amounts",) if rule.amounts else ()
     return (
         tuple(sorted(rule.nodes)),
         rule.people.plain(),

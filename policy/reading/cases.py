@@ -290,7 +290,10 @@ def _payment(to: Node, amount: Node, context: Context) -> CasePayment:
 def _recipient(node: Node, context: Context) -> tuple[bytes, str]:
     """Resolve a test case's recipient to (script, label). This wallet is b"", and a list gives its smallest script."""
     word = need_text(node, "write a list's name, `own`, `stranger` or an address")
-    if _STRANGER.fullmatch(word) and word not in context.lists:
+    listed = context.lists.get(word)
+    # A list without payees stands for a stranger, so that a policy still loads once its last payee is removed.
+    is_stranger = _STRANGER.fullmatch(word) if listed is None else not (listed.scripts or listed.own)
+    if is_stranger:
         return b"\x51\x20" + tagged_hash("assent/policy/stranger", word.encode()), word
     if word == "anyone":
         raise ProfileError(node.line, node.path, "`anyone` is not a specific recipient; write `stranger`")

@@ -27,7 +27,17 @@ from policy.profile.read_values import (
     read_whos,
     union,
 )
-from policy.profile.tree import Fields, Mapping, Node, ProfileError, Scalar, kind_of, need_items, need_text
+from policy.profile.tree import (
+    Fields,
+    Mapping,
+    Node,
+    ProfileError,
+    Scalar,
+    Sequence,
+    kind_of,
+    need_items,
+    need_text,
+)
 from policy.profile.units import DURATION, NODES
 from policy.profile.values import NOBODY, CoinSet, Destinations
 from policy.profile.windows import Velocity, Zone, read_velocity
@@ -230,7 +240,11 @@ def _channels(node: Node | None, base: Profile | None) -> ChannelRule | None:
 
 def _lists(node: Node | None, context: Context, growing: str) -> dict[str, Destinations]:
     lists = dict(context.lists)
-    for name, items in _named(node, "`NAME: [ADDRESS, ...]`", "write at least one address", frozenset(lists)):
+    for name, listed in _named(node, "`NAME: [ADDRESS, ...]`", frozenset(lists)):
+        # A list is empty once its last payee is removed.
+        items = (
+            listed.items if isinstance(listed, Sequence) else need_items(listed, "write a list of addresses")
+        )
         so_far = Context(context.network, context.readers, lists)
         destinations = union(read_destination(item, so_far) for item in items)
         lists[name] = replace(destinations, words=(name,), grows=destinations.grows or name == growing)
@@ -239,8 +253,8 @@ def _lists(node: Node | None, context: Context, growing: str) -> dict[str, Desti
 
 def _coins(node: Node | None, context: Context) -> dict[str, CoinSet]:
     coins, known = dict(context.coins), frozenset(context.coins)
-    hint = "write at least one coin"
-    for name, items in _named(node, "`NAME: [TXID:INDEX, ...]`", hint, known, reserved=False):
+    for name, listed in _named(node, "`NAME: [TXID:INDEX, ...]`", known, reserved=False):
+        items = need_items(listed, "write at least one coin")
         so_far = Context(context.network, context.readers, coins=coins)
         coin_sets = [read_coins(item, so_far) for item in items]
         coins[name] = CoinSet(
@@ -252,8 +266,8 @@ def _coins(node: Node | None, context: Context) -> dict[str, CoinSet]:
 
 
 def _named(
-    node: Node | None, form: str, hint: str, inherited: frozenset[str], *, reserved: bool = True
-) -> list[tuple[str, tuple[Node, ...]]]:
+    node: Node | None, form: str, inherited: frozenset[str], *, reserved: bool = True
+) -> list[tuple[str, Node]]:
     """Parse the `lists:` or `coins:` section into (name, items) pairs. Reject invalid or already inherited names."""
     if node is None:
         return []
@@ -273,7 +287,7 @@ def _named(
                 f"{node.path}.{entry.key}",
                 "is already a list in the base profile; choose another name",
             )
-    return [(entry.key, need_items(entry.node, hint)) for entry in node.entries]
+    return [(entry.key, entry.node) for entry in node.entries]
 
 
 # Limits.
@@ -315,8 +329,9 @@ def _intents(node: Node | None) -> IntentRule | None:
 def _change(node: Node | None) -> ChangeRule:
     if node is None:
         return ChangeRule()
-    fields = Fields(node, ("nodes", "people", "cooldown", "cancel", "or_after", "payees"))
+    fields = Fields(node, ("nodes", "people", "cooldown", "cancel", "or_after", "payees", "amounts"))
     payees = fields.get("payees")
+    amounts = fields.get("amounts")
     nodes, people, cancel = fields.get("nodes"), fields.get("people"), fields.get("cancel")
     cooldown = fields.need(
         "cooldown", "write the delay before a looser policy applies, such as `cooldown: 48h`"
@@ -331,6 +346,7 @@ def _change(node: Node | None) -> ChangeRule:
         ""
         if payees is None
         else need_text(payees, "write the name of one list, such as `payees: suppliers`"),
+        amounts is not None and read_bool(amounts),
     )
 
 

@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-import yaml
-from yaml.events import ScalarEvent
-
-from cluster.io.settings.strict_yaml import parse_settings
-from policy.profile import tree
+from cluster.io.settings.text_spans import with_values
 from policy.profile.profile import Profile, Tier
 from policy.profile.setting import AMOUNT_OUTPUT, AMOUNT_SENT, AMOUNT_TOTAL
 from policy.profile.windows import Velocity
@@ -76,36 +72,6 @@ def _tier_limits(tier: Tier, path: str) -> Iterator[Limit]:
 
 def with_limits(text: str, amounts: Mapping[str, int | None]) -> str:
     """Return a policy's text with new amounts at these paths of editable limits. All other text stays as it is."""
-    paths = list(_scalar_paths(parse_settings(text, "policy")))
-    spans = dict(zip(paths, _scalar_spans(text), strict=True))
-    lines = text.split("\n")
-    for path in sorted(amounts, key=spans.__getitem__, reverse=True):
-        (line, start, end), amount = spans[path], amounts[path]
-        lines[line] = (
-            lines[line][:start] + ("unlimited" if amount is None else sats(amount)) + lines[line][end:]
-        )
-    return "\n".join(lines)
-
-
-def _scalar_paths(node: tree.Node) -> Iterator[str]:
-    """Yield the path of each scalar in the order of the text, and "" for each key."""
-    if isinstance(node, tree.Mapping):
-        for entry in node.entries:
-            yield ""
-            yield from _scalar_paths(entry.node)
-    elif isinstance(node, tree.Sequence):
-        for item in node.items:
-            yield from _scalar_paths(item)
-    else:
-        yield node.path
-
-
-def _scalar_spans(text: str) -> Iterator[tuple[int, int, int]]:
-    """Yield each scalar's line and columns. This uses only parser events, because a phone has no more of PyYAML."""
-    parser = yaml.CSafeLoader(text)
-    try:
-        while (event := parser.get_event()) is not None:
-            if isinstance(event, ScalarEvent) and event.start_mark and event.end_mark:
-                yield event.start_mark.line, event.start_mark.column, event.end_mark.column
-    finally:
-        parser.dispose()
+    return with_values(
+        text, {path: "unlimited" if amount is None else sats(amount) for path, amount in amounts.items()}
+    )

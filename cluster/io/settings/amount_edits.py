@@ -1,0 +1,109 @@
+"""Applies a proposal's changed amounts to a policy's texts, and finds the amounts in which two policies differ."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+
+from cluster.io.settings.files import profile_of_texts
+from cluster.io.settings.policy_parts import Part, parts_of
+from cluster.io.settings.policy_text import Section, read_values
+from cluster.io.settings.text_spans import with_values
+from cluster.protocol.messages.changed_parts import ChangedPart
+from cluster.protocol.requests.amount_changes import check_parts
+from cluster.protocol.requests.part_amounts import UNLIMITED, unit_at
+
+__all__ = ["PartsDiffer", "parts_between", "with_parts"]
+
+_TESTS = re.compile(r"^(?:\r?\n)*(?:#.*\n)*tests:.*\n?(?:(?:\r?\n|#.*\n)*[ -].*\n?)*", re.MULTILINE)
+_NOT_ONLY_AMOUNTS = "the policies differ in more than amounts; use `assent policy set` on each node"
+
+
+class PartsDiffer(ValueError):
+    """A policy lacks the old parts of a proposal. `is_absent` is True if it has no tier of their names."""
+
+    def __init__(self, *, is_absent: bool) -> None:
+        super().__init__(
+            "this policy has none of these tiers" if is_absent else "this policy has other rules there"
+        )
+        self.is_absent = is_absent
+
+
+def with_parts(text: str, base: str, parts: Sequence[ChangedPart]) -> tuple[str, str]:
+    """Return a policy's own text and its base with the new amounts of `parts`, wherever they have the old parts.
+
+    Comments and layout stay. The test cases go, because they were written for the old amounts.
+
+    Raises:
+        PartsDiffer: an old part is in neither text.
+        ValueError: the parts fail `check_parts`, or the result is not a valid policy.
+    """
+    check_parts(parts)
+    own = parts_of(text, base)
+    if not all(any(_is_old(part, change) for part in own) for change in parts):
+        names = {change.tier for change in parts if change.tier} or {""}
+        raise PartsDiffer(is_absent=names.isdisjoint(part.tier for part in own))
+    edits = [(part, _new_values(part, parts)) for part in own]
+    new_base = _edited(base, [edit for edit in edits if edit[0].is_in_base])
+    new_text = _edited(text, [edit for edit in edits if not edit[0].is_in_base])
+    if new_base != base:
+        new_base = _without_tests(new_base)
+    new_text = _without_tests(new_text)
+    profile_of_texts(new_text, new_base)
+    expected = [replace(part, values={**part.values, **values}) for part, values in edits]
+    is_rest_equal = _rest(new_text) == _rest(text) and _rest(new_base) == _rest(base)
+    if parts_of(new_text, new_base) != expected or not is_rest_equal:
+        raise ValueError("cannot change the amounts because of the policy's layout; edit the file by hand")
+    return new_text, new_base
+
+
+def parts_between(old_text: str, old_base: str, new_text: str, new_base: str) -> tuple[ChangedPart, ...]:
+    """Return the parts that turn the old policy into the new one. Raise ValueError if more than amounts differs."""
+    digest = profile_of_texts(new_text, new_base).digest
+    if profile_of_texts(old_text, old_base).digest == digest:
+        return ()
+    new = {(part.tier, part.is_in_base): part.values for part in parts_of(new_text, new_base)}
+    changes = list[ChangedPart]()
+    for part in parts_of(old_text, old_base):
+        values = new.get((part.tier, part.is_in_base), {})
+        change = part.changed({path: value for path, value in values.items() if unit_at(part.tier, path)})
+        if any(row.new for row in change.rows) and change not in changes:
+            changes.append(change)
+    if not changes or profile_of_texts(*with_parts(old_text, old_base, changes)).digest != digest:
+        raise ValueError(_NOT_ONLY_AMOUNTS)
+    return tuple(changes)
+
+
+def _is_old(part: Part, change: ChangedPart) -> bool:
+    return part.tier == change.tier and part.values == {row.path: row.old for row in change.rows}
+
+
+def _new_values(part: Part, changes: Sequence[ChangedPart]) -> dict[str, str]:
+    return {
+        row.path: row.new for change in changes if _is_old(part, change) for row in change.rows if row.new
+    }
+
+
+def _edited(text: str, edits: Sequence[tuple[Part, dict[str, str]]]) -> str:
+    spelled = {
+        f"{part.path}.{path}": _spelled(part.tier, path, value)
+        for part, values in edits
+        for path, value in values.items()
+    }
+    return with_values(text, spelled) if spelled else text
+
+
+def _spelled(tier: str, path: str, value: str) -> str:
+    unit = unit_at(tier, path)
+    assert unit is not None  # checked by check_parts
+    return value if value == UNLIMITED else unit.show(int(value))
+
+
+def _without_tests(text: str) -> str:
+    return _TESTS.sub("", text, count=1)
+
+
+def _rest(text: str) -> Section:
+    values = read_values(text) if text else {}
+    return {key: value for key, value in values.items() if key not in {"tiers", "limits", "tests"}}

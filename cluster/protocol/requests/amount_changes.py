@@ -1,0 +1,87 @@
+"""Checks the parts of a policy that a proposal changes, and lists their differences for every screen."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+import msgspec
+
+from cluster.protocol.messages.changed_parts import MAX_PARTS, MAX_ROWS, ChangedPart, ChangedParts
+from cluster.protocol.requests.part_amounts import UNLIMITED, PartAmount, WalletShape, amounts_in
+from policy.profile.units import COUNT
+
+__all__ = ["AmountChange", "WalletShape", "amount_changes", "check_parts", "value_of"]
+
+
+@dataclass(frozen=True, slots=True)
+class AmountChange:
+    """One amount before and after a proposal. `is_raised` compares the numbers: a higher minimum is raised too."""
+
+    name: str
+    label: str
+    old: str
+    new: str
+    is_raised: bool
+
+
+def check_parts(parts: Sequence[ChangedPart]) -> None:
+    """Raise ValueError unless each part is well formed, and changes amounts or payment counts and nothing else."""
+    amount_changes(parts)
+
+
+def amount_changes(parts: Sequence[ChangedPart], shape: WalletShape | None = None) -> list[AmountChange]:
+    """Return every difference in `parts`. Raise ValueError as `check_parts` does.
+
+    With `shape`, a limit over time is given as what each node signs. Without it, the label says that it is for all.
+    """
+    _check_form(parts)
+    return [change for part in parts for change in _changes(part, shape)]
+
+
+def value_of(amount: PartAmount, text: str) -> int | None:
+    """Return the number in a row of `amount`, or None for no limit. Raise ValueError if no policy can hold it."""
+    if text == UNLIMITED and amount.may_be_unlimited:
+        return None
+    if not text.isdigit() or text.startswith("0"):
+        raise ValueError(f"{amount.name} must be {amount.unit.name} above zero")
+    value = int(text)
+    try:
+        return amount.unit.parse(value if amount.unit is COUNT else amount.unit.show(value))
+    except ValueError as error:
+        raise ValueError(f"{amount.name}: {error}") from None
+
+
+def _check_form(parts: Sequence[ChangedPart]) -> None:
+    if not parts:
+        raise ValueError("no amount changes")
+    if len(parts) > MAX_PARTS or sum(len(part.rows) for part in parts) > MAX_ROWS:
+        raise ValueError(
+            f"one proposal holds at most {MAX_PARTS} tiers with {MAX_ROWS} values; change fewer at once"
+        )
+    try:
+        msgspec.convert(msgspec.to_builtins(parts), ChangedParts)
+    except msgspec.ValidationError:
+        raise ValueError("a tier has a name or a value that no proposal can hold") from None
+    if len({part.tier for part in parts}) < len(parts):
+        raise ValueError("one proposal cannot change two tiers of the same name, or two `limits`")
+
+
+def _changes(part: ChangedPart, shape: WalletShape | None) -> Iterator[AmountChange]:
+    values = {row.path: row.old for row in part.rows}
+    where = f"the tier {part.tier}" if part.tier else "`limits`"
+    if [row.path for row in part.rows] != sorted(values):
+        raise ValueError(f"the values of {where} are not in order")
+    changed = [row for row in part.rows if row.new]
+    if not changed or any(row.new == row.old for row in changed):
+        raise ValueError(f"an amount of {where} does not change")
+    amounts = {amount.path: amount for amount in amounts_in(part.tier, values, shape)}
+    whole = {amount.path: amount for amount in amounts_in(part.tier, values, None)}
+    for row in changed:
+        if (amount := amounts.get(row.path)) is None:
+            raise ValueError(f"{row.path} of {where} is not an amount")
+        old, new = value_of(amount, row.old), value_of(amount, row.new)
+        if amount.figure(old) == amount.figure(new):  # rounding to a node's part would hide the difference
+            amount = whole[row.path]
+        is_raised = old is not None and (new is None or new > old)
+        yield AmountChange(amount.name, amount.label, amount.show(old), amount.show(new), is_raised)
