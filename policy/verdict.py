@@ -37,6 +37,10 @@ class Reason(Struct, frozen=True):
     outcome: Outcome
     awaits_catch_up: bool = False
     """True if the time of a wait is over, but the node may have missed a cancellation."""
+    tier: str = ""
+    """The name of the tier that the reason is about, if any."""
+    follows_rejection: bool = False
+    """True if an approver is asked only because they have recently rejected a payment to these payees."""
 
 
 class Tally(Struct, frozen=True):

@@ -16,7 +16,6 @@ from policy.explaining.prose_words import CONDITION_WORDS, listed, people_words
 from policy.judging import tags
 from policy.judging.condition import CHAIN
 from policy.judging.conditions import CONDITIONS
-from policy.judging.deciding import AFTER_A_REJECTION
 from policy.judging.facts import Facts
 from policy.judging.rules import dust_limit
 from policy.judging.when_people import approvers, missing
@@ -212,7 +211,7 @@ def _deny(look: Look) -> str:
 
 def _people(look: Look) -> str:
     tier = look.tier
-    if AFTER_A_REJECTION in look.reason.text:
+    if look.reason.follows_rejection:
         return "that approver's approval, or the end of the 7 days for which a rejection covers its payees"
     if tier is None or tier.then.ask is None:
         return "approval by the required approvers"

@@ -29,17 +29,8 @@ class Look:
 
     @property
     def tier(self) -> Tier | None:
-        """The policy tier that produced this verdict reason, found by the reason's line number, or None."""
-        line = self.reason.line
-        for tier in self.profile.tiers:
-            clauses = (*tier.clauses, *tier.limits, *tier.unless)
-            if line and (tier.line == line or any(clause.line == line for clause in clauses)):
-                return (
-                    tier
-                    if _named(tier, self.reason)
-                    else next((other for other in self.profile.tiers if _named(other, self.reason)), tier)
-                )
-        return None
+        """The policy tier that produced this verdict reason, or None."""
+        return next((tier for tier in self.profile.tiers if _is_about(self.reason, tier)), None)
 
     @property
     def clause(self) -> Clause | None:
@@ -66,7 +57,7 @@ def layer_of(reason: Reason, profile: Profile) -> Profile | None:
     candidates = []
     layer: Profile | None = profile
     while layer is not None:
-        if any(_named(tier, reason) for tier in layer.tiers) or (
+        if any(_is_about(reason, tier) for tier in layer.tiers) or (
             reason.line and reason.line in _lines(layer)
         ):
             candidates.append(layer)
@@ -85,5 +76,7 @@ def _lines(layer: Profile) -> set[int]:
     }
 
 
-def _named(tier: Tier, reason: Reason) -> bool:
-    return f"tier `{tier.name}`" in reason.text
+def _is_about(reason: Reason, tier: Tier) -> bool:
+    """A file and its parent can both have a tier of that name, so the line must be the tier's too."""
+    lines = {tier.line, *(clause.line for clause in (*tier.clauses, *tier.limits, *tier.unless))}
+    return tier.name == reason.tier and reason.line in lines

@@ -97,12 +97,11 @@ def _decide_allowed(tier: Tier, facts: Facts, demands: Conditions, covered: Cove
     )
 
 
-AFTER_A_REJECTION = "because of a rejection in the last 7 days"
-
-
 def _refuser_reason(tier: Tier, name: str) -> Reason:
-    text = f"tier `{tier.name}` needs the approval of {shown(name)}, {AFTER_A_REJECTION}"
-    return Reason(tags.ASK_PEOPLE, tier.line, text, Outcome.ASK)
+    text = (
+        f"tier `{tier.name}` needs the approval of {shown(name)}, because of a rejection in the last 7 days"
+    )
+    return Reason(tags.ASK_PEOPLE, tier.line, text, Outcome.ASK, follows_rejection=True)
 
 
 _CLOCK_UNTRUSTED = "the age of an approval is unknown until the clock is confirmed"

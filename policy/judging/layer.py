@@ -170,7 +170,7 @@ def why_not(tier: Tier, profile: Profile, facts: Facts) -> list[Reason]:
         return missed
     exceptions = " and ".join(said_of(clause, profile, facts).text for clause in tier.unless)
     text = f"tier `{tier.name}` does not match: {exceptions}"
-    return [Reason(tags.UNLESS, tier.unless[0].line, text, Outcome.REFUSE)]
+    return [Reason(tags.UNLESS, tier.unless[0].line, text, Outcome.REFUSE, tier=tier.name)]
 
 
 def _misses(
@@ -182,6 +182,7 @@ def _misses(
             clause.line,
             f"tier `{tier.name}` {what}: {result.text}",
             Outcome.REFUSE,
+            tier=tier.name,
         )
         for clause in clauses
         if (result := said_of(clause, profile, facts)).holds is not True
@@ -195,6 +196,7 @@ def apply_tier(tier: Tier, profile: Profile, facts: Facts) -> Decided:
         decided = with_role_wait(decide(tier, profile, facts), tier, facts)
     except Exception as error:
         decided = Decided((error_reason(tags.TIER, error, tier.line),))
+    decided = replace(decided, reasons=tuple(replace(reason, tier=tier.name) for reason in decided.reasons))
     return (
         decided
         if not broken

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import islice
 
+from msgspec.structs import replace
+
 from policy.judging.facts import Facts
 from policy.judging.layer import matching_tiers, why_not
 from policy.judging.rescuing import is_rescue
@@ -39,4 +41,4 @@ def _reasons(profile: Profile, facts: Facts, outcome: Outcome) -> Iterator[Reaso
 def _reason(misses: list[Reason], base: str, outcome: Outcome) -> Reason:
     # Waiting for the budget does not help while another condition fails.
     miss = next((miss for miss in misses if miss.tag != "policy-tier-velocity"), misses[0])
-    return Reason(miss.tag, miss.line, f"{base}: {miss.text}" if base else miss.text, outcome)
+    return replace(miss, text=f"{base}: {miss.text}" if base else miss.text, outcome=outcome)

@@ -30,7 +30,7 @@ class _Parts(Struct, frozen=True):
     """One file's result: what is `certain`, the rules that the chain would decide, and the notices they might send."""
 
     certain: Layer
-    open_rules: tuple[tuple[int, str], ...] = ()
+    open_rules: tuple[tuple[int, str, str], ...] = ()
     possible_notices: tuple[str, ...] = ()
 
 
@@ -51,9 +51,9 @@ def with_uncertain_chain(
         return replace(certain, reasons=tuple(r for r in certain.reasons if r.tag != unknown.tag))
     limits = tuple(reason for reason in certain.reasons if reason.tag == unknown.tag)
     rules = [
-        (line, text if index == 0 else f"{files[index][0].name}: {text}")
+        (line, text if index == 0 else f"{files[index][0].name}: {text}", tier)
         for index, part in enumerate(parts)
-        for line, text in part.open_rules
+        for line, text, tier in part.open_rules
     ]
     if limits or usual.outcome is Outcome.REFUSE or (rules and unknown.is_pending):
         reasons = (*limits, *_reasons(rules, unknown, Outcome.WAIT))
@@ -70,10 +70,14 @@ def with_uncertain_chain(
     return replace(told, reasons=(*deciding, *added, *usual.reasons[len(deciding) :]))
 
 
-def _reasons(rules: list[tuple[int, str]], unknown: ChainUnknown, outcome: Outcome) -> tuple[Reason, ...]:
+def _reasons(
+    rules: list[tuple[int, str, str]], unknown: ChainUnknown, outcome: Outcome
+) -> tuple[Reason, ...]:
     return tuple(
-        Reason(unknown.tag, line, f"{rule} needs a fresh view of the chain: {unknown.text}", outcome)
-        for line, rule in rules
+        Reason(
+            unknown.tag, line, f"{rule} needs a fresh view of the chain: {unknown.text}", outcome, tier=tier
+        )
+        for line, rule, tier in rules
     )
 
 
@@ -136,7 +140,7 @@ def _denies(profile: Profile, facts: Facts) -> _Parts:
         _notices([rule for rule, _ in certain], profile, "matched"),
         any(rule.freeze and hit.surely for rule, hit in certain),
     )
-    open_rules = tuple((rule.line, f"rule `{rule.name}`") for rule in doubtful)
+    open_rules = tuple((rule.line, f"rule `{rule.name}`", "") for rule in doubtful)
     return _Parts(layer, open_rules, _notices(doubtful, profile, "may have matched"))
 
 
@@ -164,8 +168,8 @@ def _tiers(profile: Profile, facts: Facts) -> _Parts:
     return _Parts(Layer(reasons), named, _notices(tiers, profile, "may have matched"))
 
 
-def _named(tiers: list[Tier]) -> tuple[tuple[int, str], ...]:
-    return tuple((tier.line, f"tier `{tier.name}`") for tier in tiers)
+def _named(tiers: list[Tier]) -> tuple[tuple[int, str, str], ...]:
+    return tuple((tier.line, f"tier `{tier.name}`", tier.name) for tier in tiers)
 
 
 def _without_open_limits(tier: Tier, profile: Profile, facts: Facts) -> Tier:

@@ -103,7 +103,7 @@ def advice_for(profile: Profile, result: CaseResult) -> str:
     """Return what a failing case may lack, unless its reasons say so already, or ""."""
     if result.passes or result.case.chain is not None:
         return ""
-    is_said = any(_NO_CHAIN_GIVEN in reason.text for reason in reasons_for(result))
+    is_said = any(reason.tag == CHAIN_QUORUM for reason in reasons_for(result))
     return _NO_CHAIN_GIVEN if not is_said and (profile.oracles is not None or profile.reads_balance) else ""
 
 
