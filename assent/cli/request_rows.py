@@ -5,7 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from assent._client.signing.awaited_words import awaited_line, carry_advice, lacking_view, still_text
+from assent._client.signing.awaited_words import (
+    awaited_line,
+    carry_advice,
+    lacking_view,
+    still_condition,
+    still_text,
+)
 from assent.cli.output import foreign
 from assent.events import Level
 from cluster.admin.dates import local_date
@@ -160,7 +166,8 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
             for title, names in {"approved by": nodes, **groups}.items()
             if names
         ]
-        return [*rows, f"  {awaited_line(still_text(still) or 'nothing; the nodes are signing')}"]
+        awaited = still_text(still) or "nothing; the nodes are signing"
+        return [*rows, f"  {awaited_line(awaited, still_condition(still))}"]
     groups |= {
         "waiting for a delay": approvals.delayed,
         "no approval yet from": approvals.missing,

@@ -221,6 +221,10 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "refund_height": "The height from which the coins can be refunded.",
         "preimage": "The receipt, once the invoice is paid.",
     },
+    "PaymentCondition": {
+        "": "`held`: it may be paid already. `not_kept`: the state store lacks it. `only_delay`: nobody must act. "
+        "`no_quorum`: a needed node has refused. `ruled_out`: a confirmed transaction has spent its coins."
+    },
     "InvoiceStage": {"": "The stage of the payment of a Lightning invoice."},
     "NodeVerdict": {
         "": "The answer of a node, or of a person, to a signing request.",
@@ -228,6 +232,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "reach": "Whether the coordinator can reach the node, such as `online`.",
         "approver": "True if this is a person's answer, and `node` is their name.",
         "waits_for": "What must still happen for this node to sign, for people; absent if others can do without it.",
+        "wait_kinds": "The kind of each sentence in `waits_for`, such as `approve`, `owner` or `delay`.",
     },
     "Origin": {"": "Where a payment was started. `chain` is a spend that was found in a block."},
     "Outcome": {
@@ -274,6 +279,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "retried_by": "The id of the later payment that retries this one, and may have paid its payees.",
         "perhaps_paid": "True if it has failed, but the bill may be paid elsewhere. Ask the payee first.",
         "equal_elsewhere": "While it is open, the txid of another client's transaction that pays the same.",
+        "condition": "What `status` leaves open, or null.",
     },
     "PaymentKind": {"": "What a payment is for. Those of this API are `pay` or `invoice`."},
     "PaymentList": {

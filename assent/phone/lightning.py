@@ -43,7 +43,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import SHOWN_ADDRESS, TAIL_REVISION
+from cluster.protocol.messages.tails import CHANNEL_PERHAPS_PAID, SHOWN_ADDRESS, TAIL_REVISION, marked
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.requests import invoice_payloads as payloads
@@ -255,6 +255,7 @@ class DeviceLightning:
             request_id=info.request_id,
             number=info.number if is_own(info, self.device) else None,
         )
+        shown = marked(shown, CHANNEL_PERHAPS_PAID, is_set=info.perhaps_paid)
         if info.source and not info.source.startswith("offer:"):
             return SHOWN_ADDRESS.put(shown, info.source, [TAIL_REVISION])
         return shown

@@ -33,6 +33,7 @@ from cluster.protocol.records.payments import Origin, PaymentRecord, Role
 from cluster.protocol.records.table import read
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.leaf_tails import with_warnings
+from cluster.protocol.requests.payment_tails import with_condition
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
 from taproot import OutPoint
@@ -181,7 +182,8 @@ def _shown(info: PaymentInfo, device: str) -> PaymentShown:
         visible = replace(visible, outputs=tuple(replace(output, address=None) for output in info.outputs))
     if info.invoice is not None:
         visible = replace(visible, invoice=replace(info.invoice, stage=info.invoice.stage.replace("_", "-")))
-    return convert(visible, PaymentShown, from_attributes=True)
+    shown = convert(visible, PaymentShown, from_attributes=True)
+    return with_condition(shown, info.condition, perhaps_paid=info.perhaps_paid)
 
 
 def _with_signers(wallet: SyncedWallet, info: PaymentInfo) -> PaymentInfo:

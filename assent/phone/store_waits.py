@@ -12,8 +12,10 @@ from cluster.protocol.messages.tails import BOOKS_PAGED, BOOKS_UNCONFIRMED, mark
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
 from cluster.protocol.requests.channel_payloads import GetAbilities, GetChannelFunds, GetChannels
+from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, OwnInvoiceShown
 from cluster.protocol.requests.list_payloads import ListWish
+from cluster.protocol.requests.payment_tails import is_perhaps_paid, with_condition
 from cluster.protocol.requests.phone_requests import Result, Wish
 
 __all__ = ["held_answer"]
@@ -98,7 +100,9 @@ def _needs_fresh_answer(result: Result) -> bool:
 
 def _unconfirmed(payment: payloads.PaymentShown) -> payloads.PaymentShown:
     if payment.status in NOT_PAID:
-        return replace(payment, status="cancelling", final=False, explanation=_STOP_UNCONFIRMED)
+        stopping = replace(payment, status="cancelling", final=False, explanation=_STOP_UNCONFIRMED)
+        return with_condition(stopping, None, perhaps_paid=is_perhaps_paid(payment))
     if payment.status in ("queued", "awaiting_approval"):
-        return replace(payment, explanation=_UNCONFIRMED)
+        unkept = replace(payment, explanation=_UNCONFIRMED)
+        return with_condition(unkept, PaymentCondition.NOT_KEPT, perhaps_paid=False)
     return payment

@@ -259,7 +259,9 @@ def test_chosen_coins_withdraw_the_unsigned_payment_that_reserves_them(pocket):
     assert shown(pocket, unsigned)["status"] == "withdrawn"
 
 
-def test_a_cancelled_payment_cannot_be_mined_once_a_conflict_is_confirmed(pocket):
+def test_a_cancelled_payment_cannot_be_mined_once_a_conflict_is_confirmed(pocket, monkeypatch):
+    monkeypatch.setattr("assent._client.payments.results.RULED_OUT", "in other words")
+
     def listed():
         assert run(["payments", unsigned["id"], "--datadir", "client"]) == 0
         return pocket.capsys.readouterr().out
@@ -271,6 +273,7 @@ def test_a_cancelled_payment_cannot_be_mined_once_a_conflict_is_confirmed(pocket
     assert "cancelled, not sent (can still be mined)" in listed()
     pocket.node.confirm()
     assert "cancelled, not sent (not final yet)" in listed()
+    assert shown(pocket, unsigned)["condition"] == "ruled_out"
     assert shown(pocket, unsigned)["status"] == "withdrawn"
 
 

@@ -9,7 +9,6 @@ import pytest
 from handset.browser import TERMINAL_TEXT
 from handset.standin import PAGE
 
-from assent._client.payments.wording import RULED_OUT
 from policy.judging.tags import CHAIN_TAGS
 
 MODULES = [path for root in (PAGE, PAGE.parent / "shell" / "page") for path in root.rglob("*.mjs")]
@@ -62,10 +61,6 @@ def test_each_key_that_is_used_exists_and_each_that_exists_is_used(texts):
         re.escape(key) + r"(\.[a-z]+)?" for key in re.findall(r'"([a-z-]+\.[a-z0-9.-]+)"', code)
     ]  # or a variant
     assert [key for key in texts if not re.fullmatch("|".join(built), key)] == []
-
-
-def test_the_page_knows_the_words_for_a_payment_that_can_no_longer_be_mined():
-    assert f"/{RULED_OUT}$/" in CODE[PAGE / "views" / "payment.mjs"]
 
 
 def test_no_module_has_a_sentence_of_its_own():

@@ -18,6 +18,8 @@ from cluster.admin.pending import InvoiceOrdered
 from cluster.errors import Refused
 from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.protocol.records.payments import StopReason
+from cluster.protocol.requests.conditions import PaymentCondition
+from cluster.protocol.requests.payment_tails import with_condition
 from cluster.protocol.requests.wallet_payloads import OutputShown, Status, VerdictShown
 from policy.profile.wording import sats
 
@@ -136,6 +138,14 @@ def test_channels_appear_only_with_a_channel_wallet_and_a_peers_text_stays_text(
     at.opens("home")
     phone.reads("coins are at risk")
     phone.reads("may be out of date")
+
+
+@pytest.mark.parametrize("condition", [None, PaymentCondition.RULED_OUT])
+def test_only_the_condition_ends_the_warning_that_a_stopped_payment_can_confirm(at, condition):
+    payment, heading = STATES["rejected"]
+    text = "in other words" if condition else "the backend said: a confirmed transaction has spent its coins"
+    opens(at, with_condition(replace(payment, explanation=text), condition, perhaps_paid=False), heading)
+    assert ("can still be confirmed" in at.phone.text) == (condition is None)
 
 
 def test_a_request_is_called_a_funding_on_its_nodes_word_or_as_the_first_devices_claim(

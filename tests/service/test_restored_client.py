@@ -354,7 +354,8 @@ def test_an_old_copy_warns_that_an_address_may_be_taken(restored):
     assert restored("receive")["synced"]
 
 
-def test_a_held_payment_is_shown_as_held(restored):
+def test_a_held_payment_is_shown_as_held(restored, monkeypatch):
+    monkeypatch.setattr("assent._client.payments.results.IN_DOUBT", "reworded: run assent service resume")
     listed = text_of(restored, "payments")
     assert "held (may be paid)" in listed
     assert "assent service resume" in listed

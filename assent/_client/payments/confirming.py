@@ -18,6 +18,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party
 from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.requests.conditions import PaymentCondition
 
 __all__ = ["await_payment", "confirm_error", "confirmed_payments", "unconfirmed"]
 
@@ -31,7 +32,7 @@ def unconfirmed(info: PaymentInfo) -> PaymentInfo:
     """Return a stopped payment as `cancelling`, since another writer may still pay it."""
     if info.status not in _UNPAID:
         return info
-    return replace(info, status=Status.CANCELLING, final=False, explanation=_UNCONFIRMED)
+    return replace(info, status=Status.CANCELLING, final=False, explanation=_UNCONFIRMED, condition=None)
 
 
 def confirm_error(party: Party, error: ClusterError, *, has_instructed: bool, is_prompt: bool) -> None:
@@ -130,6 +131,6 @@ def _is_unkept(info: PaymentInfo, unkept: Unkept) -> bool:
 
 def _as_kept(info: PaymentInfo, unkept: Unkept) -> PaymentInfo:
     if info.status in _UNSIGNED and _is_unkept(info, unkept):
-        return replace(info, explanation=NOT_KEPT)
+        return replace(info, explanation=NOT_KEPT, condition=PaymentCondition.NOT_KEPT)
     is_revoked = unkept.has_revoked and info.origin is Origin.TOKEN
     return unconfirmed(info) if is_revoked or unkept.stopped & {info.id, info.batch} else info

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from assent._client.payment_state.by_channel import ByChannel
+from assent._client.payment_state.by_channel import UNDECIDED, ByChannel
 from assent._client.payment_state.duplicates import equal_elsewhere, reported_stop
 from assent._client.payment_state.invoices import channel_stage, preimage_of
 from assent._client.payment_state.labels import payment_label
@@ -31,11 +31,12 @@ from assent._client.payments.wording import (
     node_text,
     shown_txid,
 )
-from assent._client.signing.verdicts import NodeVerdict, awaited_text
+from assent._client.signing.verdicts import NodeVerdict, awaited_condition, awaited_text
 from assent._client.state import SyncedWallet
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.messages.tails import FRONT_END
 from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason, StopRecord
+from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.subject import request_number
 from taproot import script_to_address
 
@@ -124,6 +125,9 @@ class PaymentInfo(Struct, frozen=True):
         perhaps_paid: the nodes refused it because its invoice may have been paid elsewhere, as by another client.
             Or an equal transaction from elsewhere was mined in its place.
         equal_elsewhere: for an open payment with a key, the txid of an equal one that this client did not start.
+        condition: what `status` leaves open. It is `held` if this client may have paid it already, `not_kept` until
+            the state store has it, and `ruled_out` if only a reorganisation lets the stopped payment be mined.
+            An open request may have `only_delay` left, or `no_quorum`.
     """
 
     id: str
@@ -157,6 +161,7 @@ class PaymentInfo(Struct, frozen=True):
     source: str | None = None
     perhaps_paid: bool = False
     equal_elsewhere: str | None = None
+    condition: PaymentCondition | None = None
 
 
 class PaymentResult(Struct, frozen=True):
@@ -209,13 +214,15 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     request = None if unsigned is None else unsigned.request
     rival = None if stop is None else state.equal_rival(payment)
     retry = None if payment.stop is None or payment.members else _retry(ledger, payment)
+    condition, explanation = _explained(state, payment, status, stop)
     return PaymentInfo(
         id=record.id.hex(),
         key=record.key or None,
         kind=record.kind,
         status=status,
         reason=StopReason.REFUNDED if stage is InvoiceStage.REFUNDED else reason,
-        explanation=_with_doubt(payment, _explanation(state, payment, status, stop)),
+        explanation=_with_doubt(payment, explanation),
+        condition=condition,
         perhaps_paid=is_perhaps_paid(payment) or rival is not None,
         equal_elsewhere=_equal_txid(ledger, payment) if record.key and status in HOLDING else None,
         final=state.is_final(payment),
@@ -243,13 +250,15 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     )
 
 
-def _explanation(state: PaymentState, payment: Payment, status: Status, stop: StopRecord | None) -> str:
+def _explained(
+    state: PaymentState, payment: Payment, status: Status, stop: StopRecord | None
+) -> tuple[PaymentCondition | None, str]:
     if state.is_in_doubt(payment):
-        return IN_DOUBT
+        return PaymentCondition.HELD, IN_DOUBT
     if stop is not None and (rival := state.equal_rival(payment)) is not None:
-        return explain_equal_rival(rival)
+        return None, explain_equal_rival(rival)
     if status is Status.CANCELLING:
-        return "it can still be mined instead of its cancellation"
+        return None, "it can still be mined instead of its cancellation"
     carrier = state.carrier(payment)
     if stop is not None:
         usual = explain_stop(stop)
@@ -257,13 +266,13 @@ def _explanation(state: PaymentState, payment: Payment, status: Status, stop: St
         usual = explain_stage(payment, state.stage(payment)) or explain_queued(carrier)
     if status in (Status.WITHDRAWN, Status.FAILED) and _is_ruled_out(state, payment):
         says_no_more = stop is not None and stop.reason is StopReason.CONFLICT and not stop.detail
-        return RULED_OUT if says_no_more else f"{usual}; {RULED_OUT}"
+        return PaymentCondition.RULED_OUT, RULED_OUT if says_no_more else f"{usual}; {RULED_OUT}"
     if state.needs_intent(payment):
-        return NEEDS_INTENT
+        return None, NEEDS_INTENT
     unsigned = state.to_request(carrier)
     if unsigned is not None and unsigned.request is not None:
-        return awaited_text(unsigned.verdicts) or usual
-    return usual
+        return awaited_condition(unsigned.verdicts), awaited_text(unsigned.verdicts) or usual
+    return None, usual
 
 
 def _equal_txid(ledger: Ledger, payment: Payment) -> str | None:
@@ -282,6 +291,11 @@ def _is_ruled_out(state: PaymentState, payment: Payment) -> bool:
     return bool(rivals) and all(rivals) and not state.is_final(payment)
 
 
+def _channel_condition(channel: ByChannel, stop: StopRecord | None) -> PaymentCondition | None:
+    is_waiting = stop is None and channel.progress == UNDECIDED and not channel.trouble
+    return awaited_condition(channel.verdicts) if is_waiting and not channel.preimage else None
+
+
 def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel: ByChannel) -> PaymentInfo:
     record, order, request_id = payment.record, channel.order, channel.open_request_id
     stop, payee = None if channel.preimage else payment.stop, node_text(record.outputs[0].script)
@@ -295,6 +309,7 @@ def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel
         explanation=IN_DOUBT
         if state.is_in_doubt(payment)
         else _with_doubt(payment, explain_channel(channel, stop)),
+        condition=PaymentCondition.HELD if state.is_in_doubt(payment) else _channel_condition(channel, stop),
         perhaps_paid=is_perhaps_paid(payment),
         final=state.is_final(payment),
         confirmations=0,

@@ -74,7 +74,6 @@ NEEDS_INTENT = (
 PERHAPS_PAID = "the invoice was perhaps paid elsewhere, so ask the payee before you pay this bill in any way"
 
 RULED_OUT = "a confirmed transaction has spent its coins"
-"""Ends the explanation of a stopped payment that is not final yet. Terminals and the phone's page look for it."""
 
 _PROGRESS = {UNDECIDED: "it waits for an approval or a delay", SENDING: "its HTLCs are on their way"}
 

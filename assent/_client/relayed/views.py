@@ -11,6 +11,7 @@ from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.errors import PeerError, one_line
 from cluster.io.walletdb.states import OnChain
+from cluster.protocol.requests.payment_tails import condition_of, is_perhaps_paid
 from cluster.protocol.requests.wallet_payloads import PaymentShown, Standing, VerdictShown
 
 __all__ = ["info_of", "result_of"]
@@ -28,7 +29,8 @@ def info_of(shown: PaymentShown) -> PaymentInfo:
         attempts=tuple(replace(attempt, leaf=one_line(attempt.leaf)) for attempt in shown.attempts),
         approvals=_escaped(shown.approvals),
     )
-    return _converted(escaped, PaymentInfo)
+    info = _converted(escaped, PaymentInfo)
+    return replace(info, condition=condition_of(shown), perhaps_paid=is_perhaps_paid(shown))
 
 
 def result_of(wallet: str, standing: Standing, outcome: Outcome) -> PaymentResult:

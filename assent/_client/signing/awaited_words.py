@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from cluster.admin.dates import local_date
-from cluster.protocol.requests.still_needed import NO_QUORUM, StillNeeded
+from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
+from cluster.protocol.requests.still_needed import StillNeeded
 from policy.judging.tags import CHAIN_FRESH
 
-__all__ = ["lacking_view", "carry_advice", "delay_text", "is_only_delay", "awaited_line", "still_text"]
-
-
-_DELAY_ENDS = "the policy's delay ends at"
+__all__ = ["lacking_view", "carry_advice", "delay_text", "awaited_line", "still_condition", "still_text"]
 
 
 def lacking_view(codes: Collection[str]) -> str:
@@ -26,19 +24,19 @@ def carry_advice(request_id: str) -> str:
 
 def delay_text(ends_ms: int) -> str:
     """Return the sentence that says when a policy's delay ends."""
-    return f"{_DELAY_ENDS} {local_date(ends_ms)}"
+    return f"the policy's delay ends at {local_date(ends_ms)}"
 
 
-def is_only_delay(awaited: str) -> bool:
-    """Return True if a text from `still_text` or `awaited_text` names nobody who must act. A delay comes last."""
-    return awaited.startswith(_DELAY_ENDS)
-
-
-def awaited_line(awaited: str, lead: str = "still needed") -> str:
-    """Introduce what a request waits for, with `lead` if somebody must act. Stored and relayed, it is only text."""
-    if awaited.startswith(NO_QUORUM):
+def awaited_line(awaited: str, condition: PaymentCondition | None, lead: str = "still needed") -> str:
+    """Introduce what a request waits for, with `lead` if somebody must act."""
+    if condition is PaymentCondition.NO_QUORUM:
         return awaited
-    return f"{'only time is still needed' if is_only_delay(awaited) else lead}: {awaited}"
+    return f"{'only time is still needed' if condition is PaymentCondition.ONLY_DELAY else lead}: {awaited}"
+
+
+def still_condition(still: StillNeeded) -> PaymentCondition | None:
+    """Return whether a request lacks a quorum, or only time."""
+    return condition_of_waits([act.kind for act in still.acts] + [DELAY] * bool(still.delay_ends_ms))
 
 
 def still_text(still: StillNeeded) -> str:

@@ -14,6 +14,7 @@ from assent.events import Event, Level
 from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import format_skew
+from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.subject import request_number
@@ -213,11 +214,14 @@ class ActsAwaited(Event, frozen=True):
     acts: str
     expires_at_ms: int
     command: str = ""
+    condition: PaymentCondition | None = None
 
     def describe(self) -> str:
         """Return who must still act, by when, and how."""
         how = f" (approvers {self.command} on their own devices)" if self.command else ""
-        return awaited_line(self.acts, f"still needed by {local_date(self.expires_at_ms)}") + how
+        return (
+            awaited_line(self.acts, self.condition, f"still needed by {local_date(self.expires_at_ms)}") + how
+        )
 
 
 class ApprovalsMissing(Event, frozen=True):

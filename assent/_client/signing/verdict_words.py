@@ -10,6 +10,7 @@ from cluster.devices.client_views import NodeView
 from cluster.process.clock import system_clock
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.conditions import DELAY
 from cluster.protocol.requests.report_codes import (
     CATCHING_UP,
     delay_end_in,
@@ -64,20 +65,24 @@ def wait_left(codes: Collection[str]) -> str:
     return f"signs without the nodes that its policy names in {remaining(wait.left_ms)}, unless one of them rejects it"
 
 
-def waits_for(still: StillNeeded | None, name: str, node: NodeView, request_id: bytes) -> tuple[str, ...]:
-    """Return a sentence for each thing that must still happen before this node signs."""
+def waits_for(
+    still: StillNeeded | None, name: str, node: NodeView, request_id: bytes
+) -> list[tuple[str, str]]:
+    """Return a kind and a sentence for each thing that must still happen before this node signs."""
     if still is None:
-        return ()
+        return []
     codes = () if node.verdict is None else node.verdict.codes
     asks_people = bool(tallies_in(codes) or people_in(codes))
     acts = [act for act in still.acts if (asks_people if act.kind == "approve" else name in act.names)]
-    ends_ms = still.delay_ends_ms if delay_end_in(codes) else None
-    how = [carry_advice(request_id.hex())] if name in still.names("carry") else []
+    waits: list[tuple[str, str]] = [(act.kind, sentence(act)) for act in acts]
+    if name in still.names("carry"):
+        waits.append(("carry", carry_advice(request_id.hex())))
     if CATCHING_UP in codes:
-        how.append(
-            f"the delay is over, but {name} must first learn whether anybody has cancelled the payment"
-        )
-    return (*map(sentence, acts), *how, *([delay_text(ends_ms)] if ends_ms else []))
+        text = f"the delay is over, but {name} must first learn whether anybody has cancelled the payment"
+        waits.append(("catch_up", text))
+    if still.delay_ends_ms and delay_end_in(codes):
+        waits.append((DELAY, delay_text(still.delay_ends_ms)))
+    return waits
 
 
 def owners_advice(names: list[str], on_phones: Collection[str], command: str, some: str) -> str:

@@ -7,7 +7,7 @@ from typing import Protocol
 
 from msgspec import Struct, to_builtins
 
-from assent._client.signing.awaited_words import is_only_delay, lacking_view, still_text
+from assent._client.signing.awaited_words import lacking_view, still_condition, still_text
 from assent._client.signing.events import (
     APPROVER_CODES,
     ActsAwaited,
@@ -41,7 +41,9 @@ from cluster.process.clock import system_clock
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
+from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
+from cluster.protocol.requests.older_texts import kind_of_wait
 from cluster.protocol.requests.report_codes import (
     NEEDS_OWNER,
     reason_codes,
@@ -57,6 +59,7 @@ __all__ = [
     "LAPSED",
     "NodeVerdict",
     "Verdicts",
+    "awaited_condition",
     "awaited_text",
     "has_judged",
     "last_answers",
@@ -83,6 +86,7 @@ class NodeVerdict(Struct, frozen=True, omit_defaults=True):
 
     With `approver`, it is a person's reply instead: `node` is their name, and `decision` is approve or refuse.
     `waits_for` says what must still happen for this node to sign, if the quorum with the fewest acts has it.
+    `wait_kinds` has the kind of each of those sentences.
     """
 
     node: str
@@ -91,6 +95,7 @@ class NodeVerdict(Struct, frozen=True, omit_defaults=True):
     codes: tuple[str, ...]
     approver: bool = False
     waits_for: tuple[str, ...] = ()
+    wait_kinds: tuple[str, ...] = ()
 
 
 class Verdicts:
@@ -204,7 +209,7 @@ class Verdicts:
         if not still.delay_ends_ms and all(act.kind in ("connect", "answer") for act in still.acts):
             return []
         command = f"run `assent approve {short_request_id(view)}`" if still.names("approve") else ""
-        return [ActsAwaited(still_text(still), view.asked.expires_at_ms, command)]
+        return [ActsAwaited(still_text(still), view.asked.expires_at_ms, command, still_condition(still))]
 
     def have_answered(self) -> bool:
         """Return True if every reachable node has judged the request."""
@@ -293,15 +298,17 @@ class Verdicts:
 
     def summary(self) -> tuple[NodeVerdict, ...]:
         """Return the latest state of each node."""
-        return tuple(
-            NodeVerdict(
-                self._roster.name_of(key),
-                node.reach,
-                None if node.verdict is None else Decision(node.verdict.decision).name.lower(),
-                () if node.verdict is None else tuple(node.verdict.codes),
-                waits_for=waits_for(self._still, self._roster.name_of(key), node, self._request_id),
-            )
-            for key, node in self._nodes.items()
+        return tuple(self._verdict(self._roster.name_of(key), node) for key, node in self._nodes.items())
+
+    def _verdict(self, name: str, node: NodeView) -> NodeVerdict:
+        waits = waits_for(self._still, name, node, self._request_id)
+        return NodeVerdict(
+            name,
+            node.reach,
+            None if node.verdict is None else Decision(node.verdict.decision).name.lower(),
+            () if node.verdict is None else tuple(node.verdict.codes),
+            waits_for=tuple(text for _, text in waits),
+            wait_kinds=tuple(kind for kind, _ in waits),
         )
 
     def replies(self) -> tuple[NodeVerdict, ...]:
@@ -375,8 +382,21 @@ class Verdicts:
 
 def awaited_text(verdicts: Iterable[NodeVerdict]) -> str:
     """Return who must still act according to stored verdicts, or "" if they do not say."""
-    texts = dict.fromkeys(text for verdict in verdicts for text in verdict.waits_for)
-    return "; ".join(sorted(texts, key=is_only_delay))
+    kinds = _kinds_by_text(verdicts)
+    return "; ".join(sorted(kinds, key=lambda text: kinds[text] == DELAY))
+
+
+def awaited_condition(verdicts: Iterable[NodeVerdict]) -> PaymentCondition | None:
+    """Return whether stored verdicts say that a request lacks a quorum, or only time."""
+    return condition_of_waits(_kinds_by_text(verdicts).values())
+
+
+def _kinds_by_text(verdicts: Iterable[NodeVerdict]) -> dict[str, str]:
+    kinds: dict[str, str] = {}
+    for verdict in verdicts:
+        known = verdict.wait_kinds or map(kind_of_wait, verdict.waits_for)
+        kinds.update(zip(verdict.waits_for, known, strict=False))
+    return kinds
 
 
 def has_judged(codes: Collection[str]) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from assent._client.signing.awaited_words import awaited_line, carry_advice, still_text
+from assent._client.signing.awaited_words import awaited_line, carry_advice, still_condition, still_text
 from assent._device.inbox.at_node import NodeInbox
 from assent.cli.entry_rows import payee_entry, to_answer
 from assent.cli.output import Output, words_table
@@ -56,10 +56,10 @@ def print_others(output: Output, blocks: Iterable[str]) -> None:
 
 def other_request(request_id: str, sent_sats: int, approvals: Approvals | None, expires_at_ms: int) -> str:
     """Return the short form of a request that waits for others."""
-    still = still_text(approvals.still) if approvals and approvals.still else ""
     rows = [f"request {request_id[:16]} pays {sats(sent_sats)}, and expires {local_date(expires_at_ms)}"]
     rows += [f"  refused by: {', '.join(approvals.refused)}"] if approvals and approvals.refused else []
-    rows += [f"  {awaited_line(still)}"] if still else []
+    if approvals and approvals.still and (awaited := still_text(approvals.still)):
+        rows.append(f"  {awaited_line(awaited, still_condition(approvals.still))}")
     if approvals and approvals.still and approvals.still.names("carry"):
         rows.append(f"  to take it there: {carry_advice(request_id)}")
     short = request_id[:16]

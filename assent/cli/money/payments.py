@@ -12,9 +12,9 @@ from assent._client.payment_search import look_for_payments
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
 from assent._client.payments.listing import as_confirmed, kept_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
-from assent._client.payments.wording import IN_DOUBT, NOT_KEPT, RULED_OUT, msats
+from assent._client.payments.wording import msats
 from assent._client.session import ClientSession
-from assent._client.signing.awaited_words import awaited_line, is_only_delay
+from assent._client.signing.awaited_words import awaited_line
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided, wait_left
 from assent._client.signing.verdicts import LAPSED, NodeVerdict
@@ -33,6 +33,7 @@ from cluster.errors import one_line
 from cluster.process.config import read_config
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.payments import Origin
+from cluster.protocol.requests.conditions import PaymentCondition
 from policy.profile.wording import rate, sats
 
 __all__ = ["payment_text", "payments", "payments_text", "show_payments"]
@@ -158,7 +159,11 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
     )
     waiting = (
         f"{payment.id[:12]}: "
-        + awaited_line(one_line(payment.explanation), f"still needs, by {local_date(payment.deadline_ms)}")
+        + awaited_line(
+            one_line(payment.explanation),
+            payment.condition,
+            f"still needs, by {local_date(payment.deadline_ms)}",
+        )
         for payment in listed
         if payment.status is Status.AWAITING_APPROVAL and payment.explanation and not _is_held(payment)
     )
@@ -241,11 +246,11 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
 
 
 def _is_held(payment: PaymentInfo) -> bool:
-    return payment.explanation == IN_DOUBT
+    return payment.condition is PaymentCondition.HELD
 
 
 def _status(payment: PaymentInfo) -> str:
-    if payment.explanation == NOT_KEPT:
+    if payment.condition is PaymentCondition.NOT_KEPT:
         return "pending (not in the state store)"
     return "held (may be paid)" if _is_held(payment) and payment.status in OPEN else _progress(payment)
 
@@ -261,7 +266,7 @@ def _progress(payment: PaymentInfo) -> str:
     text = "cancelled, not sent" if payment.status is Status.WITHDRAWN else payment.status.replace("_", " ")
     if payment.status is Status.FAILED:
         text += f": {payment.reason}"
-    if payment.status is Status.AWAITING_APPROVAL and is_only_delay(payment.explanation):
+    if payment.status is Status.AWAITING_APPROVAL and payment.condition is PaymentCondition.ONLY_DELAY:
         text = "waiting for a delay"
     refusers = [one_line(said.node) for said in payment.approvals if said.decision == "refuse"]
     if payment.status is Status.AWAITING_APPROVAL and refusers:
@@ -270,7 +275,7 @@ def _progress(payment: PaymentInfo) -> str:
         return text
     if payment.status is Status.CONFIRMED:
         return f"{text} ({payment.confirmations} of {FINAL_DEPTH} blocks)"
-    is_ruled_out = payment.status is Status.CANCELLED or payment.explanation.endswith(RULED_OUT)
+    is_ruled_out = payment.status is Status.CANCELLED or payment.condition is PaymentCondition.RULED_OUT
     return f"{text} (not final yet)" if is_ruled_out else f"{text} (can still be mined)"
 
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 from assent._client.dry_run import Forecast, Preview, lacks_only_intent
 from assent._client.payment_state.model import Status
 from assent._client.payments.results import PaymentResult
-from assent._client.payments.wording import IN_DOUBT, RULED_OUT
+from assent._client.payments.wording import IN_DOUBT
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.report_codes import people_in
 from policy.profile.wording import sats
 
@@ -29,13 +30,13 @@ def print_payment(output: Output, result: PaymentResult) -> None:
             text = f"{result.txid} is confirmed"
         case Status.CANCELLED:
             text = f"{result.txid} is confirmed, so payment {short_id} is cancelled"
-        case Status.CANCELLING if payment.explanation == IN_DOUBT:
+        case Status.CANCELLING if payment.condition is PaymentCondition.HELD:
             text = f"payment {short_id} is not cancelled yet: {IN_DOUBT}"
         case Status.CANCELLING:
             text = f"{result.txid} is unconfirmed; until it confirms, payment {short_id} can still be mined"
         case Status.WITHDRAWN | Status.FAILED:
             text = f"payment {short_id} is cancelled, not sent, and its coins are free"
-            if not payment.final and not payment.explanation.endswith(RULED_OUT):
+            if not payment.final and payment.condition is not PaymentCondition.RULED_OUT:
                 output.talk(
                     "if it was signed and the coordinator withholds that, it can still be mined; a later payment "
                     f"that spends one of its coins rules that out at no cost, "

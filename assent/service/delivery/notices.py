@@ -11,7 +11,7 @@ from typing import NamedTuple
 from assent._client.payment_state.event_log import EventPayment, EventType, WalletEvent
 from assent._client.signing.awaited_words import awaited_line
 from assent._client.signing.events import APPROVER_CODES, needs_owner
-from assent._client.signing.verdicts import NodeVerdict, awaited_text
+from assent._client.signing.verdicts import NodeVerdict, awaited_condition, awaited_text
 from assent.service.delivery.posting import event_body
 from assent.service.late_deposits import late_deposit_advice
 from cluster.errors import one_line
@@ -90,7 +90,8 @@ def request_notice(event: WalletEvent, asking: Asking, *, amounts: bool) -> Noti
     by_approvers = [v.node for v in verdicts if APPROVER_CODES & set(v.codes)]
     groups = {"the owner of": by_owner, "the approvers in the policy of": by_approvers}
     asked = "; ".join(f"{who} {', '.join(nodes)}" for who, nodes in groups.items() if nodes)
-    whom = awaited_line(awaited) if (awaited := awaited_text(asking.verdicts)) else f"asked: {asked}"
+    awaited = awaited_text(asking.verdicts)
+    whom = awaited_line(awaited, awaited_condition(asking.verdicts)) if awaited else f"asked: {asked}"
     whom = whom[0].upper() + whom[1:]
     subject = _SUBJECTS[asking.role] + _named(payment, amounts=amounts)
     text = f"{subject} needs a reply. {whom}. To review it, run: assent approve {payment.request_id[:16]}"

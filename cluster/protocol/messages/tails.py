@@ -161,6 +161,10 @@ COIN_OPENINGS: Field[tuple[tuple[int, bool, int], ...]] = Field(
 )
 """For each timelocked recovery leaf: its index, whether it is open for the coin, and from what time."""
 
+PAYMENT_CONDITION: Field[tuple[str, bool]] = Field(341, "PaymentShown", "condition", tuple[str, bool])
+"""The payment's `condition` or "", and its `perhaps_paid`."""
+CHANNEL_PERHAPS_PAID = Field(343, "ChannelPaymentShown", "perhaps_paid", bool)
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -196,6 +200,8 @@ FIELDS: tuple[Field[Any], ...] = (
     INVOICE_LOCK,
     LEAF_WARNINGS,
     COIN_OPENINGS,
+    PAYMENT_CONDITION,
+    CHANNEL_PERHAPS_PAID,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

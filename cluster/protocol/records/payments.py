@@ -296,13 +296,13 @@ class AddressKeyRecord(Body, frozen=True):
 class Answers(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The answers, as of `seen_ms`, on the attempt with the txid `ref`, or on the channel payment with that id.
 
-    Each has a name, its reach, its decision, its codes, whether it is a person's, and what it waits for. With
-    `is_delayed`, a policy's delay has extended the attempt's deadline.
+    Each has a name, its reach, its decision, its codes, whether it is a person's, and what it waits for, as
+    sentences and as kinds. With `is_delayed`, a policy's delay has extended the attempt's deadline.
     """
 
     ref: bytes
     seen_ms: Millis
-    verdicts: tuple[tuple[str, str, str | None, tuple[str, ...], bool, tuple[str, ...]], ...]
+    verdicts: tuple[tuple[str, str, str | None, tuple[str, ...], bool, tuple[str, ...], tuple[str, ...]], ...]
     is_delayed: bool
 
 

@@ -7,9 +7,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-__all__ = ["NO_QUORUM", "Act", "StillNeeded", "sentence"]
-
-NO_QUORUM = "no quorum can sign without"
+__all__ = ["Act", "StillNeeded", "sentence"]
 
 
 class Act(Struct, frozen=True, omit_defaults=True):
@@ -64,10 +62,10 @@ def sentence(act: Act) -> str:
     """Describe an act, as in "1 of 2 treasurers; ben or cara must approve"."""
     who = _choice(act.count, act.names)
     if act.kind == "reconsider":
-        refused = f"{NO_QUORUM} {who}, whose owner{'s' * (len(act.names) > 1)} refused"
+        refused = f"no quorum can sign without {who}, whose owner{'s' * (len(act.names) > 1)} refused"
         return f"{refused}; they can approve after all, or the requester can withdraw the payment"
     if act.kind == "refused":
-        return f"{NO_QUORUM} {who}, which refused; the requester can withdraw the payment"
+        return f"no quorum can sign without {who}, which refused; the requester can withdraw the payment"
     if act.kind == "owner":
         return f"the owner{'s' * (act.count > 1)} of {who} must approve"
     if act.kind == "unknown":

@@ -19,9 +19,6 @@ import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
 
 const MOST_PAYEES = 3;
 
-// How the first device explains a stopped payment that only a reorganisation could bring back.
-const RULED_OUT = /a confirmed transaction has spent its coins$/;
-
 const isOthersTurn = (one) => ["waiting", "approved"].includes(one.stage);
 const maySignWithout = (one) => ["refused-here", "rules-refuse"].includes(one.stage);
 
@@ -97,7 +94,7 @@ function nextStep(app, one) {
 // A payment that was given up stays valid for whoever holds its signatures, until its coins are spent.
 function mayStillConfirm({ stage, payment, request, isLive, isByChannel }) {
   if (toneOf(stage) !== "stopped" || !payment || ["cancelled", "swap-refunded", "ln-failed"].includes(stage)) return false;
-  if ((isByChannel && stage === "perhaps-paid") || RULED_OUT.test(payment.explanation)) return false;
+  if ((isByChannel && stage === "perhaps-paid") || payment.condition === "ruled_out") return false;
   const wasSigned = request?.state === "final" || payment.attempts.some((one) => one.signed);
   return (!payment.final || isLive) && t(wasSigned ? "payment.was-signed" : "payment.not-final");
 }

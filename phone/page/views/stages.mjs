@@ -27,14 +27,13 @@ export const isByChannel = (payment) => payment?.kind === "invoice" && payment.a
 
 const stageByChannel = (status) => (Object.hasOwn(BY_CHANNEL, status) ? BY_CHANNEL[status] : "ln-sending");
 
-// How the first device explains a stopped payment whose bill another payment may have paid.
-const PERHAPS_PAID = /the invoice was perhaps paid elsewhere|this bill is perhaps paid/;
-const isPerhapsPaid = ({ status, explanation }) => ["failed", "withdrawn"].includes(status) && PERHAPS_PAID.test(explanation);
+const isPerhapsPaid = (payment) => ["failed", "withdrawn"].includes(payment.status) && payment.perhaps_paid;
 
 // `preimage` is set only if it matches the invoice.
-export function stageOfChannelPayment({ status, preimage, explanation }) {
+export function stageOfChannelPayment(payment) {
+  const { status, preimage } = payment;
   if (preimage) return "ln-paid";
-  if (isPerhapsPaid({ status, explanation })) return "perhaps-paid";
+  if (isPerhapsPaid(payment)) return "perhaps-paid";
   return status === "confirmed" ? "ln-unproven" : stageByChannel(status.replace("-", "_"));
 }
 

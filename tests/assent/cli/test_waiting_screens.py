@@ -6,7 +6,7 @@ import pytest
 from worlds.office import Office
 
 from assent._client.signing.errors import outcome_error
-from assent._client.signing.verdicts import Verdicts, awaited_text
+from assent._client.signing.verdicts import Verdicts, awaited_condition, awaited_text
 from assent._device.inbox.at_approver import _waits_for
 from assent.cli.request_rows import after_rejection, approval_rows
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
@@ -95,3 +95,19 @@ def test_a_delay_alone_is_not_shown_as_an_act_with_a_deadline():
     office.reply("ann", "ben")
     for text in (*at_desk(office)[:2], approval_rows(at_ann(office), office.people)[-1]):
         assert "only time is still needed: the policy's delay ends at" in text
+
+
+@pytest.mark.parametrize("condition", ["only_delay", "no_quorum"])
+def test_what_a_request_lacks_is_known_whatever_the_sentences(condition, monkeypatch):
+    for name in ("verdict_words.delay_text", "awaited_words.delay_text", "verdict_words.sentence"):
+        monkeypatch.setattr(f"assent._client.signing.{name}", lambda _: "in other words")
+    office = without_cold()
+    if condition == "only_delay":
+        office.reply("ann", "ben")
+    else:
+        answers(office, "audit", yes=False)
+    verdicts, approvals = Verdicts(office.roster), at_ann(office)
+    verdicts.events(office.view)
+    assert awaited_condition(verdicts.answers()) == condition
+    row = approval_rows(approvals, office.people)[-1]
+    assert ("only time" in row, "still needed" in row) == (condition == "only_delay",) * 2

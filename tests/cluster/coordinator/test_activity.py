@@ -266,6 +266,6 @@ def test_a_clients_verdicts_include_the_approvers_replies() -> None:
         ("ann", "approve", True),
         ("ben", "refuse", True),
     ]
-    assert [set(said) - {"waits_for"} for said in verdicts.facts()] == [
+    assert [set(said) - {"waits_for", "wait_kinds"} for said in verdicts.facts()] == [
         {"node", "reach", "decision", "codes"}
     ] * 3

@@ -15,6 +15,7 @@ from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.tails import named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.leaf_tails import warnings_in
+from cluster.protocol.requests.payment_tails import condition_of, is_perhaps_paid
 from cluster.protocol.requests.phone_requests import (
     MAX_HISTORY,
     Holdings,
@@ -194,6 +195,8 @@ def payment_facts(payment: PaymentShown) -> Facts:
         **fields_of(payment.with_json_stage()),
         "sent_sats": sum(output.sats for output in payment.outputs),
         "fee_sats": fee_sats,
+        "condition": condition_of(payment),
+        "perhaps_paid": is_perhaps_paid(payment),
     }
 
 

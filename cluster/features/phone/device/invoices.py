@@ -19,7 +19,7 @@ from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.destinations import parse_invoice, payee_name
 from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, form_text
 from cluster.protocol.inputs.sources import Source
-from cluster.protocol.messages.tails import READS_BLINDED, SHOWN_ADDRESS, TAIL_REVISION
+from cluster.protocol.messages.tails import CHANNEL_PERHAPS_PAID, READS_BLINDED, SHOWN_ADDRESS, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import invoice_payloads as payloads
 from cluster.protocol.requests.phone_requests import Wanted, Wish
@@ -179,7 +179,10 @@ class InvoiceActs:
             raise _about_another("payment")
         invoice, preimage = self._read(name, payment.invoice), (payment.preimage or "").zfill(64)
         is_paid = sha256(bytes.fromhex(preimage)).digest() == invoice.payment_hash
-        receipt = {"preimage": preimage if is_paid else None}
+        receipt = {
+            "preimage": preimage if is_paid else None,
+            "perhaps_paid": bool(CHANNEL_PERHAPS_PAID.get(payment)),
+        }
         address = "" if invoice.offer_id else SHOWN_ADDRESS.get(payment) or ""
         return {**fields_of(payment), **_invoice_facts(invoice), **receipt, "address": address}
 

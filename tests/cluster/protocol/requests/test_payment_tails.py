@@ -1,0 +1,57 @@
+"""A reported payment's condition comes from its tail, and from its text only if release 14 wrote that."""
+
+import pytest
+from msgspec.structs import replace
+from worlds.first_device import PAYMENT
+
+from assent._client.payments import confirming
+from assent._client.payments.unkept import Unkept
+from assent._client.relayed.views import info_of
+from assent._client.signing.verdicts import NodeVerdict, awaited_condition, awaited_text
+from assent.cli.money.payments import _status
+from assent.phone.reports import shown_info
+from cluster.features.phone.device.first_device import payment_facts
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.tails import PAYMENT_CONDITION, TAIL_REVISION
+from cluster.protocol.requests.conditions import PaymentCondition
+from cluster.protocol.requests.wallet_payloads import PaymentShown
+
+OF_RELEASE_14 = {
+    "the nodes refused it; a confirmed transaction has spent its coins": PaymentCondition.RULED_OUT,
+    "the policy's delay ends at 2026-01-01 10:00": PaymentCondition.ONLY_DELAY,
+    "no quorum can sign without home, which refused": PaymentCondition.NO_QUORUM,
+    "ben must approve; the policy's delay ends at 2026-01-01 10:00": None,
+}
+
+
+@pytest.mark.parametrize("condition", [*PaymentCondition, None])
+@pytest.mark.parametrize("text", ["in other words", *OF_RELEASE_14])
+def test_terminals_and_pages_get_the_condition_whatever_the_explanation(condition, text):
+    info = replace(info_of(PAYMENT), explanation=text, condition=condition, perhaps_paid=True)
+    sent = decode(encode(shown_info(info, "phone")), PaymentShown)
+    assert (info_of(sent).condition, info_of(sent).perhaps_paid) == (condition, True)
+    assert (payment_facts(sent)["condition"], payment_facts(sent)["perhaps_paid"]) == (condition, True)
+
+
+@pytest.mark.parametrize(("text", "condition"), OF_RELEASE_14.items())
+def test_a_first_device_of_release_14_is_understood(text, condition):
+    assert info_of(replace(PAYMENT, explanation=text)).condition is condition
+
+
+def test_a_condition_of_a_later_release_is_none():
+    assert info_of(PAYMENT_CONDITION.put(PAYMENT, ("later", False), [TAIL_REVISION])).condition is None
+
+
+def test_verdicts_that_release_14_stored_are_understood():
+    delay = NodeVerdict("home", "online", "wait", (), waits_for=("the policy's delay ends at 10:00",))
+    owner = replace(delay, node="phone", waits_for=("the owner of phone must approve",))
+    assert awaited_condition([delay]) is PaymentCondition.ONLY_DELAY
+    assert awaited_condition([delay, owner]) is None
+    assert awaited_text([delay, owner]).startswith("the owner")
+
+
+def test_a_payment_that_the_store_lacks_is_listed_so_whatever_the_explanation(monkeypatch):
+    monkeypatch.setattr(confirming, "NOT_KEPT", "in other words")
+    info = info_of(replace(PAYMENT, status="queued"))
+    unkept = Unkept(payments={info.id})
+    assert _status(confirming._as_kept(info, unkept)) == "pending (not in the state store)"
