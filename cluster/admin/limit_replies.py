@@ -5,6 +5,9 @@ from __future__ import annotations
 from msgspec import Struct
 
 from cluster.admin.pending import Difference
+from cluster.io.settings.named_amounts import NamedAmount
+from cluster.protocol.messages.changed_parts import ChangedPart
+from cluster.protocol.requests.amount_changes import AmountChange
 from cluster.protocol.requests.destinations_shown import DestinationShown
 
 
@@ -109,6 +112,15 @@ class EditedPolicy(Struct, frozen=True):
     faults: tuple[FieldFault, ...] = ()
 
 
+class AmountsShown(Struct, frozen=True):
+    """A policy's present `amounts`, and the `parts` of a proposal that would make the typed `changes`."""
+
+    amounts: tuple[NamedAmount, ...]
+    parts: tuple[ChangedPart, ...] = ()
+    changes: tuple[AmountChange, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
 class LimitChange(Struct, frozen=True):
     """One limit before and after a change of policy."""
 
@@ -127,7 +139,7 @@ class PolicyReview(Struct, frozen=True):
         timed_by: the nodes that have timed this node's pending change.
         replaces: True if a pending change of this node would be dropped.
         wallets: the wallets to which this node's change applies.
-        warnings: the linter's warnings about a draft's rules on the chain.
+        warnings: about a draft's rules on the chain, and about payments that exceed a total over time.
         destinations: those whose use changes, after the ones to `skip`. `more_destinations` did not fit.
     """
 

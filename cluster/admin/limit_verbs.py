@@ -1,4 +1,4 @@
-"""The read-only requests behind the limits form. A node imports this module only when its owner opens that form."""
+"""The read-only requests behind the limits form and `assent policy amounts`. A node imports them only when asked."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.admin.facts import called, no_policy
 from cluster.admin.limit_replies import (
+    AmountsShown,
     EditedPolicy,
     FieldFault,
     LimitChange,
@@ -25,9 +26,12 @@ from cluster.admin.request_fields import Json, OptionalHex, OptionalIndex, Text
 from cluster.admin.requests import Request, by_verb
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.limit_fields import Limit, limits_of, with_limits
+from cluster.io.settings.named_amounts import named_amounts, typed_parts
+from cluster.io.settings.policy_parts import changed_parts
 from cluster.protocol.inputs.forms import amount_error, form_sats
 from cluster.protocol.machine.step import Now
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.amount_changes import WalletShape, amount_changes, amount_warnings
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, destinations_between, rule_of
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -37,10 +41,12 @@ from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.node import Node
 from policy.comparing.diff import compare
-from policy.judging.velocity import node_part
+from policy.judging.facts import WalletFacts
+from policy.judging.velocity import evil_nodes, fewest_signers, node_part
 from policy.profile.profile import Profile
+from taproot.spend import MAX_MONEY_SATS
 
-__all__ = ["EditLimits", "GetLimits", "ReviewPolicy", "answer_request"]
+__all__ = ["EditLimits", "GetAmounts", "GetLimits", "ReviewPolicy", "answer_request"]
 
 
 def _texts_by_name(request: Json, key: str) -> dict[str, str]:
@@ -57,11 +63,21 @@ class GetLimits(Request[LimitsShown], frozen=True, tag="limits"):
 
 
 class EditLimits(Request[EditedPolicy], frozen=True, tag="edit-limits"):
-    """Get the text of the active policy, which must have `digest`, with the typed `amounts` in these fields."""
+    """Get the text of the active policy, which must have `digest`, with the typed `amounts` in these fields.
+
+    The amount of a limit over time is this node's part, as *Limits* shows it.
+    """
 
     wallet: Text
     digest: Text
     unit: Text
+    amounts: Annotated[dict[str, str], _texts_by_name]
+
+
+class GetAmounts(Request[AmountsShown], frozen=True, tag="amounts"):
+    """Get the amounts of a wallet's policy by name, and what a proposal of the typed `amounts` would change."""
+
+    wallet: Text
     amounts: Annotated[dict[str, str], _texts_by_name]
 
 
@@ -75,7 +91,7 @@ class ReviewPolicy(Request[PolicyReview], frozen=True, tag="review-policy"):
     skip: OptionalIndex = None
 
 
-_VERBS = by_verb(GetLimits, EditLimits, ReviewPolicy)
+_VERBS = by_verb(GetAmounts, GetLimits, EditLimits, ReviewPolicy)
 
 
 def answer_request(node: Node, judge: Judge, json: Json, now: Now) -> Struct:
@@ -89,18 +105,33 @@ def answer_request(node: Node, judge: Judge, json: Json, now: Now) -> Struct:
             if request.id is None
             else _review_change(node, judge, request.id, request.skip or 0)
         )
-    assert isinstance(request, GetLimits | EditLimits)
+    assert isinstance(request, GetAmounts | GetLimits | EditLimits)
     wallet = called(request.wallet, node.keygen.wallets.values())
     profile = judge.profiles.profile_for(wallet.wallet_id)
     if profile is None:
         raise no_policy()
     if isinstance(request, EditLimits):
         return _edited(judge, wallet, profile, request)
+    if isinstance(request, GetAmounts):
+        return _amounts(judge, wallet, request.amounts)
     book = judge.book_of(wallet.wallet_id)
     return limits_shown(profile, Counting(node.roster, judge.wallet_facts(wallet), judge.reading(now), book))
 
 
 # Editing.
+
+
+def _amounts(judge: PolicyJudge, wallet: Wallet, typed: Mapping[str, str]) -> AmountsShown:
+    record = judge.profiles.in_force(wallet.wallet_id)
+    assert record is not None  # the caller has its profile
+    shape = WalletShape(wallet.charter.t, wallet.charter.n)
+    amounts = tuple(named_amounts(record.text, record.base, shape))
+    if not typed:
+        return AmountsShown(amounts)
+    parts = typed_parts(record.text, record.base, typed, shape)
+    return AmountsShown(
+        amounts, parts, tuple(amount_changes(parts, shape)), tuple(amount_warnings(parts, shape))
+    )
 
 
 def _edited(judge: PolicyJudge, wallet: Wallet, profile: Profile, request: EditLimits) -> EditedPolicy:
@@ -112,7 +143,10 @@ def _edited(judge: PolicyJudge, wallet: Wallet, profile: Profile, request: EditL
     changed, faults = dict[str, int | None](), list[FieldFault]()
     for path, typed in request.amounts.items():
         try:
-            if (amount := _amount(typed, request.unit, limits[path])) != limits[path].sats:
+            amount = _amount(typed, request.unit, limits[path])
+            if limits[path].rule is not None:
+                amount = _whole(amount, limits[path].sats, profile, judge.wallet_facts(wallet))
+            if amount != limits[path].sats:
                 changed[path] = amount
         except UsageError as error:
             faults.append(FieldFault(path, str(error), error.code, str(error.facts.get("problem", ""))))
@@ -128,6 +162,15 @@ def _amount(typed: str, unit: str, limit: Limit) -> int | None:
     if amount is None and not limit.may_be_unlimited:
         raise amount_error("empty")
     return amount
+
+
+def _whole(part: int | None, present: int | None, profile: Profile, wallet: WalletFacts) -> int | None:
+    """Return the wallet's limit of which this node signs `part`. That is `present`, if it gives the same part."""
+    if part is None or (present is not None and node_part(present, profile, wallet) == part):
+        return present
+    evil = evil_nodes(profile, wallet)
+    whole = -(-part * (wallet.n - evil) // (fewest_signers(profile, wallet) - evil))
+    return min(whole, MAX_MONEY_SATS)
 
 
 # Reviewing.
@@ -148,7 +191,7 @@ def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> Poli
     review = _listing(_review(node, judge, old, new, node.me, place), destinations, request.skip or 0)
     if place == NO_WALLET and before.rescue_scripts != after.rescue_scripts:
         warnings += tuple(_other_rescues(node, judge, after))
-    return replace(review, replaces=place in node.policies.own.pending, warnings=warnings)
+    return replace(review, replaces=place in node.policies.own.pending, warnings=warnings + review.warnings)
 
 
 def _other_rescues(node: Node, judge: PolicyJudge, new: Profile) -> Iterator[str]:
@@ -205,12 +248,16 @@ def _review(
         if place is not None and place in {wallet_id, judge.profiles.place(wallet_id)}
     ]
 
+    # A peer's change is for some wallet of this node, so its parts are known if they are the same in all.
+    counted = [judge.wallet_facts(wallet) for wallet in wallets or node.keygen.wallets.values()]
+    shapes = {WalletShape(wallet.t, wallet.n) for wallet in counted}
+    parts = changed_parts(old.text, old.base, new.text, new.base)
+
     def shown(limit: Limit, profile: Profile) -> LimitShown:
-        if limit.rule is None or limit.sats is None or len(wallets) != 1:
+        if limit.rule is None or limit.sats is None:
             return limit_shown(limit)
-        return replace(
-            limit_shown(limit), part=node_part(limit.sats, profile, judge.wallet_facts(wallets[0]))
-        )
+        sats = {node_part(limit.sats, profile, wallet) for wallet in counted}
+        return replace(limit_shown(limit), part=sats.pop() if len(sats) == 1 else None)
 
     rule, own_roles = (
         rule_of(before),
@@ -225,6 +272,7 @@ def _review(
         dict(rule.people.groups),
         asks_again=place is not None and node.policies.own.asks_again,
         wallets=tuple(wallet.charter.name for wallet in wallets),
+        warnings=tuple(amount_warnings(parts, shapes.pop() if len(shapes) == 1 else None)),
     )
 
 

@@ -82,7 +82,7 @@ class NodeQueries:
             requests.Simulate: self._policy_query,
             requests.GetShadowReport: self._policy_query,
             "refusals": self._refusals,
-            **dict.fromkeys(("limits", "edit-limits", "review-policy"), self._limits),
+            **dict.fromkeys(("limits", "edit-limits", "review-policy", "amounts"), self._limits),
             **dict.fromkeys(("weigh-draft", "check-cancel", "payee", "find-psbt"), self._drafts),
             **dict.fromkeys(("list-recent", "fetch-recent"), self._recent),
         }

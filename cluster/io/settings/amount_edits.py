@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.io.settings.files import profile_of_texts
-from cluster.io.settings.policy_parts import Part, parts_of
+from cluster.io.settings.policy_parts import Part, changed_parts, parts_of
 from cluster.io.settings.policy_text import Section, read_values
 from cluster.io.settings.text_spans import with_values
 from cluster.protocol.messages.changed_parts import ChangedPart
@@ -63,16 +63,10 @@ def parts_between(old_text: str, old_base: str, new_text: str, new_base: str) ->
     digest = profile_of_texts(new_text, new_base).digest
     if profile_of_texts(old_text, old_base).digest == digest:
         return ()
-    new = {(part.tier, part.is_in_base): part.values for part in parts_of(new_text, new_base)}
-    changes = list[ChangedPart]()
-    for part in parts_of(old_text, old_base):
-        values = new.get((part.tier, part.is_in_base), {})
-        change = part.changed({path: value for path, value in values.items() if unit_at(part.tier, path)})
-        if any(row.new for row in change.rows) and change not in changes:
-            changes.append(change)
+    changes = changed_parts(old_text, old_base, new_text, new_base)
     if not changes or profile_of_texts(*with_parts(old_text, old_base, changes)).digest != digest:
         raise ValueError(_NOT_ONLY_AMOUNTS)
-    return tuple(changes)
+    return changes
 
 
 def _is_old(part: Part, change: ChangedPart) -> bool:

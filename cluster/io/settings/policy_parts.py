@@ -13,7 +13,7 @@ from curve import tagged_hash
 from policy.profile import tree
 from policy.profile.units import DURATION
 
-__all__ = ["Part", "parts_of"]
+__all__ = ["Part", "changed_parts", "parts_of"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +42,18 @@ def parts_of(text: str, base: str) -> list[Part]:
         *_parts(own, own.get(EVIL_NODES) or inherited.get(EVIL_NODES), is_in_base=False),
         *_parts(inherited, inherited.get(EVIL_NODES), is_in_base=True),
     ]
+
+
+def changed_parts(old_text: str, old_base: str, new_text: str, new_base: str) -> tuple[ChangedPart, ...]:
+    """Return each old part in which the new policy has another amount. The policies may differ in more."""
+    new = {(part.tier, part.is_in_base): part.values for part in parts_of(new_text, new_base)}
+    changes = list[ChangedPart]()
+    for part in parts_of(old_text, old_base):
+        values = new.get((part.tier, part.is_in_base), {})
+        change = part.changed({path: value for path, value in values.items() if unit_at(part.tier, path)})
+        if any(row.new for row in change.rows):
+            changes.append(change)
+    return tuple(dict.fromkeys(changes))
 
 
 def _parts(top: Mapping[str, tree.Node], evil_nodes: tree.Node | None, *, is_in_base: bool) -> Iterator[Part]:

@@ -11,7 +11,9 @@ from cluster.protocol.messages.changed_parts import MAX_PARTS, MAX_ROWS, Changed
 from cluster.protocol.requests.part_amounts import UNLIMITED, PartAmount, WalletShape, amounts_in
 from policy.profile.units import COUNT
 
-__all__ = ["AmountChange", "WalletShape", "amount_changes", "check_parts", "value_of"]
+__all__ = ["AmountChange", "WalletShape", "amount_changes", "amount_warnings", "check_parts", "value_of"]
+
+_CAPS = frozenset({"when.sent_up_to", "limits.sent_up_to", "amount.sent"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +39,11 @@ def amount_changes(parts: Sequence[ChangedPart], shape: WalletShape | None = Non
     """
     _check_form(parts)
     return [change for part in parts for change in _changes(part, shape)]
+
+
+def amount_warnings(parts: Sequence[ChangedPart], shape: WalletShape | None = None) -> list[str]:
+    """Return a line for each changed tier whose largest payment is more than its total over time allows."""
+    return [warning for part in parts for warning in _warnings(part, shape)]
 
 
 def value_of(amount: PartAmount, text: str) -> int | None:
@@ -85,3 +92,20 @@ def _changes(part: ChangedPart, shape: WalletShape | None) -> Iterator[AmountCha
             amount = whole[row.path]
         is_raised = old is not None and (new is None or new > old)
         yield AmountChange(amount.name, amount.label, amount.show(old), amount.show(new), is_raised)
+
+
+def _warnings(part: ChangedPart, shape: WalletShape | None) -> Iterator[str]:
+    values = {row.path: row.new or row.old for row in part.rows}
+    amounts = [amount for amount in amounts_in(part.tier, values, shape) if values[amount.path].isdigit()]
+    caps = [amount for amount in amounts if amount.path in _CAPS]
+    for total in amounts if caps else ():
+        if not total.path.endswith(".sum") or total.path.startswith("unless."):
+            continue
+        cap = min(caps, key=lambda amount: int(values[amount.path]))
+        cap_sats, total_sats = int(values[cap.path]), int(values[total.path])
+        if cap_sats > (total.figure(total_sats) or 0):
+            fate = "goes to a later tier" if total.path.startswith("when.") else "is refused"
+            yield (
+                f"{part.tier or 'every tier'}: one payment may be {cap.show(cap_sats)}, but the total is only "
+                f"{total.show(total_sats)} {total.period}, so a payment above that {fate}"
+            )

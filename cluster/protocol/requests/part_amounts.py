@@ -9,12 +9,23 @@ from dataclasses import dataclass
 from policy.profile.setting import SETTINGS
 from policy.profile.units import COUNT, RATE, SATS, SHARE, Unit
 
-__all__ = ["EVIL_NODES", "UNLIMITED", "PartAmount", "WalletShape", "amounts_in", "unit_at"]
+__all__ = [
+    "EVIL_NODES",
+    "TIERS_BUDGET_FACTOR",
+    "UNLIMITED",
+    "PartAmount",
+    "WalletShape",
+    "amounts_in",
+    "unit_at",
+]
 
 UNLIMITED = "unlimited"
 
 EVIL_NODES = "evil_nodes"
 """The row with the policy's key of this name, which sets how much of a limit over time each node signs."""
+
+TIERS_BUDGET_FACTOR = 4
+"""In the three tiers, the wallet's daily sum in `larger`, in that tier's largest payments. Each node allows half."""
 
 _OVER_TIME = {"sum": (SATS, "total"), "fees": (SATS, "fees"), "count": (COUNT, "payments")}
 _IN_TIER = {
@@ -50,7 +61,7 @@ _IN_LIMITS = {
     "swaps.fee_share": (SHARE, "a swap provider's share up to"),
     **{f"velocity.{key}": kind for key, kind in _OVER_TIME.items()},
 }
-_GROUPS = {"when": "", "limits": "allows only ", "unless": "except for "}
+_GROUPS = {"when": "", "limits": ", or it refuses", "unless": ", as an exception"}
 _PER = {
     "recipient": " to each payee",
     "initiator": " of each client",
@@ -74,6 +85,7 @@ class PartAmount:
     Attributes:
         name: what an owner types, such as `usual`, `usual.sum` or `fee.max`.
         fraction: the numerator and denominator that turn the written value into the figure that `label` describes.
+        period: for a limit over time, the words for its window.
     """
 
     path: str
@@ -82,6 +94,7 @@ class PartAmount:
     unit: Unit[int]
     may_be_unlimited: bool
     fraction: tuple[int, int] = (1, 1)
+    period: str = ""
 
     def figure(self, written: int | None) -> int | None:
         """Return the figure that screens give for a value in the policy. None means unlimited."""
@@ -116,16 +129,20 @@ def amounts_in(tier: str, values: Mapping[str, str], shape: WalletShape | None) 
             continue
         unit, words = kind
         fraction = None
+        period = ""
         if "velocity" in path:
             rule = path.rpartition(".")[0]
             per = values.get(f"{rule}.per", "")
             # Payments through channels have a part of their own, so no one figure is true of both kinds.
             fraction = None if shape is None or per == "kind" else _node_fraction(values, shape)
             whose = "for all nodes together" if fraction is None else "at each node"
-            words = f"{words}{_PER.get(per, '')} {_period(values.get(f'{rule}.window', ''))}, {whose}"
-        label = f"{tier}: {_GROUPS[path.partition('.')[0]]}{words}" if tier else f"every tier: {words}"
+            period = _period(values.get(f"{rule}.window", ""))
+            words = f"{words}{_PER.get(per, '')} {period}, {whose}"
+        label = f"{tier}{_GROUPS[path.partition('.')[0]]}: {words}" if tier else f"every tier: {words}"
         may_be_unlimited = not tier and f"limits.{path}" in _MAY_BE_UNLIMITED
-        yield PartAmount(path, _name(tier, path, values), label, unit, may_be_unlimited, fraction or (1, 1))
+        yield PartAmount(
+            path, _name(tier, path, values), label, unit, may_be_unlimited, fraction or (1, 1), period
+        )
 
 
 def _kind(tier: str, path: str) -> tuple[Unit[int], str] | None:

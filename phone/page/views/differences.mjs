@@ -2,14 +2,14 @@
 import { card, el } from "../dom.mjs";
 import { has, t } from "../text.mjs";
 import { destinations } from "./destinations.mjs";
-import { approvers, labelOf, quantity, tierTitle } from "./limit-words.mjs";
+import { approvers, figureOf, labelOf, periodOf, quantity, tierTitle } from "./limit-words.mjs";
 import { technical } from "./technical.mjs";
 
 function limitChange({ tier, before, after }) {
-  const fromTo = (key) => ({ from: quantity(before, before[key]), to: quantity(after, after[key]) });
+  const change = { from: quantity(before, figureOf(before)), to: quantity(after, figureOf(after)) };
+  const label = after.part === null ? labelOf(after) : t("rules.part", { period: periodOf(after) });
   return el("li", {},
-    el("h2", {}, tierTitle(tier)), el("p", { class: "soft" }, labelOf(after)), el("p", { class: "from-to" }, t("rules.from-to", fromTo("limit"))),
-    after.part !== null && el("p", { class: "soft" }, t("rules.part", fromTo("part"))));
+    el("h2", {}, tierTitle(tier)), el("p", { class: "soft" }, label), el("p", { class: "from-to" }, t("rules.from-to", change)));
 }
 
 // The keys of the ready policies have names. The values, and any other difference, stay in the node's words.

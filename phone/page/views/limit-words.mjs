@@ -17,6 +17,10 @@ export function periodOf({ period, window_ms: ms, per }) {
 
 export const labelOf = (limit) => t(`limits.measure.${limit.measure}`, limit.period ? { period: periodOf(limit) } : {});
 
+// The one figure that every screen gives for a limit: over time, that is this device's part.
+export const figureOf = (limit) => limit.part ?? limit.limit;
+export const figureLabel = (limit) => (limit.part === null ? labelOf(limit) : t(`limits.part.${limit.measure}`, { period: periodOf(limit) }));
+
 export function quantity({ measure }, number) {
   if (number === null) return t("limits.none");
   return ["count", "recipients"].includes(measure) ? grouped(number) : money(number);

@@ -6,7 +6,7 @@ import { t } from "../text.mjs";
 import { asker, firstDevice, grouped, inBtc, length } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { grantList } from "./grants.mjs";
-import { actionWords, labelOf, periodOf, quantity, tierTitle } from "./limit-words.mjs";
+import { actionWords, figureLabel, figureOf, labelOf, quantity, tierTitle } from "./limit-words.mjs";
 import { waitingChanges } from "./proposal.mjs";
 import { bullets, technical } from "./technical.mjs";
 
@@ -20,7 +20,7 @@ function usage(limit, { whose, left, exhausted, more_in_ms: more }) {
 }
 
 const shown = (limit) => el("div", { class: "limit" },
-  facts([[limit.part === null ? labelOf(limit) : t(`limits.part.${limit.measure}`, { period: periodOf(limit) }), el("b", {}, quantity(limit, limit.part ?? limit.limit))]]),
+  facts([[figureLabel(limit), el("b", {}, quantity(limit, figureOf(limit)))]]),
   limit.usage.map((one) => usage(limit, one)));
 
 const heading = (tier) => [
@@ -39,7 +39,7 @@ function outcomes(app, tier) {
   return [
     above === within ? says("limits.either", within)
       : [says("limits.within", within), says("limits.above", above, !tier.is_above_certain && [" ", t("limits.above.unless")])],
-    refusing.map((limit) => el("p", {}, t("limits.above.one", { limit: quantity(limit, limit.part ?? limit.limit) }))),
+    refusing.map((limit) => el("p", {}, t("limits.above.one", { limit: quantity(limit, figureOf(limit)) }))),
   ];
 }
 
@@ -115,9 +115,8 @@ export async function editLimits(app, { wallet }) {
   const editable = (tier) => tier.limits.filter((limit) => limit.field);
   const earlier = draft.digest === digest && draft.unit === unit() ? draft.amounts : {};
   draft = {};
-  const hint = (limit) => [isDivided(limit) && t("limits.form.part", { part: quantity(limit, limit.part) }), limit.may_be_unlimited && t("limits.form.unlimited")];
-  const input = (limit) => field(limit.field, labelOf(limit), hint(limit).filter(Boolean).join(" "),
-    { inputmode: "decimal", value: earlier[limit.field] ?? inUnit(limit.limit) }, el("span", { class: "unit" }, t(`unit.${unit()}`)));
+  const input = (limit) => field(limit.field, figureLabel(limit), limit.may_be_unlimited ? t("limits.form.unlimited") : "",
+    { inputmode: "decimal", value: earlier[limit.field] ?? inUnit(figureOf(limit)) }, el("span", { class: "unit" }, t(`unit.${unit()}`)));
   const review = async () => {
     const amounts = Object.fromEntries(tiers.flatMap(editable).map(({ field: id }) => [id, typed(id)]));
     const request = { wallet, digest, unit: unit(), amounts };

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import re
 
+import msgspec
 import pytest
 from handset.standin import Home, Worker
 from worlds.pairings import READY
 
 from cluster.errors import ClusterError
+from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.limit_fields import limits_of, with_limits
+from cluster.protocol.messages.changed_parts import ChangedParts
 
 SOLO = READY["solo"]
 POCKET, DAILY = "tiers[0].when.sent_up_to", "tiers[0].when.velocity.sum"
@@ -41,7 +44,12 @@ def solo() -> Form:
 
 
 def fields_of(shown: dict) -> dict[str, int | None]:
-    return {one["field"]: one["limit"] for tier in shown["tiers"] for one in tier["limits"] if one["field"]}
+    return {
+        one["field"]: one["part"] or one["limit"]
+        for tier in shown["tiers"]
+        for one in tier["limits"]
+        if one["field"]
+    }
 
 
 def test_a_tier_shows_the_wallets_limit_this_nodes_part_and_what_follows(solo):
@@ -85,7 +93,7 @@ def test_every_field_of_a_ready_policy_can_be_lowered_whatever_its_tests_say(nam
 
 def test_a_higher_limit_waits():
     form = Form(SOLO)
-    edited = form.edit({DAILY: "0,03", POCKET: "0.002"}, "btc")
+    edited = form.edit({DAILY: "0,015", POCKET: "0.002"}, "btc")
     assert edited["text"] == SOLO.replace("sum: 1_000_000sat", "sum: 3_000_000sat")
     review = form.review(edited)
     [change] = review["limits"]
@@ -99,7 +107,7 @@ def test_a_higher_limit_waits():
         (3_000_000, 1_500_000),
     ]
     waiting = form.ask({"do": "set-policy", **edited}, proven=True)["change"]
-    assert fields_of(form.limits())[DAILY] == 1_000_000
+    assert fields_of(form.limits())[DAILY] == 500_000
     assert form.review({"id": waiting["id"]})["limits"] == [change]
     assert form.review(edited)["replaces"]
 
@@ -157,3 +165,25 @@ def test_only_the_amounts_change_in_a_text_with_quotes_accents_and_windows_line_
     assert with_limits(text, dict(zip(paths, (None, 5_000, 7), strict=True))) == template.format(
         "unlimited", "5_000sat", "7sat"
     )
+
+
+def test_a_figure_that_is_typed_again_keeps_the_sum():
+    form = Form(SOLO.replace("sum: 1_000_000sat", "sum: 1_000_001sat"))
+    assert "sum: 1_000_001sat" in form.edit({DAILY: "500000"})["text"]
+
+
+def test_the_form_warns_of_a_payment_above_the_daily_figure(solo):
+    assert solo.review(solo.edit({POCKET: "500000"}))["warnings"] == []
+    [warning] = solo.review(solo.edit({POCKET: "500001"}))["warnings"]
+    assert "500,001 sat" in warning
+    assert "500,000 sat" in warning
+
+
+def test_typed_amounts_have_the_figures_of_the_limits(solo):
+    listed = solo.ask({"do": "amounts", "wallet": "savings"})
+    assert {"name": "pocket-money.sum", "value": "500,000 sat"}.items() <= listed["amounts"][1].items()
+    typed = solo.ask({"do": "amounts", "wallet": "savings", "amounts": {"pocket-money.sum": "100000sat"}})
+    assert [(change["old"], change["new"]) for change in typed["changes"]] == [("500,000 sat", "100,000 sat")]
+    assert len(typed["warnings"]) == 1
+    parts = msgspec.convert(typed["parts"], ChangedParts)
+    assert "sum: 200_000sat" in with_parts(SOLO, "", parts)[0]

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
+from cluster.protocol.requests.part_amounts import TIERS_BUDGET_FACTOR
 from policy.profile.profile import Profile
 
 __all__ = ["DEVICES", "POLICIES", "THRESHOLD", "TIERS", "Tiers", "tiers_in", "with_tiers"]
@@ -18,9 +19,6 @@ POLICIES = (TIERS, "drawer")
 """The ready policies of the online nodes and of the air-gapped signer."""
 
 DEVICES, THRESHOLD = 3, 2
-
-_BUDGET_FACTOR = 4
-"""The wallet's daily budget in the middle tier, in that tier's largest payments. Each node allows half."""
 
 
 class Tiers(Struct, frozen=True, forbid_unknown_fields=True):
@@ -61,6 +59,6 @@ def _phrases(tiers: Tiers) -> tuple[str, ...]:
     return (
         f"sent_up_to: {tiers.small_sats:_}sat",
         f"sent_up_to: {tiers.larger_sats:_}sat",
-        f"sum: {tiers.larger_sats * _BUDGET_FACTOR:_}sat",
+        f"sum: {tiers.larger_sats * TIERS_BUDGET_FACTOR:_}sat",
         f"roles: [{tiers.signer}]",
     )

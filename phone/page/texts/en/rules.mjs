@@ -93,7 +93,6 @@ export default {
 
   "limits.form.lead": "This changes only this device. To change what the wallet can send without it, change the other devices too.",
   "limits.form.lead.phone": "This changes only this phone, which asks you about every payment anyway. To limit what is signed without asking, change the limits on {first} too.",
-  "limits.form.part": "For all devices together. This device's part is now {part}.",
   "limits.form.unlimited": "This device refuses anything larger. Leave it empty for no limit.",
   "limits.form.review": "Review the change",
   "error.stale-policy": "The limits have changed meanwhile. Go back, and open them again.",
@@ -122,7 +121,7 @@ export default {
   "rules.same": "Nothing would change",
   "rules.same.lead": "This device already has these rules.",
   "rules.from-to": "From {from} to {to}",
-  "rules.part": "This device's part goes from {from} to {to}.",
+  "rules.part": "The device's limit {period}",
   "rules.key.limits.fee.max": "Highest fee: {change}",
   "rules.key.limits.fee.max_rate": "Highest fee rate: {change}",
   "rules.key.limits.fee.min_rate": "Lowest fee rate: {change}",
