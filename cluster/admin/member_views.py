@@ -27,6 +27,7 @@ from cluster.protocol.members.statements import (
     Timing,
 )
 from cluster.protocol.roster.roster import NodeEntry
+from cluster.signer.node.member_rules import is_minor
 from policy.profile.wording import duration, remaining_of
 
 if TYPE_CHECKING:
@@ -203,8 +204,21 @@ def _change(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> 
         delay=delay,
         nodes=node_change(board, edits),
         end=_end(change, board, node, wall_ms) if wall_ms else None,
-        may_be_spares=_may_be_spares(change, board, {*answers, *signed}),
+        may_be_spares=_may_be_spares(change, board, {*answers, *signed})
+        if _can_be_long(change, board, delay)
+        else (),
     )
+
+
+def _can_be_long(change: Change, board: Board, own: MemberDelay | None) -> bool:
+    """Return True if a node's silence lengthens the delay at some node."""
+    delays: list[Countdown | MemberDelay] = [
+        *(said.body for said in board.countdowns(change.id).values()),
+        *filter(None, [own]),
+    ]
+    if not delays:
+        return not is_minor(change.body.edits, board, ())
+    return any(delay.long_ms > delay.short_ms for delay in delays)
 
 
 def _may_be_spares(change: Change, board: Board, heard: Collection[bytes]) -> tuple[str, ...]:

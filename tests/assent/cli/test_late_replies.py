@@ -164,6 +164,17 @@ def test_a_treasurer_who_proposes_a_change_of_members_is_told_of_the_spare_optio
     assert ("propose it again with `--spare node2`" in change_text(change)) == is_advised
 
 
+@pytest.mark.parametrize("proposer", ["ann", "node0"])
+def test_a_change_without_a_delay_gets_no_advice_about_the_spare(world, proposer):
+    standby = world.newcomer("standby", "coordinator")
+    world.look_up("ann")
+    world.propose_members(proposer, world.edits(standby))
+    world.look_up("ann")
+    [change] = members_shown(world.board(proposer), wall_ms=world.now.wall_ms).changes
+    assert (change.own, change.may_be_spares) == (True, ())
+    assert "delay is long" not in change_text(change)
+
+
 @pytest.mark.skipif(not shutil.which("node"), reason="NO TEST OF THE WORDS: node is not installed")
 def test_the_page_says_where_a_refusal_is_too_late(world):
     added, waiting = world.add(), world.propose_payee(to=OTHER, name="bolt")
