@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from assent.cli.status_rows import alarm, row
 from cluster.admin.channel_replies import (
     ChannelHealth,
     LoopDebts,
@@ -12,7 +13,7 @@ from cluster.admin.channel_replies import (
     MemberOfChannels,
 )
 from cluster.errors import one_line
-from cluster.features.channels.admin.findings import blocks
+from cluster.features.channels.admin.findings import CRITICAL, WARNING, blocks
 from policy.profile.wording import sats
 
 __all__ = ["channel_lines", "health_lines"]
@@ -24,17 +25,23 @@ _LEADS = {"critical": "AT RISK", "warning": "ATTENTION", "info": "reminder"}
 def channel_lines(member: MemberOfChannels) -> list[str]:
     """Format the channels of one wallet as this node has seen them certified."""
     rows = [f"    channels: {len(member.channels)}, as of entry {member.height:_} of their log"]
-    rows += [f"    TAKES NO PART in channels: {member.trouble}"] if member.trouble else []
-    rows += [] if member.health else [f"    AT RISK: {warning}" for warning in member.warnings]
-    rows += map(_channel_line, member.channels)
+    rows += [alarm(f"    TAKES NO PART in channels: {member.trouble}")] if member.trouble else []
+    rows += [] if member.health else [alarm(f"    AT RISK: {text}") for text in member.warnings]
+    rows += (one_line(_channel_line(channel)) for channel in member.channels)
     rows += [f"    {_debts_line(member.loop_outs)}"] if member.loop_outs else []
-    return [*map(one_line, rows), *(health_lines(member.health) if member.health else ())]
+    return [*rows, *(health_lines(member.health) if member.health else ())]
 
 
 def health_lines(health: ChannelHealth) -> list[str]:
     """Format a channel wallet's figures, and then its findings."""
-    findings = (f"{_LEADS.get(it.severity, it.severity)}: {it.text}; {it.do}" for it in health.findings)
-    return [one_line(f"    {row}") for row in (*_figures(health), *findings)]
+    rows = [one_line(f"    {line}") for line in _figures(health)]
+    if health.members:
+        is_silent = any(member.is_awake is False for member in health.members)
+        rows.insert(0, row(f"    members: {', '.join(map(_member, health.members))}", is_warning=is_silent))
+    for it in health.findings:
+        text = f"    {_LEADS.get(it.severity, it.severity)}: {it.text}; {it.do}"
+        rows.append(row(text, is_alarm=it.severity == CRITICAL, is_warning=it.severity == WARNING))
+    return rows
 
 
 def _debts_line(debts: LoopDebts) -> str:
@@ -47,8 +54,6 @@ def _debts_line(debts: LoopDebts) -> str:
 
 
 def _figures(health: ChannelHealth) -> Iterator[str]:
-    if health.members:
-        yield f"members: {', '.join(map(_member, health.members))}"
     if health.spare_for_updates is not None and health.spare_for_exits is not None:
         updates, exits = _spare(health.spare_for_updates), _spare(health.spare_for_exits)
         yield f"payments need {health.must_stay_on} ({updates}), and exits {health.threshold} ({exits})"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from assent._device.oracles.words import age, last_answer
+from assent.cli.status_rows import row, warning
 from cluster.admin.oracle_replies import OracleView, OwnOracle
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
 from cluster.errors import one_line
@@ -17,12 +18,15 @@ def node_lines(status: NodeStatus) -> list[str]:
     rows = list(_own_lines(status.oracle)) if status.oracle else []
     for view in status.oracle_views or ():
         rows += _view_lines(view)
-    return list(map(one_line, rows))
+    return rows
 
 
 def coordinator_lines(status: CoordinatorStatus) -> list[str]:
     """Format the oracles to which a coordinator passes queries."""
-    rows = [f"  node {node} offers oracle key {key}" for node, key in (status.oracles_offered or {}).items()]
+    rows = [
+        one_line(f"  node {node} offers oracle key {key}")
+        for node, key in (status.oracles_offered or {}).items()
+    ]
     for link in status.oracle_links or ():
         state = (
             "no answer since this start"
@@ -30,16 +34,16 @@ def coordinator_lines(status: CoordinatorStatus) -> list[str]:
             else f"answered {age(link.answered_ms)} ago"
         )
         trouble = f", UNREACHABLE: {link.trouble}" if link.trouble else ""
-        rows.append(f"  standalone oracle at {link.address}: {state}{trouble}")
-    return list(map(one_line, rows))
+        rows.append(row(f"  standalone oracle at {link.address}: {state}{trouble}", is_warning=trouble))
+    return rows
 
 
 def _own_lines(oracle: OwnOracle) -> Iterator[str]:
     yield f"  this node is an oracle, with key {oracle.key}"
     if oracle.silent:
-        yield f"    SILENT: {oracle.silent}"
+        yield warning(f"    SILENT: {oracle.silent}")
     elif oracle.attests:
-        yield f"    it signs coin statements, but attests no blocks: {oracle.attests}"
+        yield one_line(f"    it signs coin statements, but attests no blocks: {oracle.attests}")
     else:
         height = "" if oracle.height is None else f" {oracle.first or 0:_} to {oracle.height:_}"
         yield f"    it signs coin statements and attests blocks{height}"
@@ -49,10 +53,12 @@ def _view_lines(view: OracleView) -> Iterator[str]:
     source = f"{view.use} of {view.need} of {len(view.oracles)} oracles"
     if view.own_backend:
         source = f"this node's own backend, or else by {source}"
-    yield f"  the chain for wallet {view.wallet}, by {source}: {_state(view)}"
+    is_stale = view.fault and not view.is_starting
+    yield row(f"  the chain for wallet {view.wallet}, by {source}: {_state(view)}", is_alarm=is_stale)
     for oracle in view.oracles:
         marks = ["SILENT"] * oracle.is_silent + ["CONFLICT (assent evidence list)"] * oracle.has_conflict
-        yield f"    oracle {oracle.name}: {', '.join([last_answer(oracle), *marks])}"
+        text = f"    oracle {oracle.name}: {', '.join([last_answer(oracle), *marks])}"
+        yield row(text, is_alarm=oracle.has_conflict, is_warning=oracle.is_silent)
 
 
 def _state(view: OracleView) -> str:

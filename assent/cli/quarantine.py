@@ -8,6 +8,7 @@ import click
 
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import confirm, owner_signer
+from assent.cli.status_rows import alarm, row, warning
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.status_replies import Heads, PeerShown
@@ -103,18 +104,18 @@ def head_lines(
     A wrong clock makes a peer's messages look expired. Such a peer is shown with the clock error, not as
     unreachable.
     """
-    rollback, rows = heads.quarantine, []
+    rollback = heads.quarantine
+    rows: list[str] = []
     if rollback is not None:
-        rows.append(
-            f"  QUARANTINE: {rollback.records_here} records are here, and {rollback.seen_by} knows of "
-            f"{rollback.records_seen}: an older copy, so nothing is signed (docs/guides/a-restored-disk.md)"
-        )
+        counts = f"{rollback.records_here} records are here, and {rollback.seen_by} knows of {rollback.records_seen}"
+        verdict = "an older copy, so nothing is signed (docs/guides/a-restored-disk.md)"
+        rows.append(alarm(f"  QUARANTINE: {counts}: {verdict}"))
     elif not heads.settled and (clock_off_ms or wrong_clocks.keys() & set(heads.waits_of)):
-        rows.append(
-            "  records unproven: nothing is signed yet; it goes on by itself once the clocks are right"
-        )
+        text = "  records unproven: nothing is signed yet; it goes on by itself once the clocks are right"
+        rows.append(warning(text))
     elif not heads.settled:
-        rows += _unproven_lines(heads)
+        first, *ways_out = _unproven_lines(heads)
+        rows += [warning(first), *ways_out]
     own_clock_note = "not to be heard by this clock" if clock_off_ms else ""
     clock_notes = {name: f"its clock is {format_skew(ms)}" for name, ms in wrong_clocks.items()}
     return rows + [_peer_line(peer, clock_notes.get(peer.name, own_clock_note)) for peer in heads.peers]
@@ -146,4 +147,5 @@ def _peer_line(peer: PeerShown, clock: str) -> str:
     parts += [f"FROZEN: {name}" for name in peer.frozen or ()]
     parts += ["HIDDEN: off, cut off, or kept from us by the coordinator"] if peer.hidden and not clock else []
     parts += [f"DOUBTED: {peer.doubt}, nothing is signed with it"] if peer.doubt else []
-    return f"  peer {peer.name}: {', '.join(parts)}"
+    text = f"  peer {peer.name}: {', '.join(parts)}"
+    return row(text, is_alarm=peer.frozen or peer.doubt, is_warning=peer.hidden or clock)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
@@ -16,6 +15,7 @@ from assent._device.processes.processes import ServiceState, is_service_running
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import Output
 from assent.cli.quarantine import head_lines
+from assent.cli.status_rows import Row, alarm, row, warning
 from assent.events import Level
 from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
@@ -35,14 +35,7 @@ if TYPE_CHECKING:
 
 __all__ = ["status"]
 
-_ALARM = re.compile(
-    r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED|STUCK"
-    r"|NOT FRESH|CONFLICT|TAKES NO PART|AT RISK|RESTART NEEDED)\b"
-)
-_WARNING = re.compile(
-    r"\b(?:HIDDEN|UNREACHABLE|SILENT|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"
-    r"|change of members|suspended|no acknowledgement|older release|has been removed|are unfinished|ATTENTION)"
-)
+_ALARMING_NEWS = ("roster-split", "resharing-stuck")
 
 
 @click.command()
@@ -145,7 +138,7 @@ def _routed_lines(facts: CoordinatorStatus) -> list[str]:
 def _print_with_service(output: Output, datadir: DataDir, facts: dict[str, object], rows: list[str]) -> None:
     """Print a status with the state of the wallet service, which is null in JSON if the device has no client."""
     is_running, is_viewer = is_service_running(datadir), read_config(datadir).role == "viewer"
-    service = []
+    service: list[str] = []
     held = []
     if is_running is not None:
         from assent._client.hold.notices import held_wallets
@@ -153,33 +146,34 @@ def _print_with_service(output: Output, datadir: DataDir, facts: dict[str, objec
         client = datadir if read_config(datadir).is_client_or_viewer else datadir.beside("client")
         store = _client_store(client)
         is_standby = store is not None and store.role != "writer"
-        service.append(f"  {ServiceState(is_running, is_viewer, is_standby).describe()}")
+        state = ServiceState(is_running, is_viewer, is_standby)
+        service.append(row(f"  {state.describe()}", is_warning=not (is_running or is_viewer or is_standby)))
         if store is not None:
             facts = {**facts, "client_store": store}
-            service += (f"  {line}" for line in (store.describe(), *store.unsettled))
+            needs_owner = store.is_replaced or store.role == "behind"
+            has_failed = store.role == "writer" and store.is_failing
+            service.append(row(f"  {store.describe()}", is_alarm=has_failed, is_warning=needs_owner))
+            service += (warning(f"  {line}") for line in store.unsettled)
         held = [] if is_standby else held_wallets(client)
-    service += (f"  {wallet.describe()}; {wallet.advice}" for wallet in held)
+    service += (warning(f"  {wallet.describe()}; {wallet.advice}") for wallet in held)
     _print(output, datadir, {**facts, "service_running": is_running, "held": held}, [*rows, *service])
 
 
 def _print(output: Output, datadir: DataDir, facts: dict[str, object], rows: list[str]) -> None:
     """Print a status with what is unsettled about the members. `roster` is null in JSON if that is not known."""
     shown = members_if_known(datadir)
-    rows = [*rows, *(f"  {one_line(str(news))}" for news in member_news(shown))]
-    output.give(
-        {**facts, "roster": shown}, "\n".join(output.styled(output.amounts(row), _level(row)) for row in rows)
-    )
+    news = (row(f"  {it}", is_alarm=it.code in _ALARMING_NEWS, is_warning=True) for it in member_news(shown))
+    lines = (output.styled(output.amounts(line), _level(line)) for line in (*rows, *news))
+    output.give({**facts, "roster": shown}, "\n".join(lines))
 
 
-def _level(row: str) -> Level:
-    if _ALARM.search(row):
-        return Level.REFUSAL
-    return Level.WARNING if _WARNING.search(row) else Level.INFO
+def _level(line: str) -> Level:
+    return line.level if isinstance(line, Row) else Level.INFO
 
 
 def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
     rows = [f"{cluster.role} {cluster.name} on {cluster.network}"]
-    rows += [f"  {clock_warning}"] if clock_warning else []
+    rows += [warning(f"  {clock_warning}")] if clock_warning else []
     rows += [
         f"  coordinator {entry.name} at {entry.endpoint}: {entry.link}" for entry in cluster.coordinators
     ]
@@ -213,7 +207,8 @@ def _node_line(node: NodeReport) -> str:
     if node.hidden and not off_ms:
         alternative = "" if node.records is not None else ", or the coordinator has just started"
         parts.append(f"HIDDEN: off, cut off, or kept from us by the coordinator{alternative}")
-    return f"  node {node.name}: {', '.join(parts)}"
+    needs_owner = node.hidden or off_ms or node.reach == "version-mismatch"
+    return row(f"  node {node.name}: {', '.join(parts)}", is_alarm=node.frozen_names, is_warning=needs_owner)
 
 
 def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
@@ -224,7 +219,7 @@ def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
         rows.append(
             f"  gateway for phones at {facts.door.where}: {', '.join(facts.door.phones) or 'none here'}"
         )
-        rows += [f"  push to {name} FAILED: {why}" for name, why in facts.door.push_failures.items()]
+        rows += [alarm(f"  push to {name} FAILED: {why}") for name, why in facts.door.push_failures.items()]
     rows += [f"  node {node.name}: {node.reach}" for node in facts.nodes]
     rows += [f"  wallet {wallet.name}: {wallet.stage}" for wallet in facts.wallets]
     for health in (health for health in facts.channels or () if health.findings):
@@ -239,12 +234,12 @@ def _channel_lines(facts: NodeStatus, wallet: str) -> list[str]:
         return []
     from assent.cli.member_status import channel_lines
 
-    return [row for member in facts.channels if member.wallet == wallet for row in channel_lines(member)]
+    return [line for member in facts.channels if member.wallet == wallet for line in channel_lines(member)]
 
 
 def _lines(facts: NodeStatus) -> list[str]:
     rows, store = _head_lines(facts), facts.state_store
-    rows += [] if store is None else [f"  state store {store.where}: {_store_state(store)}"]
+    rows += [] if store is None else [_store_line(store)]
     rows += _chain_lines(facts)
     if facts.oracle or facts.oracle_views:
         from assent.cli.oracle_status import node_lines
@@ -255,7 +250,7 @@ def _lines(facts: NodeStatus) -> list[str]:
         rows.append(f"  wallet {wallet.name}: {wallet.stage}")
         rows += _drill_lines(wallet.name, wallet.drill_passed_ms) if wallet.stage == Stage.COMPLETE else []
         rows += _channel_lines(facts, wallet.name)
-        rows += [f"    FROZEN: {wallet.frozen}"] if wallet.frozen else []
+        rows += [alarm(f"    FROZEN: {wallet.frozen}")] if wallet.frozen else []
         everywhere = wallet.frozen_everywhere
         if everywhere is not None and everywhere.not_heard_of:
             rows.append(f"    frozen everywhere, but no answer of {', '.join(everywhere.not_heard_of)}")
@@ -263,18 +258,18 @@ def _lines(facts: NodeStatus) -> list[str]:
         scope = f", wallet {policy.wallet}" if policy.wallet else ""
         rows.append(f"  policy {policy.digest[:16]} in force, version {policy.version}{scope}")
     if not facts.policies:
-        rows.append("  NO POLICY in force: everything is refused (assent policy set FILE)")
-    rows.append(f"  waiting for you: {facts.pending} (assent pending)")
+        rows.append(alarm("  NO POLICY in force: everything is refused (assent policy set FILE)"))
+    rows.append(row(f"  waiting for you: {facts.pending} (assent pending)", is_warning=facts.pending))
     open_changes = sum(
         change.state in {ChangeState.PENDING, ChangeState.CONSENTED} for change in facts.policy_changes
     )
     rows += [f"  looser policies that wait: {open_changes} (assent policy changes)"] if open_changes else []
-    rows += [f"  {facts.clocks_say}"] if facts.clocks_say else []
+    rows += [warning(f"  {facts.clocks_say}")] if facts.clocks_say else []
     rows += [f"  {name}: {one_line(str(section))}" for name, section in (facts.features or {}).items()]
-    rows += [f"  RESTART NEEDED: {facts.missing_code}"] if facts.missing_code else []
+    rows += [alarm(f"  RESTART NEEDED: {facts.missing_code}")] if facts.missing_code else []
     rows += head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)
     if facts.clock_in_doubt and not facts.clock_off_ms:
-        rows.append("  the clock is in doubt: no budget is given back before `assent clock confirm`")
+        rows.append(warning("  the clock is in doubt: no budget is given back before `assent clock confirm`"))
     return rows + _message_lines(facts)
 
 
@@ -298,7 +293,9 @@ def _message_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
         for complaint in facts.complaints
     ]
     rows += [
-        f"  if {complaint.about} still runs an older release (before 0.14), it is refused: {UPGRADE_ADVICE}"
+        warning(
+            f"  if {complaint.about} still runs an older release (before 0.14), it is refused: {UPGRADE_ADVICE}"
+        )
         for complaint in facts.complaints
         if complaint.code == "version-mismatch"
     ]
@@ -312,18 +309,18 @@ def _chain_lines(facts: NodeStatus) -> list[str]:
     """Format the state of the node's own chain backend, if it has one."""
     chain, trouble = facts.chain, facts.chain_trouble
     rows = [] if chain is None or chain.fault else [f"  the chain: block {chain.height:_}, by {chain.where}"]
-    rows += [f"  the chain: NOT BELIEVED ({chain.fault})"] if chain is not None and chain.fault else []
-    return rows + ([f"  the chain: CANNOT BE ASKED: {trouble}"] if trouble else [])
+    rows += [alarm(f"  the chain: NOT BELIEVED ({chain.fault})")] if chain is not None and chain.fault else []
+    return rows + ([alarm(f"  the chain: CANNOT BE ASKED: {trouble}")] if trouble else [])
 
 
-def _store_state(store: StoreShown) -> str:
-    finding = store.finding
-    if finding is not None:
-        return f"NOT FOLLOWED: {finding.text}"
+def _store_line(store: StoreShown) -> str:
+    lead = f"  state store {store.where}:"
+    if store.finding is not None:
+        return alarm(f"{lead} NOT FOLLOWED: {store.finding.text}")
     lag = f"{store.behind} records behind" if store.behind else "holds everything"
     if store.trouble:
-        return f"UNREACHABLE, {lag}: {store.trouble}"
-    return "is being looked at" if store.state == StoreState.LOOKING else lag
+        return warning(f"{lead} UNREACHABLE, {lag}: {store.trouble}")
+    return f"{lead} {'is being looked at' if store.state == StoreState.LOOKING else lag}"
 
 
 def _drill_lines(wallet: str, passed_ms: int | None) -> list[str]:
@@ -332,6 +329,5 @@ def _drill_lines(wallet: str, passed_ms: int | None) -> list[str]:
     last = "the present shares have not been tested yet"
     if passed_ms is not None:
         last = f"the last one was on {datetime.fromtimestamp(passed_ms / 1000, UTC):%Y-%m-%d}"
-    return [
-        f"    a drill is due: {last}; run `assent drill --wallet {wallet}` on a client, which moves no coins"
-    ]
+    advice = f"run `assent drill --wallet {wallet}` on a client, which moves no coins"
+    return [warning(f"    a drill is due: {last}; {advice}")]
