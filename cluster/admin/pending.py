@@ -149,6 +149,9 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     payment_progress: str | None = None  # of a channel payment: `sending`, `paid` or `failed`
     may_cancel: bool = False  # all devices have one owner, and this is no rescue
     own_wallets: dict[str, str] | None = None  # by address, the channel wallets of this node that it pays
+    funds_channel: dict[str, int | str] | None = (
+        None  # the `sats` and the `peer`, which this node has checked
+    )
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):

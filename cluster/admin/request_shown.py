@@ -21,7 +21,7 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.wallets.channel_wallet import is_channel_member
-from cluster.signer.judge.judgement import NO_REPLIES, Judge
+from cluster.signer.judge.judgement import NO_REPLIES, Gated, Judge
 from cluster.signer.node.node import Node
 from cluster.signer.node.ticket import Ticket, TicketTrace
 from policy.judging.rescuing import is_rescue
@@ -39,7 +39,7 @@ def request_shown(
     subject = ticket.subject
     unusual = Unusual.of(subject.spend, replaced_here(judge, subject), _present(node, judge, ticket, now))
     gate = judge.channel_gates.get(ticket.wallet_id)
-    funding = "" if gate is None else gate.check(subject).funding
+    gated = Gated() if gate is None else gate.check(subject)
     earlier = precedents_at_node(node, ticket, ticket.made_at_ms if now is None else now.wall_ms)
     shown = RequestShown(
         id=subject.request_id.hex(),
@@ -47,7 +47,7 @@ def request_shown(
         state=ticket.state,
         expires_at_ms=ticket.expires_at_ms,
         lines=[
-            *([funding] if funding else []),
+            *([gated.funding] if gated.funding else []),
             *describe(subject.spend, unusual.replaces, unusual.present),
             *earlier,
         ],
@@ -72,6 +72,7 @@ def request_shown(
         channel_payment=channel_payment_of(subject.spend),
         payment_progress=payment_progress([ticket.closed]),
         may_cancel=_may_cancel(node, ticket),
+        funds_channel=gated.funded and {"sats": gated.funded[0], "peer": gated.funded[1].hex()},
         own_wallets=own_channel_wallets(node, subject.spend) or None,
     )
     grounds = {} if now is None else grounds_at_node(judge, ticket, now)

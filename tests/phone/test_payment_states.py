@@ -1,7 +1,6 @@
 """The payment screen in every state that the first device reports, at three sizes, light and dark."""
 
 from contextlib import closing
-from inspect import getsource
 from typing import get_args
 
 import pytest
@@ -16,12 +15,10 @@ from assent._client.channels.results import ChannelPhase
 from assent._client.payment_state.model import InvoiceStage
 from cluster.admin.pending import InvoiceOrdered
 from cluster.errors import Refused
-from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.protocol.records.payments import StopReason
 from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.payment_tails import with_condition
 from cluster.protocol.requests.wallet_payloads import OutputShown, Status, VerdictShown
-from policy.profile.wording import sats
 
 pytestmark = pytest.mark.slow
 
@@ -159,9 +156,8 @@ def test_a_request_is_called_a_funding_on_its_nodes_word_or_as_the_first_devices
     at.opens("approval", id=request["id"])
     at.phone.reads("According to “home”, this funds a Lightning channel of 600\u202f000 sat")
     looked(at.phone, "channel-funding")
-    start, ask = "FUNDS A LIGHTNING CHANNEL of ", at.worker.ask
-    assert start + "{sats(proposal.sats)} with node:{proposal.peer.hex()}" in getsource(FundingGate)
-    pending = {"pending": [{**request, "why": [f"{start}{sats(600_000)} with node:{channels.OPEN.peer}"]}]}
+    ask, funded = at.worker.ask, {"sats": 600_000, "peer": channels.OPEN.peer}
+    pending = {"pending": [{**request, "why": ["in other words"], "funds_channel": funded}]}
     monkeypatch.setattr(
         at.worker, "ask", lambda asked, **how: pending if asked["do"] == "pending" else ask(asked, **how)
     )

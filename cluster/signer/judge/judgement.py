@@ -186,11 +186,15 @@ OracleLookup = Callable[[Subject, Now], ChainFacts | ChainUnknown]
 
 
 class Gated(Struct, frozen=True):
-    """What a wallet's channels demand of a spend. If it funds a channel, `funding` says so for the owner."""
+    """What a wallet's channels demand of a spend. If it funds a channel, `funding` says so for the owner.
+
+    `funded` has that channel's size in satoshis and its peer.
+    """
 
     reasons: tuple[Reason, ...] = ()
     need_nodes: int = 0
     funding: str = ""
+    funded: tuple[int, bytes] | None = None
 
 
 class ChannelGate(Protocol):

@@ -13,9 +13,6 @@ const WITHOUT_CHANNELS_MS = 300_000;
 
 const TONES = { open: "good", closed: "off", failed: "off" };
 
-// A member's own prompt starts with this line if its node has verified the funding.
-const FUNDING_LINE = /^FUNDS A LIGHTNING CHANNEL of ([\d_,]+) ?sat with node:([0-9a-f]{66})$/;
-
 let isKnown = false;
 
 export const hasChannels = () => isKnown;
@@ -183,8 +180,8 @@ channels.live = true;
 // Say that a request funds a channel. Only a member's node can verify that. Anybody else has the word of the first
 // device, which may also have made the request.
 export async function fundingNote(app, request) {
-  const [, sats, peer] = request.why?.[0]?.match(FUNDING_LINE) ?? [];
-  if (peer) return notice("info", el("p", {}, t("channel.funds", { amount: money(Number(sats.replace(/\D/g, ""))), peer: peerName(peer) })));
+  const { sats, peer } = request.funds_channel ?? {};
+  if (peer) return notice("info", el("p", {}, t("channel.funds", { amount: money(sats), peer: peerName(peer) })));
   if (request.channel_payment) return undefined;
   const wallet = (await channelWallets(app, 9_000)).find((one) => one.wallet === request.wallet);
   const funded = wallet?.channels.find((one) => one.is_certified && one.we_fund && one.funding_txid === request.txid && one.sats === request.sent_sats);

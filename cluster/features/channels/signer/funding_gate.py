@@ -83,11 +83,12 @@ class FundingGate:
         exits = self._exits(self._forwards(), channel)
         if exits:
             reasons += self._keeps_exit_coins(exits, self._as_signed(spend))
-        line = ""
-        if channel is not None:
-            proposal = channel.proposal
-            line = f"FUNDS A LIGHTNING CHANNEL of {sats(proposal.sats)} with node:{proposal.peer.hex()}"
-        return Gated(tuple(reasons), self._signers(spend) if exits else 0, line)
+        need_nodes = self._signers(spend) if exits else 0
+        if channel is None:
+            return Gated(tuple(reasons), need_nodes)
+        proposal = channel.proposal
+        line = f"FUNDS A LIGHTNING CHANNEL of {sats(proposal.sats)} with node:{proposal.peer.hex()}"
+        return Gated(tuple(reasons), need_nodes, line, (proposal.sats, proposal.peer))
 
     @property
     def came_back_ms(self) -> int | None:

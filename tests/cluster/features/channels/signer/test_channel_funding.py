@@ -58,6 +58,7 @@ def test_a_large_funding_asks_the_owner_who_sees_the_peer(world):
     shown = request_shown(node, world.watch.judges["node0"], node.ticket(question.subject), None)
     assert PEER_ID.hex() in question.lines[0]
     assert shown.lines[0] == question.lines[0]
+    assert shown.funds_channel == {"sats": 2_000_001, "peer": PEER_ID.hex()}
     assert world.sign(funding, owner=True)
 
 
