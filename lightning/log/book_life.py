@@ -40,6 +40,12 @@ def is_near_end(channel: Channel) -> bool:
 
 
 def book_warning(channel: Channel, tip: int, locks_a_day: int = 0) -> str | None:
+    """Return `book_outlook` with its advice."""
+    outlook = book_outlook(channel, tip, locks_a_day)
+    return outlook and f"{outlook}; {RENEW}"
+
+
+def book_outlook(channel: Channel, tip: int, locks_a_day: int = 0) -> str | None:
     """Return a line for the owners of an open channel whose book has an eighth left, or two weeks.
 
     Without a recent pace, the average one counts once half of the book is used. `tip` is 0 if it is unknown.
@@ -48,7 +54,7 @@ def book_warning(channel: Channel, tip: int, locks_a_day: int = 0) -> str | None
     if channel.stage is not Stage.FUNDED:
         return None
     if left <= 0:
-        return f"its book is nearly used up, so it takes no payments and closes by itself; {RENEW}"
+        return "its book is nearly used up, so it takes no payments and closes by itself"
     days, used = None, _usable(channel) - left
     if locks_a_day:
         days = left // locks_a_day
@@ -60,7 +66,7 @@ def book_warning(channel: Channel, tip: int, locks_a_day: int = 0) -> str | None
     if days is not None:
         time = {0: "less than a day", 1: "about a day"}.get(days, f"about {days:,} days")
         life = f"{time} at its {'recent' if locks_a_day else 'average'} pace, or {life}"
-    return f"its book lasts for {life}, then it closes by itself; {RENEW}"
+    return f"its book lasts for {life}, then it closes by itself"
 
 
 def _usable(channel: Channel) -> int:

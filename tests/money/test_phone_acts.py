@@ -241,12 +241,20 @@ def test_the_price_is_cached_and_a_malformed_one_is_refused(app, monkeypatch):
     assert app.act("price", fresh=False)["per_btc"] == "61234.5"
 
 
-def test_a_first_device_that_cannot_read_a_request_is_told_from_one_that_rejects_the_phone(app):
+@pytest.mark.parametrize(
+    "error",
+    [
+        AuthenticationError("in other words", code="unknown-device"),
+        AuthenticationError("the request is not signed by a device of this cluster"),
+    ],
+    ids=["reworded", "release-14"],
+)
+def test_a_first_device_that_cannot_read_a_request_is_told_from_one_that_rejects_the_phone(app, error):
     honest, unread = app.answer, payloads.DraftTransfer
 
     def answer(question):
         if isinstance(read_phone_request(question, app.world.roster)[1].wish, unread):
-            raise AuthenticationError("the request is not signed by a device of this cluster")
+            raise error
         return honest(question)
 
     app.answer = answer

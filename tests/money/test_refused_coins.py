@@ -1,13 +1,25 @@
 """The policies freeze one coin, as `configs/enterprise/base.yaml` does. One refusal must not spoil later payments."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from worlds.btcd import MINER
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, submission
 
+from assent._client.payment_state.model import Attempt
+from assent._client.payment_state.refused_coins import (
+    COIN_FROZEN,
+    may_be_about_coins,
+    refusal_codes,
+    with_refusal,
+)
+from assent._client.signing.errors import _counted_codes
 from cluster.errors import Refused
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.records.payments import StopReason, StopRecord
 
 pytestmark = pytest.mark.slow
 
@@ -86,20 +98,53 @@ def test_the_coin_is_spent_once_the_policies_allow_it(make):
     assert pocket("pay", MINER, "6_000_000sat", *NOW)["outcome"] == "paid"
 
 
-@pytest.mark.parametrize("liar", ["the coordinator rejected the request", "refused by a (policy-frozen), b"])
-def test_one_party_cannot_freeze_a_coin_by_repeating_the_code(make, monkeypatch, liar):
-    def refuse(*_):
-        raise Refused(f"{liar} (policy-coin-frozen, policy-coin-frozen, policy-coin-frozen)")
+@pytest.mark.parametrize("state", [StatusState.REJECTED, StatusState.REFUSED])
+def test_one_party_cannot_freeze_a_coin_by_repeating_the_code(state):
+    codes = (COIN_FROZEN,) * 3
+    liar = SimpleNamespace(verdict=SimpleNamespace(codes=codes), refuses=True)
+    view = SimpleNamespace(state=state, codes=codes, nodes={b"liar": liar})
+    assert _counted_codes(view) == {COIN_FROZEN: 1}
 
-    pocket = make(rule="")
-    monkeypatch.setattr("assent._client.payments.requesting.CommandSigner.request", refuse)
-    pocket("pay", MINER, "10_000sat", *NOW, fails=4)
-    assert pocket("balance")["available_sats"] == RESERVE
+
+def stopped(detail, refusal=None):
+    stop = StopRecord(0, bytes(16), bytes(32), StopReason.REFUSED, detail)
+    stop = stop if refusal is None else with_refusal(stop, refusal)
+    return Attempt(None, stop=decode(encode(stop), StopRecord))
+
+
+def test_the_stops_of_release_14_are_understood():
+    by_nodes = stopped(f"refused by a ({COIN_FROZEN}, {COIN_FROZEN}), b (policy-deny, {COIN_FROZEN})")
+    assert refusal_codes(by_nodes) == {COIN_FROZEN: 2, "policy-deny": 1}
+    by_coordinator = stopped("the coordinator rejected the request (input-beyond-gap)")
+    assert (refusal_codes(by_coordinator), may_be_about_coins(by_coordinator)) == ({}, True)
+
+
+def test_a_text_that_looks_like_a_refusal_is_none():
+    text = f"refused by a ({COIN_FROZEN})"
+    assert not may_be_about_coins(stopped(text, Refused(text)))
+
+
+def test_a_node_cannot_crowd_out_the_code_of_a_frozen_coin():
+    refusal = Refused("in other words", code="refused-by-nodes")
+    refusal.facts["codes"] = {f"{number:064}": 3 for number in range(30)} | {COIN_FROZEN: 2}
+    assert refusal_codes(stopped("", refusal))[COIN_FROZEN] == 2
+
+
+def test_the_coin_is_found_whatever_the_refusal_says(make, monkeypatch):
+    def reworded(text, code):
+        return Refused("in other words", code=code)
+
+    monkeypatch.setattr("assent._client.signing.errors.Refused", reworded)
+    pocket = make(500_000)
+    assert pocket("pay", MINER, "5_000_000sat", *NOW, fails=4)["error"]["text"].startswith("in other words")
+    assert pocket("balance")["available_sats"] == 500_000
 
 
 def test_a_coordinator_that_claims_a_frozen_coin_cannot_lift_the_conflict_rule(make, monkeypatch):
     def refuse(*_):
-        raise Refused("the coordinator rejected the request (policy-coin-frozen)", code="request-rejected")
+        error = Refused("the coordinator rejected the request", code="request-rejected")
+        error.facts["codes"] = {"policy-coin-frozen": 1}
+        raise error
 
     pocket, pay = make(rule=""), ("pay", MINER, "10_000sat", *NOW)
     with monkeypatch.context() as patch:

@@ -21,7 +21,7 @@ from worlds.paper_service import ServedPocket
 from worlds.seated_phone import SECRET, SeatedPhone
 
 from cluster.errors import ClusterError
-from cluster.features.pairing.protocol.gateway import DONE, NOT_DONE
+from cluster.features.pairing.protocol.gateway import DONE, failure_reply
 from cluster.features.phone.device.browser import BrowserPhone
 
 
@@ -75,4 +75,4 @@ class PhoneApp(SeatedPhone):
         try:
             return DONE + (self.answer(message) if path == "/wallet" else b"")
         except ClusterError as error:
-            return NOT_DONE + str(error).encode()
+            return failure_reply(error)

@@ -13,7 +13,7 @@ from worlds.world import Seat
 from cluster.coordinator.awaited import awaited
 from cluster.errors import ClusterError, PeerError, WrongPassphrase
 from cluster.features.pairing.protocol.admission.inviter import Inviter, Propose
-from cluster.features.pairing.protocol.gateway import DONE, NOT_DONE, PairingSeal
+from cluster.features.pairing.protocol.gateway import DONE, PairingSeal, failure_reply
 from cluster.features.pairing.protocol.gateway_links import LINKS_PATH, links_answerer
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.phone.device.device import (
@@ -66,7 +66,7 @@ class MemoryHost:
         try:
             return DONE + links_answerer(coordinator.board.history, self.world.key(seat), members)(message)
         except ClusterError as error:
-            return NOT_DONE + str(error).encode()
+            return failure_reply(error)
 
     def connect(self, where) -> None:
         self.where = where

@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from enum import IntEnum
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
+from cluster.errors import Refused
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.records.payments import StopReason
+from cluster.protocol.messages.tails import STOP_CODES, TAIL_REVISION
+from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.requests.older_texts import codes_in_stop
 from cluster.protocol.wallets.wallet import Wallet
 from policy.judging import tags
-from policy.judging.channel_tags import EXIT_COIN, FUNDING_KEPT
+from policy.judging.channel_tags import EXIT_COIN, FUNDING_KEPT, INVOICE_TWICE
 from taproot import OutPoint
 
-__all__ = ["COIN_FROZEN", "Objection", "RefusedCoins", "may_be_about_coins", "refusal_codes"]
+__all__ = ["COIN_FROZEN", "Objection", "RefusedCoins", "may_be_about_coins", "refusal_codes", "with_refusal"]
 
 COIN_FROZEN = "policy-coin-frozen"
 
@@ -33,7 +35,8 @@ _ABOUT_COINS = frozenset(
     | {tags.DENY, tags.UNLESS, tags.TIER, tags.FREEZE}  # these do not say which condition applied
 )
 
-_CODES_OF_A_NODE = re.compile(r"\(([^)]*)")
+_MAX_CODE_BYTES = 240
+"""What a stop's tail can hold of codes, with 4 bytes for the framing and the count of each."""
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS refused_coin (txid BLOB, vout INTEGER, objection INTEGER, PRIMARY KEY (txid, vout))
@@ -56,20 +59,30 @@ class Objection(IntEnum):
         return cls.CERTAIN if len(route.nodes) - refusing < route.approvals else cls.POSSIBLE
 
 
+def with_refusal(stop: StopRecord, refusal: Refused) -> StopRecord:
+    """Return a stop with as many of the refusal's codes as fit, first those about coins and repeats."""
+    counts = refusal.facts.get("codes")
+    codes = Counter[str](counts if isinstance(counts, dict) else ()).most_common()
+    codes.sort(key=lambda item: item[0] not in {*_ABOUT_COINS, INVOICE_TWICE})
+    while sum(len(code) + 4 for code, _ in codes) > _MAX_CODE_BYTES:
+        codes.pop()
+    return STOP_CODES.put(stop, (refusal.code == "refused-by-nodes", tuple(codes)), [TAIL_REVISION])
+
+
+def _recorded_codes(stop: StopRecord) -> tuple[bool, Counter[str]]:
+    field = STOP_CODES.get(stop)
+    return codes_in_stop(stop.detail) if field is None else (field[0], Counter(dict(field[1])))
+
+
 def refusal_codes(attempt: Attempt) -> Counter[str]:
     """Return how many nodes refused an attempt with each code."""
     if attempt.stop is None or attempt.stop.reason is not StopReason.REFUSED:
         return Counter()
-    if not attempt.stop.detail.startswith("refused by "):
+    is_by_nodes, recorded = _recorded_codes(attempt.stop)  # a log may lack the verdicts
+    if not is_by_nodes:
         return Counter()  # a coordinator's rejection has codes too, but no node has signed them
-    refusals = [verdict.codes for verdict in attempt.verdicts if verdict.decision == "refuse"]
-    # A log may lack the verdicts. The stop's record lists the codes too, as far as they fit.
-    recorded = [codes.split(", ") for codes in _CODES_OF_A_NODE.findall(attempt.stop.detail)]
-    return _once_a_node(refusals) | _once_a_node(recorded)
-
-
-def _once_a_node(refusals: Iterable[Iterable[str]]) -> Counter[str]:
-    return Counter(code for codes in refusals for code in set(codes))
+    refusals = (verdict.codes for verdict in attempt.verdicts if verdict.decision == "refuse")
+    return Counter(code for codes in refusals for code in set(codes)) | recorded
 
 
 def may_be_about_coins(attempt: Attempt) -> bool:
@@ -78,7 +91,7 @@ def may_be_about_coins(attempt: Attempt) -> bool:
     if stop is None or stop.reason is not StopReason.REFUSED:
         return False
     # A coordinator rejects a coin beyond its gap limit before any node sees it.
-    return not _ABOUT_COINS.isdisjoint((*refusal_codes(attempt), *re.split(r"[(), ]", stop.detail)))
+    return not _ABOUT_COINS.isdisjoint((*refusal_codes(attempt), *_recorded_codes(stop)[1]))
 
 
 class RefusedCoins:

@@ -9,6 +9,7 @@ from typing import Protocol
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.refused_coins import with_refusal
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority, conforms
 from assent._client.payments.batches import BatchLimit, batch_without_payees, split_if_too_large
@@ -163,7 +164,7 @@ class Driver:
             else:
                 smaller = split_if_too_large(ledger, self.authority, payment.id, self.batch_limit)
             stop = StopRecord(ledger.now_ms(), payment.id, attempt.txid, StopReason.REFUSED, detail)
-            ledger.append([*smaller, stop])
+            ledger.append([*smaller, with_refusal(stop, refusal)])
             refresh(ledger, payment.id)  # otherwise it would show as queued for a moment
         if smaller and forbidden:
             self.wallet.progress(BatchReplaced(str(refusal)))

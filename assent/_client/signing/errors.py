@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 
 from assent._client.signing.forbidden import forbidden_error, forbidden_outputs, is_about_the_sender
@@ -13,6 +14,7 @@ from cluster.process.device_connection import now
 from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.report_codes import reason_codes
 from policy.profile.wording import place
 from taproot import SpendOutput
 
@@ -36,6 +38,8 @@ def outcome_error(
         resume: what to do about a request that is still open, or "".
     """
     if (error := _ended_error(view, verdicts)) is not None:
+        if view.state in (StatusState.REFUSED, StatusState.REJECTED):
+            error.facts["codes"] = _counted_codes(view)
         return error
     if misbehaved := verdicts.reached("misbehaved"):
         return Misbehaviour(
@@ -69,6 +73,14 @@ def outcome_error(
     if view.is_put_off:
         causes = busy_advice(is_rescue=view.subject.claims_rescue)
     return NoQuorum("; ".join([f"no quorum for request {short_request_id(view)}: {causes}", *advice]))
+
+
+def _counted_codes(view: SigningView) -> dict[str, int]:
+    """Return how many nodes refused with each code, or else the codes of the coordinator's rejection."""
+    if view.state == StatusState.REJECTED:
+        return dict.fromkeys(view.codes, 1)
+    refusals = (node.verdict.codes for node in view.nodes.values() if node.verdict and node.refuses)
+    return dict(Counter(code for codes in refusals for code in dict.fromkeys(reason_codes(codes))))
 
 
 def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:

@@ -165,6 +165,13 @@ PAYMENT_CONDITION: Field[tuple[str, bool]] = Field(341, "PaymentShown", "conditi
 """The payment's `condition` or "", and its `perhaps_paid`."""
 CHANNEL_PERHAPS_PAID = Field(343, "ChannelPaymentShown", "perhaps_paid", bool)
 
+STOP_CODES: Field[tuple[bool, tuple[tuple[str, int], ...]]] = Field(
+    345, "StopRecord", "codes", tuple[bool, tuple[tuple[str, int], ...]]
+)
+"""Whether nodes refused an attempt, and how many of them, or the coordinator, gave each code."""
+
+PAID_RATE = Field(347, "AttemptShown", "paid_rate_kvb", int)
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -202,6 +209,8 @@ FIELDS: tuple[Field[Any], ...] = (
     COIN_OPENINGS,
     PAYMENT_CONDITION,
     CHANNEL_PERHAPS_PAID,
+    STOP_CODES,
+    PAID_RATE,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

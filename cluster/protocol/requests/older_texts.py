@@ -5,9 +5,15 @@ No other module decides by a sentence. The wording here is that of those release
 
 from __future__ import annotations
 
+import re
+from collections import Counter
+
 from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
 
-__all__ = ["condition_in", "kind_of_wait"]
+__all__ = ["UNKNOWN_DEVICE", "codes_in_stop", "condition_in", "kind_of_wait", "why_and_advice"]
+
+UNKNOWN_DEVICE = "the request is not signed by a device of this cluster"
+"""How their gateways reject a request that cannot be decoded, and what their phones look for."""
 
 
 def kind_of_wait(text: str) -> str:
@@ -22,3 +28,20 @@ def condition_in(explanation: str) -> PaymentCondition | None:
     if explanation.endswith("a confirmed transaction has spent its coins"):
         return PaymentCondition.RULED_OUT
     return condition_of_waits([kind_of_wait(explanation)])
+
+
+def codes_in_stop(detail: str) -> tuple[bool, Counter[str]]:
+    """Return whether nodes refused a stopped attempt, and how many of them, or the coordinator, gave each code."""
+    listed = (set(codes.split(", ")) for codes in re.findall(r"\(([^)]*)", detail))
+    return detail.startswith("refused by "), Counter(code for codes in listed for code in codes)
+
+
+def why_and_advice(line: str, *, at_first: bool = False) -> tuple[str, str]:
+    """Split a line about a channel into its reason and our advice, or "", at its last semicolon or `at_first`.
+
+    Release 14 refuses a channel's status with further fields, so every host and member still sends this form.
+    """
+    why, _, do = line.partition("; ") if at_first else line.rpartition("; ")
+    # What a peer has written is in quotes, and must never pass for our advice.
+    is_ours = why and '"' not in do and why.count('"') % 2 == 0
+    return (why, do) if is_ours else (line, "")

@@ -35,6 +35,7 @@ from cluster.protocol.requests.invoice_payloads import (
     PaySource,
 )
 from cluster.protocol.requests.list_payloads import ListResult, ListWish
+from cluster.protocol.requests.older_texts import UNKNOWN_DEVICE
 from cluster.protocol.requests.wallet_payloads import (
     MAX_SATS,
     Accepted,
@@ -201,8 +202,8 @@ def _unverified(question: bytes) -> PhoneRequest:
 
 
 def unknown_device() -> AuthenticationError:
-    """Return the error for a request that cannot be read or verified. Phones recognise it by its text."""
-    return AuthenticationError("the request is not signed by a device of this cluster", code="unknown-device")
+    """Return the error for a request that cannot be read or verified."""
+    return AuthenticationError(UNKNOWN_DEVICE, code="unknown-device")
 
 
 def write_phone_request(phone_request: PhoneRequest, identity: Identity, roster: Roster) -> bytes:

@@ -7,6 +7,8 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelDeadline, ChannelFinding, ChannelHealth
+from cluster.features.channels.protocol.addresses import NEEDS_HOST
+from cluster.protocol.requests.older_texts import why_and_advice
 from policy.profile.wording import sats
 
 __all__ = [
@@ -192,8 +194,8 @@ def _view(health: ChannelHealth) -> Iterator[ChannelFinding]:
 
 
 def _text_and_advice(line: str) -> tuple[str, str]:
-    text, _, do = line.rpartition("; ")
-    return (text, do) if text else (line, "see `assent pages monitor`")
+    text, do = why_and_advice(line)
+    return text, do or "see `assent pages monitor`"
 
 
 def _deadlines(health: ChannelHealth) -> Iterator[ChannelFinding]:
@@ -262,10 +264,9 @@ def _may_fail(spare: int | None, what: str) -> str:
 
 def _links(health: ChannelHealth) -> Iterator[ChannelFinding]:
     if health.needs_host:
-        text, _, do = health.needs_host.partition(": ")
-        yield ChannelFinding(
-            "channel-needs-host", CRITICAL if health.has_host is False else WARNING, text, do
-        )
+        severity = CRITICAL if health.has_host is False else WARNING
+        do = health.needs_host.removeprefix(f"{NEEDS_HOST}: ")
+        yield ChannelFinding("channel-needs-host", severity, NEEDS_HOST, do)
     if health.cannot_listen:
         do = "free the port, or choose another with `assent channel listen HOST:PORT`"
         yield ChannelFinding("channel-link-down", WARNING, health.cannot_listen, do)

@@ -12,8 +12,10 @@ from cluster.errors import one_line
 from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, UNLESS_RESTORED
+from cluster.protocol.requests.older_texts import why_and_advice
 from lightning.log import capacity, fee_rates, queries
-from lightning.log.book_life import book_warning
+from lightning.log.book_life import book_outlook
+from lightning.log.closing_duty import RENEW
 from lightning.log.sessions import terms_of
 from lightning.log.state import Channel, Stage
 
@@ -213,11 +215,8 @@ def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | No
     if facts.cause is None:
         is_timely = condition is Condition.CLOSING and facts.stuck_blocks < SLOW_CLOSE_BLOCKS
         return None if is_timely or condition is Condition.OPENING else usual
-    line, tag = one_line(facts.cause.reason), one_line(facts.cause.tag)
-    why, _, do = line.rpartition("; ")
-    # What a peer has written is in quotes, and must never pass for our advice.
-    is_ours = why and '"' not in do and why.count('"') % 2 == 0
-    return Hindrance(condition, why, do, tag) if is_ours else replace(usual, why=line, tag=tag)
+    why, do = why_and_advice(one_line(facts.cause.reason))
+    return Hindrance(condition, why, do or usual.do, one_line(facts.cause.tag))
 
 
 def _further_hindrances(
@@ -237,15 +236,13 @@ def _further_hindrances(
     if facts.reorganised is not None:
         yield _reorganised(*facts.reorganised)
     if (condition is not Condition.CLOSING or queries.is_book_low(channel)) and (
-        line := book_warning(channel, tip, facts.locks_a_day)
+        why := book_outlook(channel, tip, facts.locks_a_day)
     ):
-        why, _, do = line.rpartition("; ")
-        yield Hindrance(Limit.BOOK_LOW, why, do)
+        yield Hindrance(Limit.BOOK_LOW, why, RENEW)
 
 
 def _told(code: Condition | Limit, refused: Refused) -> Hindrance:
-    why, _, do = one_line(refused.reason).partition("; ")
-    return Hindrance(code, why, do)
+    return Hindrance(code, *why_and_advice(one_line(refused.reason), at_first=True))
 
 
 def high_fee(channel: Channel) -> Hindrance:

@@ -25,6 +25,8 @@ _DOMAIN = b"assent/channel/address\x00"
 
 _Endpoint = Annotated[str, Meta(max_length=255, pattern=r"^(tcp://[][0-9A-Za-z.:-]+:[0-9]{1,5})?\Z")]
 
+NEEDS_HOST = "the members cannot protect channels without a coordinator"
+
 
 class Address(Value, frozen=True):
     """A member's statement about itself, which replaces those with a lower `number`.
@@ -156,7 +158,7 @@ class Standing:
             )
         if self.silent:
             lacks.append(f"nothing is known of {_names(self.silent, name_of)}, so start or upgrade that node")
-        return f"the members cannot protect channels without a coordinator: {'; '.join(lacks)}"
+        return f"{NEEDS_HOST}: {'; '.join(lacks)}"
 
 
 def standing(group: Group, addresses: Mapping[bytes, Address]) -> Standing:

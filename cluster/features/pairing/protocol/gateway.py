@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
-from cluster.errors import StateError, UsageError
+from cluster.errors import ClusterError, StateError, UsageError
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.protocol.keys.sealed import seal_with_key, unseal_with_key
 from cluster.protocol.messages.codec import Identity
@@ -27,10 +27,12 @@ __all__ = [
     "REPLACED",
     "DONE",
     "NOT_DONE",
+    "NOT_READ",
     "TICKET_BYTES",
     "GatewayLink",
     "PairingSeal",
     "answer_to",
+    "failure_reply",
     "who_answered",
 ]
 
@@ -40,8 +42,11 @@ ANSWER_BYTES = 32 + 64
 REPLACED, NOT_KNOWN, FLOODED = 4001, 4003, 4008
 """WebSocket close codes: the same device connected again, the device is unknown, or it exceeded a rate limit."""
 
-DONE, NOT_DONE = b"\x00", b"\x01"
-"""The first byte of a call's reply. DONE is followed by the result, NOT_DONE by a one-line error."""
+DONE, NOT_DONE, NOT_READ = b"\x00", b"\x01", b"\x02"
+"""The first byte of a call's reply. DONE is followed by the result, and the others by a one-line error.
+
+NOT_READ says that the request could not be decoded or verified. Phones of release 14 take it as NOT_DONE.
+"""
 
 TICKET_BYTES = 16
 
@@ -49,6 +54,11 @@ _DOMAIN = b"assent/door/v1\x00"
 _TO_SERVER, _FROM_SERVER = b"to the table", b"from the table"
 
 _HOST_PORT = re.compile(r"(?:\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z.-]+):[0-9]{1,5}")
+
+
+def failure_reply(error: ClusterError) -> bytes:
+    """Return the reply to a call that has failed."""
+    return (NOT_READ if error.code == "unknown-device" else NOT_DONE) + str(error).encode()
 
 
 def answer_to(challenge: bytes, coordinator: bytes, identity: Identity) -> bytes:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from cluster.errors import PeerError
-from cluster.features.phone.device.host import Journal, PhoneHost
+from cluster.features.phone.device.host import Journal, NotRead, PhoneHost
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.tails import named_fields
@@ -68,9 +68,6 @@ PRICE = "price"
 CLIENT = "client"
 """The storage key of the name of the client that the owner has chosen."""
 
-_UNREADABLE = "a device of this cluster"
-"""Part of the text with which every release rejects a request that it cannot decode. Gateways send no codes."""
-
 Facts = dict[str, object]
 
 
@@ -105,9 +102,7 @@ class FirstDevice:
         question = self._question(wallet, wish)
         try:
             answer = await self.carry(question)
-        except PeerError as error:
-            if _UNREADABLE not in str(error):
-                raise
+        except NotRead:
             await self.carry(self._question(wallet, GetToken()))
             raise PeerError(too_old_text("the first device"), code="upgrade-needed") from None
         return read_result(answer, question, self.running.roster, kind)

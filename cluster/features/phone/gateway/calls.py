@@ -9,7 +9,7 @@ from contextlib import suppress
 from threading import Thread
 
 from cluster.errors import ClusterError
-from cluster.features.pairing.protocol.gateway import DONE, FLOODED, NOT_DONE
+from cluster.features.pairing.protocol.gateway import DONE, FLOODED, NOT_DONE, failure_reply
 from cluster.features.phone.gateway.messages import ANSWER_S, SEND_S, Members
 from cluster.features.phone.gateway.server import Connection
 
@@ -63,7 +63,7 @@ class CallEndpoint:
             try:
                 reply = DONE + self._answer(caller, request)
             except ClusterError as error:
-                reply = NOT_DONE + str(error).encode()
+                reply = failure_reply(error)
             finally:
                 with suppress(RuntimeError):  # the gateway has closed
                     loop.call_soon_threadsafe(future.set_result, reply)

@@ -1,0 +1,23 @@
+"""Which part of a line about channels is our advice."""
+
+import pytest
+
+from cluster.admin.channel_replies import ChannelHealth
+from cluster.features.channels.admin import findings
+
+
+def finding(code, **figures):
+    health = findings.with_findings(ChannelHealth("spending", 2, 3, 1, **figures))
+    return next(each for each in health.findings if each.code == code)
+
+
+@pytest.mark.parametrize("end", ['"', '" (twice)', ""])
+def test_the_words_of_a_peer_never_become_the_advice_for_a_channel_at_risk(end):
+    line = f'the peer reports "stop; close it by force{end}'
+    risk = finding("channel-at-risk", warnings=(line,))
+    assert (risk.text, "force" in risk.do) == (line, False)
+
+
+def test_the_need_for_a_host_is_told_from_its_advice_in_any_words(monkeypatch):
+    monkeypatch.setattr(findings, "NEEDS_HOST", "note: in other words")
+    assert finding("channel-needs-host", needs_host="note: in other words: start it").do == "start it"
