@@ -26,6 +26,7 @@ from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.tails import PAID_RATE, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.journal import FinalRecord
@@ -183,6 +184,9 @@ def _shown(info: PaymentInfo, device: str) -> PaymentShown:
     if info.invoice is not None:
         visible = replace(visible, invoice=replace(info.invoice, stage=info.invoice.stage.replace("_", "-")))
     shown = convert(visible, PaymentShown, from_attributes=True)
+    rates_kvb = (attempt.paid_rate_kvb or 0 for attempt in visible.attempts)
+    attempts = (PAID_RATE.put(*pair, [TAIL_REVISION]) for pair in zip(shown.attempts, rates_kvb, strict=True))
+    shown = replace(shown, attempts=tuple(attempts))
     return with_condition(shown, info.condition, perhaps_paid=info.perhaps_paid)
 
 

@@ -15,10 +15,12 @@ from worlds.spends import RESCUE
 from worlds.swaps import invoice
 
 from assent._client.payment_state.refused_coins import Objection
+from assent.cli.commands import run
 from chain.source import ChainTx, NotTaken
 from cluster.errors import ClusterError
 from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.signer.node.owner_commands import Freeze, Thaw
+from policy.profile import wording
 from taproot import Network, script_to_address
 
 pytestmark = pytest.mark.slow
@@ -332,3 +334,16 @@ def test_a_devices_reviewed_payment_to_a_lightning_address_neither_delays_nor_fo
         with pytest.raises(ClusterError) as refused:
             counter(ConfirmDraft(drafted.token))
     assert (refused.value.code, len(sweeps(pocket)), len(pocket.node.pool)) == ("insufficient-funds", 1, 1)
+
+
+def test_a_rescue_that_outbids_shows_the_rate_that_it_pays(pocket):
+    theft(pocket, cancels=False, rate=40)
+    rescue(pocket, "--replace-payments", rate=2)
+    mined = min(sweeps(pocket), key=paid_out)
+    listed = pocket("payments")["payments"]
+    [payment] = (each for each in listed if each["txid"] == mined.txid[::-1].hex())
+    attempt = payment["attempts"][-1]
+    assert attempt["rate_kvb"] == 2_000
+    assert attempt["paid_rate_kvb"] == attempt["fee_sats"] * 1000 // mined.vsize > 10_000
+    assert run(["payments", payment["id"], "--datadir", "client"]) == 0
+    assert f" at {wording.rate(attempt['paid_rate_kvb'])})" in pocket.capsys.readouterr().out

@@ -175,6 +175,13 @@ class Attempt:
         return frozenset(OutPoint(*outpoint) for outpoint in self.record.inputs)
 
     @property
+    def paid_rate_kvb(self) -> int:
+        """Its fee over its size. That exceeds the rate asked for if it outbids, pays for a parent or lacks change."""
+        record = self.record
+        is_as_asked = record.fee_sats == -(-record.vsize * record.rate_kvb // 1000)
+        return record.rate_kvb if is_as_asked else record.fee_sats * 1000 // max(1, record.vsize)
+
+    @property
     def pays(self) -> bool:
         """True unless the transaction cancels its payment."""
         return self.record.role is not Role.CANCEL

@@ -76,11 +76,11 @@ class GivenPlanner:
         terms = self._terms(state, Role.PAY if signed is None else Role.BUMP)
         if signed is not None and signed.was_broadcast and terms.rate_kvb < signed.record.rate_kvb:
             raise UsageError(
-                f"payment {payment.short_id} is already broadcast at {rate(signed.record.rate_kvb)}; "
+                f"payment {payment.short_id} is already broadcast at {rate(signed.paid_rate_kvb)}; "
                 "only a higher fee rate can replace it",
                 code="replacement-fee-too-low",
             )
-        notices = tuple(AttemptSuperseded(a.record.rate_kvb) for a in state.wanted(payment) if not a.raw)
+        notices = tuple(AttemptSuperseded(a.paid_rate_kvb) for a in state.wanted(payment) if not a.raw)
         attempt = record_of(self.wallet, payment.id, self.build(terms.rate_kvb), terms)
         return self._with_attempt(replace(plan, role=terms.role, notices=notices), state, attempt)
 

@@ -214,7 +214,7 @@ class ReplacementPlanner:
         attempt = record_of(self.wallet, payment.id, self.wallet.psbt_of(draft), terms)
         superseded = [a for a in state.wanted(payment) if not a.raw and a.record.role is plan.role]
         notices = (
-            *(AttemptSuperseded(a.record.rate_kvb) for a in superseded),
+            *(AttemptSuperseded(a.paid_rate_kvb) for a in superseded),
             *ancestor_notices(state, attempt),
         )
         stops = superseding(state, payment)

@@ -66,7 +66,10 @@ class Outcome(StrEnum):
 
 
 class AttemptInfo(Struct, frozen=True):
-    """One transaction of a payment. `stopped` says why it was given up, and `broadcast` needs current evidence."""
+    """One transaction of a payment. `stopped` says why it was given up, and `broadcast` needs current evidence.
+
+    `rate_kvb` is the fee rate that it was drafted for, and `paid_rate_kvb` the one that it pays, if that is known.
+    """
 
     txid: str
     role: Role
@@ -77,6 +80,7 @@ class AttemptInfo(Struct, frozen=True):
     broadcast: bool
     confirmations: int
     stopped: StopReason | None
+    paid_rate_kvb: int | None = None
 
 
 class InvoiceProgress(Struct, frozen=True):
@@ -373,6 +377,7 @@ def _attempt_info(state: PaymentState, payment: Payment, attempt: Attempt) -> At
         leaf=record.leaf,
         fee_sats=record.fee_sats,
         rate_kvb=record.rate_kvb,
+        paid_rate_kvb=attempt.paid_rate_kvb,
         signed=bool(attempt.raw or confirmations),
         broadcast=bool(confirmations) or (attempt.has_evidence and attempt is state.standing(payment)),
         confirmations=confirmations,

@@ -163,7 +163,7 @@ class PaymentPlanner:
                 return plan
             return self._with_attempt(plan, state, self._terms(state, None), payment, earlier)
         if signed is not None:
-            ignored = TermsIgnored(payment.short_id, signed.record.rate_kvb)
+            ignored = TermsIgnored(payment.short_id, signed.paid_rate_kvb)
             return replace(plan, notices=(resumed, ignored)) if self._differs(payment, signed) else plan
         intent = self.order.intent
         if state.needs_intent(payment) and not intent.signs and intent.given in (None, newest.intent):
@@ -176,7 +176,7 @@ class PaymentPlanner:
             or self.order.life_ms not in (None, newest.life_ms)
             or self._is_bad(payment, newest)
         ):
-            notices = (resumed, AttemptSuperseded(newest.record.rate_kvb))
+            notices = (resumed, AttemptSuperseded(newest.paid_rate_kvb))
             plan = replace(plan, stops=superseding(state, payment), notices=notices)
             return self._with_attempt(plan, state, self._terms(state, newest), payment, earlier)
         return replace(plan, followed=newest.record, attempt=uninstructed(newest, self.order.fee.rate_kvb))

@@ -11,6 +11,7 @@ from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.errors import PeerError, one_line
 from cluster.io.walletdb.states import OnChain
+from cluster.protocol.messages.tails import PAID_RATE
 from cluster.protocol.requests.payment_tails import condition_of, is_perhaps_paid
 from cluster.protocol.requests.wallet_payloads import PaymentShown, Standing, VerdictShown
 
@@ -30,7 +31,13 @@ def info_of(shown: PaymentShown) -> PaymentInfo:
         approvals=_escaped(shown.approvals),
     )
     info = _converted(escaped, PaymentInfo)
-    return replace(info, condition=condition_of(shown), perhaps_paid=is_perhaps_paid(shown))
+    attempts = tuple(
+        replace(attempt, paid_rate_kvb=PAID_RATE.get(sent))
+        for attempt, sent in zip(info.attempts, shown.attempts, strict=True)
+    )
+    return replace(
+        info, attempts=attempts, condition=condition_of(shown), perhaps_paid=is_perhaps_paid(shown)
+    )
 
 
 def result_of(wallet: str, standing: Standing, outcome: Outcome) -> PaymentResult:

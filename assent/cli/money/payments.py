@@ -283,7 +283,8 @@ def _attempt(output: Output, attempt: AttemptInfo) -> str:
     state = "broadcast" if attempt.broadcast else "signed" if attempt.signed else "unsigned"
     state = "confirmed" if attempt.confirmations else state
     stopped = "" if attempt.stopped is None or attempt.confirmations else f", given up ({attempt.stopped})"
-    fee = f"fee {output.amounts(sats(attempt.fee_sats))} at {rate(attempt.rate_kvb)}"
+    fee = f"fee {output.amounts(sats(attempt.fee_sats))}"
+    fee += "" if attempt.paid_rate_kvb is None else f" at {rate(attempt.paid_rate_kvb)}"
     return f"{attempt.txid} ({attempt.role}, {fee}): {state}{stopped}"
 
 

@@ -1,5 +1,7 @@
 """A reported payment's condition comes from its tail, and from its text only if release 14 wrote that."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 from worlds.first_device import PAYMENT
@@ -8,13 +10,13 @@ from assent._client.payments import confirming
 from assent._client.payments.unkept import Unkept
 from assent._client.relayed.views import info_of
 from assent._client.signing.verdicts import NodeVerdict, awaited_condition, awaited_text
-from assent.cli.money.payments import _status
+from assent.cli.money.payments import _attempt, _status
 from assent.phone.reports import shown_info
 from cluster.features.phone.device.first_device import payment_facts
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.tails import PAYMENT_CONDITION, TAIL_REVISION
 from cluster.protocol.requests.conditions import PaymentCondition
-from cluster.protocol.requests.wallet_payloads import PaymentShown
+from cluster.protocol.requests.wallet_payloads import AttemptShown, PaymentShown
 
 OF_RELEASE_14 = {
     "the nodes refused it; a confirmed transaction has spent its coins": PaymentCondition.RULED_OUT,
@@ -55,3 +57,12 @@ def test_a_payment_that_the_store_lacks_is_listed_so_whatever_the_explanation(mo
     info = info_of(replace(PAYMENT, status="queued"))
     unkept = Unkept(payments={info.id})
     assert _status(confirming._as_kept(info, unkept)) == "pending (not in the state store)"
+
+
+def test_another_device_shows_the_rate_that_is_paid_or_none():
+    attempt = AttemptShown("ab" * 32, "pay", "", 4_359, 2_000, True, True, 0, None)
+    of_release_14, output = info_of(replace(PAYMENT, attempts=(attempt,))), SimpleNamespace(amounts=str)
+    assert "sat/vB" not in _attempt(output, of_release_14.attempts[0])
+    info = replace(of_release_14, attempts=(replace(of_release_14.attempts[0], paid_rate_kvb=44_030),))
+    [received] = info_of(decode(encode(shown_info(info, "phone")), PaymentShown)).attempts
+    assert "fee 4_359sat at 44.03sat/vB" in _attempt(output, received)
