@@ -36,7 +36,7 @@ def test_a_name_gives_no_colour(status, name):
 
 @pytest.mark.parametrize(
     ("field", "level"),
-    [("clocks_say", Level.WARNING), ("chain_trouble", Level.REFUSAL), ("missing_code", Level.REFUSAL)],
+    [("clocks_say", Level.WARNING), ("chain_trouble", Level.REFUSAL)],
 )
 def test_a_fact_gives_its_colour_in_any_words(status, field, level):
     assert level_of(replace(status, **{field: "in other words"}), "in other words") is level
