@@ -25,6 +25,9 @@ MAX_ANCESTORS = 24
 
 _MAX_NAMED = 3
 
+_MAX_LINKING_SATS = 10_000
+"""Up to this amount, a coin at an address that was spent from may have been sent only to trace the wallet."""
+
 
 class Use(Enum):
     """Whether a coin can be spent now. UNCONFIRMED also covers immature coinbases, and change that must wait."""
@@ -42,6 +45,7 @@ class CoinSet:
     `taken` maps the reserved coins that other clients are spending to those clients' names. `objections` has
     the coins that the nodes may refuse. These keep their use, because a policy can have changed, but are tried last.
     So are the coins that are `promised` to an unused intent. `unproven` has the reserved coins of loop outs.
+    `linking` has the small coins at addresses that were spent from, which would link a payment to earlier ones.
     `locked` describes the available coins that the payment's recovery leaf cannot spend yet.
     """
 
@@ -52,6 +56,7 @@ class CoinSet:
     objections: dict[OutPoint, Objection]
     promised: set[OutPoint]
     unproven: list[Utxo]
+    linking: set[OutPoint]
     locked: str = ""
 
     @property
@@ -188,7 +193,10 @@ def classify(
         else:
             by_use[Use.AVAILABLE if _is_ready(state, held) else Use.UNCONFIRMED].append(held)
     promised = promised_coins(wallet.book, state.now_ms) & utxos.keys()
-    return CoinSet(wallet, state, by_use, taken, _objections(wallet, state, utxos), promised, unproven)
+    linking = _linking(wallet, by_use[Use.AVAILABLE]) - kept
+    return CoinSet(
+        wallet, state, by_use, taken, _objections(wallet, state, utxos), promised, unproven, linking
+    )
 
 
 def unfrozen_sats(wallet: SyncedWallet) -> int:
@@ -198,6 +206,12 @@ def unfrozen_sats(wallet: SyncedWallet) -> int:
         return book.held_sats()
     coins = (held.coin for held in book.coins() if held.coin.outpoint not in refused)
     return sum(coin.amount_sats for coin in coins if str(coin.outpoint) not in labelled)
+
+
+def _linking(wallet: SyncedWallet, utxos: Iterable[Utxo]) -> set[OutPoint]:
+    small = [held.coin for held in utxos if held.coin.amount_sats <= _MAX_LINKING_SATS]
+    reused = set(filter(wallet.book.was_spent_from, {coin.path for coin in small}))
+    return {coin.outpoint for coin in small if coin.path in reused}
 
 
 def _objections(

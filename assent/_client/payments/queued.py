@@ -52,7 +52,7 @@ class _Drafter:
         self._coins = classify(wallet, state, among=among)
         self._candidates = self._coins.available
         if among is not None:  # the coins that were left out must be tried before these
-            for point in self._coins.avoided:
+            for point in self._coins.avoided | self._coins.linking:
                 self._candidates.pop(point, None)
         if (
             wallet.ledger.extent is Extent.ACTIVE

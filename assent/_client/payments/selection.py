@@ -61,7 +61,7 @@ class Selector:
         busy = {*required, *state.reserved}
         worth = {coin.outpoint for coin in self.terms.worth(self._confirmed())} - self.coins.avoided
         for attempt in abandoned:
-            fitting = attempt.inputs & worth
+            fitting = (attempt.inputs & worth) - self.coins.linking
             if fitting and not state.graph.conflicting(attempt.txid, busy):
                 return [max(fitting, key=self._preference)]
         return []
@@ -102,6 +102,16 @@ class Selector:
         return is_enough and any(coin.outpoint not in self.candidates for coin in coins)
 
     def _select(self, required: Sequence[Coin], outputs: Sequence[Output], *, confirmed_only: bool) -> Draft:
+        """Add a linking coin only if the other candidates do not suffice. No payment waits in order to avoid one."""
+        if linking := self.coins.linking:
+            others = {point: held for point, held in self.candidates.items() if point not in linking}
+            with suppress(ChainError):
+                return replace(self, candidates=others)._fund(
+                    required, outputs, confirmed_only=confirmed_only
+                )
+        return self._fund(required, outputs, confirmed_only=confirmed_only)
+
+    def _fund(self, required: Sequence[Coin], outputs: Sequence[Output], *, confirmed_only: bool) -> Draft:
         inputs, taken = list(required), {coin.outpoint for coin in required}
         confirmed = [coin for coin in self._confirmed() if coin.outpoint not in taken]
         change = [] if confirmed_only else self._change(taken, sum(output.amount_sats for output in outputs))

@@ -321,6 +321,11 @@ class WalletDb(SqliteFile):
         row = self._db.execute(query, (point.txid, point.vout)).fetchone()
         return None if row is None else Coin(point, row[0], WalletPath(row[1], row[2]))
 
+    def was_spent_from(self, path: WalletPath) -> bool:
+        """Return True if a coin at this address has been spent."""
+        query = "SELECT 1 FROM coin WHERE branch = ? AND place = ? AND spent LIMIT 1"
+        return self._db.execute(query, (path.branch, path.index)).fetchone() is not None
+
     def own_change(self, txid: bytes) -> set[int]:
         """Return the indexes of a transaction's outputs that pay the wallet's change branch."""
         return {vout for (vout,) in self.rows("SELECT vout FROM coin WHERE txid = ? AND branch = 1", txid)}
