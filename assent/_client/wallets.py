@@ -30,6 +30,7 @@ __all__ = [
     "running_wallet",
     "scan_advice",
     "shown_wallet",
+    "used_indexes",
     "verify_descriptor",
 ]
 
@@ -95,14 +96,14 @@ def scan_advice(datadir: DataDir, wallet: Wallet) -> str:
     if read_config(datadir).is_client_or_viewer:
         with opened(datadir, "client") as party:
             made_ms = wallet_of(wallets_of_client(party), name).made_ms
-        used = _used_indexes(datadir, wallet)
+        used = used_indexes(datadir, wallet)
     else:
         made_ms = made_ms_in(process_of(datadir).backup(name).file.encode())
         summary = running_wallet(datadir, name)[0]
-        used = max(summary.next_receive, summary.next_change, _used_indexes(datadir, wallet))
+        used = max(summary.next_receive, summary.next_change, used_indexes(datadir, wallet))
         if (client := datadir.beside("client")).config_file.exists():
             try:
-                used = max(used, _used_indexes(client, wallet))
+                used = max(used, used_indexes(client, wallet))
             except ClusterError:
                 caveat = " This device's client cannot be read now, and may have handed out later addresses."
     day = f" ({datetime.fromtimestamp(made_ms / 1000, UTC).date()} UTC)" if made_ms else ""
@@ -112,7 +113,7 @@ def scan_advice(datadir: DataDir, wallet: Wallet) -> str:
     )
 
 
-def _used_indexes(datadir: DataDir, wallet: Wallet) -> int:
+def used_indexes(datadir: DataDir, wallet: Wallet) -> int:
     """Return the index after the highest, on either branch, that a client's records or the last sync show as used."""
     indexes = [0]
     if read_config(datadir).is_client_or_viewer:

@@ -1,4 +1,4 @@
-"""`assent address`: show a receiving address, or mark addresses as used."""
+"""`assent address`: show or check an address, or mark addresses as used."""
 
 from __future__ import annotations
 
@@ -17,15 +17,21 @@ from taproot import RECEIVE
 
 __all__ = ["address"]
 
-_COUNT = click.IntRange(1, 2**31 - 1)
+_MAX_INDEX = 2**31 - 1
+_COUNT = click.IntRange(1, _MAX_INDEX)
 
 
 @click.command()
 @common
 @passphrase_options
+@click.argument("shown", metavar="[ADDRESS]", required=False)
 @click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
 @click.option("--new", is_flag=True, help="Show an address that has not been handed out yet (client only).")
-@click.option("--index", type=click.IntRange(0), help="Show the address at this derivation index.")
+@click.option(
+    "--index",
+    type=click.IntRange(0),
+    help="Show the address at this index, or also look for ADDRESS there.",
+)
 @click.option(
     "--used",
     type=_COUNT,
@@ -42,6 +48,7 @@ _COUNT = click.IntRange(1, 2**31 - 1)
 def address(
     call: Call,
     *,
+    shown: str | None,
     wallet: str,
     new: bool,
     index: int | None,
@@ -49,9 +56,12 @@ def address(
     used_change: int | None,
     no_sync: bool,
 ) -> None:
-    """Show a receiving address.
+    """Show a receiving address, or check that ADDRESS is the wallet's.
 
     On a client, this repeats the last address that was handed out; `--new` hands out the next one.
+
+    ADDRESS is looked for in each wallet, up to the gap limit and without a network. Exit code 4 means that it was
+    not found.
 
     A new wallet shows no address until each node's owner has verified a backup with `assent backup check`.
 
@@ -59,7 +69,15 @@ def address(
     Examples:
       assent address --new
       assent address --index 5
+      assent address bc1p...
     """
+    if shown is not None:
+        if new or used or used_change:
+            raise UsageError(
+                "give ADDRESS without --new, --used or --used-change", code="conflicting-options"
+            )
+        _check(call, wallet, shown, index)
+        return
     if new and index is not None:
         raise UsageError("give either --new or --index, not both", code="conflicting-options")
     if used or used_change:
@@ -85,6 +103,31 @@ def address(
                 Level.WARNING,
             )
     call.output.give({"address": text, "index": index, "branch": RECEIVE}, text)
+
+
+def _check(call: Call, wallet: str, shown: str, index: int | None) -> None:
+    from assent._client.values import script_of
+    from assent._device.address_check import check_address  # imported late: it loads the signer
+
+    if index is not None and index > _MAX_INDEX:
+        raise UsageError(f"--index must be at most {_MAX_INDEX:,}", code="index-beyond-gap")
+    datadir = call.locate("client")
+    own = check_address(datadir, wallet, script_of(shown, datadir.network, "ADDRESS"), index, call.unlock)
+    path = own.path
+    if own.is_moved:
+        call.output.talk(f"wallet {own.wallet} has been moved; do not send funds to it", Level.WARNING)
+    if not own.is_watched:
+        call.output.talk(
+            "this index is beyond the gap limit, as far as this device knows, so funds sent there may go unseen; "
+            "compare it with `assent address` on a client",
+            Level.WARNING,
+        )
+    kind = "receiving" if path.branch == RECEIVE else "change"
+    facts = {"wallet": own.wallet, "address": own.address, "index": path.index, "branch": path.branch}
+    call.output.give(
+        {**facts, "is_watched": own.is_watched, "is_moved": own.is_moved},
+        f"{own.address} is {kind} address {path.index} of wallet {own.wallet}",
+    )
 
 
 def _client_address(

@@ -77,7 +77,7 @@ GROUPS = {
     "Wallets": {
         "wallets": Entry("wallet_list:wallets", "List the wallets."),
         "wallet": Entry("wallets:wallet", "Create, show, verify or import a wallet."),
-        "address": Entry("addresses:address", "Show the receiving address at a derivation index."),
+        "address": Entry("addresses:address", "Check an address, or show the one at a derivation index."),
         "descriptor": Entry("wallets:descriptor", "Print the output descriptor for a watch-only wallet."),
     },
     "Backups and emergencies": {

@@ -144,6 +144,8 @@ def test_every_device_knows_the_first_address(stored):
     answers = [devices.told(name, "address", "--index", "0") for name in ONLINE]
     answers.append(devices.told("offline", "offline", "address", "--index", "0", passphrase=True))
     assert {answer["address"] for answer in answers} == {facts["first_address"]}
+    for name in (*ONLINE, "offline"):
+        assert devices.told(name, "address", facts["first_address"], passphrase=True)["index"] == 0
 
 
 def test_every_device_has_completed_the_backup_that_set_up_named(stored):

@@ -76,6 +76,7 @@ def receive(call: Call, *, wallet: str, name: str, key: str | None, qr: bool, no
     if name:
         set_label(datadir, known_wallet(datadir, wallet).wallet, address, name)
     _warn_of_no_copy(call, datadir, wallet)
+    call.output.talk(f"index {new.index}; to check it, run `assent address ADDRESS` on another device")
     if qr:
         call.output.talk(qr_text(f"bitcoin:{address}"))
     call.output.give(

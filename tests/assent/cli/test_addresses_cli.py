@@ -5,6 +5,7 @@ follow it.
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -20,7 +21,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.records.journal import AddressRecord
 from cluster.signer.node.owner_commands import AddressesUsed
-from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend, script_to_address
 
 POLICY = """\
 schema: 1
@@ -116,3 +117,47 @@ def test_a_coin_far_ahead_that_names_no_place_is_signed(
     assert with_derivations(call.output.report, wallet, b"psbt\xff") == b"psbt\xff"
     view = world.request(wallet, psbt)
     assert world.run(lambda: view.final is not None)
+
+
+@pytest.mark.parametrize("device", ["client", "running node", "stopped node"])
+def test_each_device_says_whether_an_address_is_its_own(
+    home: Home, capsys: pytest.CaptureFixture[str], device: str
+) -> None:
+    public, where = home.wallet.public, AT_CLIENT if device == "client" else AT_NODE
+    home.world.answer("node0", AddressesUsed(home.wallet.wallet_id, 10, 0))
+    if device == "client":
+        home.lay_down_client()
+        assert address(capsys, "--used", "10", *where)[0] == 0
+    elif device == "stopped node":
+        home.lay_down()
+        where += PASS
+    with home.running() if device == "running node" else nullcontext():
+        for path in (WalletPath(0, 1009), WalletPath(1, 3)):
+            code, found, _ = address(capsys, public.address(path), *where)
+            assert (code, found["branch"], found["index"], found["is_watched"]) == (
+                0,
+                path.branch,
+                path.index,
+                True,
+            )
+        far = public.address(WalletPath(0, 1010))
+        for words in ([script_to_address(STRANGER, public.network), "--index", "3"], [far]):
+            code, said, _ = address(capsys, *words, *where)
+            assert (code, said["error"]["code"]) == (4, "foreign-address")
+            assert said["searched_below"] == {home.wallet.charter.name: 1010}
+        code, found, _ = address(capsys, far, "--index", "1010", *where)
+        assert (code, found["is_watched"]) == (0, False)
+        assert address(capsys, far[:-1], *where)[0] == 2
+        assert address(capsys, "", *where)[0] == 2
+        assert address(capsys, far, "--wallet", "other", *where)[0] == 3
+
+
+def test_receive_shows_the_index_and_the_check_hands_out_nothing(
+    home: Home, capsys: pytest.CaptureFixture[str]
+) -> None:
+    home.lay_down_client()
+    assert address(capsys, home.wallet.public.address(WalletPath(0, 7)), "--index", "7", *AT_CLIENT)[0] == 0
+    assert run(["receive", "--no-sync", *AT_CLIENT]) == 0
+    out, err = capsys.readouterr()
+    assert out.strip() == home.wallet.public.address(WalletPath(0, 0))
+    assert "index 0" in err
