@@ -11,6 +11,7 @@ from assent._client.freezes import freeze_as_owner, wallets_to_thaw
 from assent._device.approvals import check_approval, find_matter, with_fingerprint
 from assent._device.policies.policies import change_waits
 from assent._device.policies.profile_files import read_profile_files, read_profile_text
+from assent.events import Progress, ignore
 from assent.node import Node as ControlledNode
 from assent.node import Signer
 from cluster.admin.pending import DecisionResult, Matter, PolicySet
@@ -110,14 +111,20 @@ class Node(ControlledNode):
         return replies[0]
 
     def set_policy(
-        self, texts: os.PathLike[str] | str | Texts, signer: Signer | None = None, *, wallet: str = ""
+        self,
+        texts: os.PathLike[str] | str | Texts,
+        signer: Signer | None = None,
+        *,
+        wallet: str = "",
+        progress: Progress = ignore,
     ) -> PolicySet:
         """Propose a policy: the path of its file, or its text of several lines. `wallet` limits it to one wallet.
 
         A tighter policy applies at once. A looser one raises Waiting with the code `policy-change-pending`, and
         applies by itself after the consents and the cooldown that the active policy requires. Without `wallet`, a
         change of the rescue is also proposed for channel wallets with the same address or none; see `changes`.
-        If only that fails, raises StateError with the code `rescue-not-copied`.
+        If only that fails, raises StateError with the code `rescue-not-copied`. Before anything is proposed,
+        `progress` gets a warning for each line of a payee file with an address that is left out.
         """
         from assent._device.policies.channel_rescues import check_copied
         from assent._device.policies.setting import set_at_running_node
@@ -127,7 +134,7 @@ class Node(ControlledNode):
         if isinstance(texts, str) and "\n" in texts:
             texts = read_profile_text(texts, self.datadir.network)
         elif not isinstance(texts, Texts):
-            texts = read_profile_files(Path(texts), None, self.datadir.network)
+            texts = read_profile_files(Path(texts), None, self.datadir.network, progress)
         result, rescues = set_at_running_node(
             ControlledNode(self.datadir), texts, wallet, signer or self._signer()
         )

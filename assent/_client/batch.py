@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
 
@@ -13,7 +13,9 @@ from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import read_destination
 from cluster.protocol.inputs.sources import Source, linked_source
+from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.protocol.inputs.tables import Row, Table, TableError, read_table, words_of
+from cluster.protocol.inputs.unread_addresses import unread_warnings
 from policy.profile.wording import sats, shown
 from taproot import MAX_OUTPUTS, Invoice, Network
 
@@ -28,6 +30,7 @@ _AMOUNT_HEADERS = ({"amount"}, {"value", "betrag", "montant"}, {""})
 _NAME_HEADERS = ("name", "payee", "recipient", "label", "full name", "employee", "beneficiary")
 _UNIT_HEADERS = ("unit", "currency")
 _SPLIT_NUMBER = re.compile(r"[0-9]+(\.[0-9]{3})*,[0-9][0-9.]* ?[A-Za-z]*")
+_OTHER_CURRENCY = re.compile(r"[$€£¥]|(?<![A-Za-z])(?!BTC|SAT)[A-Z]{3}(?![A-Za-z])")
 _ROW_NUMBER = re.compile("#[0-9]+")
 _THOUSANDS = re.compile(r"[0-9]{1,3},[0-9]{3}(?![0-9])")
 
@@ -78,7 +81,8 @@ def parse_batch(data: bytes, path: str, network: Network) -> tuple[list[Entry], 
             f"{path}: has no payees; write the columns address and amount, and one row for each payee",
             code="invalid-batch",
         )
-    return reader.entries, [*reader.warnings, *_number_sign_warnings(path, rows)]
+    unread = unread_warnings(path, table, rows, {entry.line for entry in reader.entries}, network)
+    return reader.entries, [*unread, *reader.warnings, *_number_sign_warnings(path, rows)]
 
 
 def _further(lines: list[str]) -> str:
@@ -112,11 +116,15 @@ def _limited_rows(table: Table) -> list[Row]:
 
 @dataclass(frozen=True, slots=True)
 class _Columns:
-    """The columns of a batch besides the address. `amounts` maps each amount column to its header's unit."""
+    """The columns of a batch besides the address. `amounts` maps each amount column to its header's unit.
+
+    `in_bitcoin` does the same for all amount columns whose header names bitcoin.
+    """
 
     amounts: dict[int, str]
     name: int | None
     unit: int | None = None
+    in_bitcoin: dict[int, str] = field(default_factory=dict)
 
     @classmethod
     def of_header(cls, header: Row) -> _Columns:
@@ -125,11 +133,35 @@ class _Columns:
         choices = (
             {at: unit for at, (rest, unit) in parsed.items() if rest in known} for known in _AMOUNT_HEADERS
         )
+        spelled = enumerate(_split_unit(name.replace("bitcoin", "btc")) for name in names)
         return cls(
             next(filter(None, choices), {}),
             next((names.index(name) for name in _NAME_HEADERS if name in names), None),
             next((names.index(name) for name in _UNIT_HEADERS if name in names), None),
+            {
+                at: unit
+                for at, (rest, unit) in spelled
+                if unit and any(rest in known for known in _AMOUNT_HEADERS)
+            },
         )
+
+    def foreign_amounts(self, row: Row) -> list[int]:
+        """Return the row's columns with an amount of another currency, if it has one in bitcoin beside them."""
+        is_other_currency = bool(row.cell(self.unit)) and not unit_of(row.cell(self.unit))
+        beside = set(filter(None, map(row.cell, self.in_bitcoin)))
+        cells = {at: row.cell(at) for at in self.amounts if at not in self.in_bitcoin and row.cell(at)}
+        foreign = [
+            at
+            for at, cell in cells.items()
+            if (is_other_currency and not is_amount(cell)) or _OTHER_CURRENCY.search(cell)
+        ]
+        # The same number in both columns was copied, not converted.
+        is_converted = beside and beside.isdisjoint(cells.values())
+        return foreign if is_converted and len(foreign) == len(cells) else []
+
+    def only_bitcoin(self) -> _Columns:
+        """Return these columns without the amounts of another currency, and without the column that names it."""
+        return replace(self, amounts=self.in_bitcoin, unit=None)
 
     @classmethod
     def of_row(cls, row: Row, address_column: int) -> _Columns:
@@ -161,6 +193,7 @@ class _BatchReader:
     _lines: dict[tuple[str, ...], int] = field(default_factory=dict)
     _subtotal_from: int = 0
     _named_columns: _Columns | None = None
+    _has_foreign_amounts: bool = False
 
     def __post_init__(self) -> None:
         if self.table.header is not None:
@@ -172,10 +205,10 @@ class _BatchReader:
         if row.is_comment and not row.has_address:
             return
         if row.is_total or (len(self.entries) > 1 and amount_cells == list(filter(None, row.cells))):
-            self._check_total(row, columns)
+            self._check_total(row, columns.only_bitcoin() if self._has_foreign_amounts else columns)
         elif self.table.address(row) or amount_cells or row.has_address:
             self._check_not_commented_out(row)
-            self.entries.append(self._entry(row, columns))
+            self.entries.append(self._entry(row, self._payable_columns(row, columns)))
             self._check_not_repeated(row)
         else:
             self.warnings.append(f"{self._where(row)} has no address and no amount, so it is left out")
@@ -195,11 +228,28 @@ class _BatchReader:
     def _error(self, row: Row, problem: str) -> UsageError:
         return UsageError(f"{self._where(row)}: {problem}", code="invalid-batch")
 
+    def _payable_columns(self, row: Row, columns: _Columns) -> _Columns:
+        """Fall back on the columns that name bitcoin if the row's amount is in another currency, and warn once."""
+        header, foreign = self.table.header, columns.foreign_amounts(row)
+        if header is None or not foreign:
+            return columns
+        for at in foreign:
+            self._check_not_split(row, at, "")
+        if not self._has_foreign_amounts:
+            paid = next(header.cell(at) for at in columns.in_bitcoin if row.cell(at))
+            self.warnings.append(
+                f"{self._where(row)}: `{shown(header.cell(foreign[0]), 40)}` is not in bitcoin, so such rows "
+                f"are paid by the column `{shown(paid, 40)}`; the exchange rate is not checked"
+            )
+        self._has_foreign_amounts = True
+        return columns.only_bitcoin()
+
     def _entry(self, row: Row, columns: _Columns) -> Entry:
         where, header = self._where(row), self.table.header
-        if header is None and not self.entries and not row.has_address:
+        address = self.table.address(row)
+        if header is None and not self.entries and not (row.has_address or unspaced_address(address)):
             raise self._error(row, "has no address; if it is the header, name the columns address and amount")
-        destination = read_destination(self.table.address(row), self.network, where)
+        destination = read_destination(address, self.network, where)
         amount = agreed_sats(where, {"the link": destination.sats, **dict(self._amounts(row, columns))})
         if amount is None and header is not None and not columns.amounts:
             raise self._error(header, "no column is named amount, `amount (BTC)` or `amount (sat)`")
@@ -210,7 +260,7 @@ class _BatchReader:
             row.cell(columns.name) or destination.label,
             destination.invoice,
             row.line,
-            linked_source(self.table.address(row), self.network),
+            linked_source(address, self.network),
         )
 
     def _amounts(self, row: Row, columns: _Columns) -> Iterator[tuple[str, int]]:

@@ -23,6 +23,7 @@ from cluster.protocol.inputs.destinations import (
 )
 from cluster.protocol.inputs.names import check_unlike, may_be_label, unclear_name
 from cluster.protocol.inputs.sources import Source, linked_source, names_source, read_source
+from cluster.protocol.inputs.spaced_addresses import joined_groups
 from policy.profile.wording import sats, shown
 from taproot import Invoice, Network, least_sats, script_to_address
 from taproot.spend import MAX_MONEY_SATS
@@ -83,6 +84,7 @@ def read_payees(
         everything: all funds go to one payee, for whom no amount may be given.
         prefer_invoice: pay a link's Lightning invoice or source, even if it also has an address.
     """
+    arguments = joined_groups(arguments)
     if arguments and _means_source(
         arguments, network, labels, skips_address=prefer_invoice, everything=everything
     ):

@@ -75,7 +75,7 @@ def create_party(
     _check_options(options)
     datadir = unused_datadir(root, network)
     config = Config(role, name, network, bind=options.bind, anchor=new_anchor(options.anchor, role, datadir))
-    records = _policy_records(options.policy, network)
+    records = _policy_records(options.policy, network, progress)
     passphrase = new_passphrase()
     progress(SealingSeed())
     seed = Seed(os.urandom(32))
@@ -92,8 +92,12 @@ def create_party(
     return NewParty(role, name, network, str(datadir.path), public_part, config.anchor, part.identity.hex())
 
 
-def _policy_records(file: Path | None, network: str) -> list[Record]:
-    return [] if file is None else [note(first_policy(read_profile_files(file, None, network), network))]
+def _policy_records(file: Path | None, network: str, progress: Progress) -> list[Record]:
+    return (
+        []
+        if file is None
+        else [note(first_policy(read_profile_files(file, None, network, progress), network))]
+    )
 
 
 def _check_options(options: PartyOptions) -> None:

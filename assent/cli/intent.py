@@ -118,7 +118,9 @@ def intent_make(
     max_fee_sats = amount_sats(max_fee, "--max-fee") if max_fee else None
     need_free(out)
     with unlockable(call, wallet, "sign intents", needs_passphrase=True) as command:
-        read = partial(_all_payments, command.wallet, list(zip(payees, amounts, strict=True)), named, batch)
+        read = partial(
+            _all_payments, call, command.wallet, list(zip(payees, amounts, strict=True)), named, batch
+        )
         payments = read_with_names(call, command, read, (*payees, *named))
         if outpoint is None or max_fee_sats is None:
             command.wallet.sync()
@@ -140,25 +142,29 @@ def intent_make(
 
 
 def _all_payments(
-    wallet: SyncedWallet, pairs: list[tuple[str, str]], named: tuple[str, ...], batch: Path | None
+    call: Call, wallet: SyncedWallet, pairs: list[tuple[str, str]], named: tuple[str, ...], batch: Path | None
 ) -> list[tuple[bytes, int]]:
-    payments = [_option_payment(wallet, *pair) for pair in pairs]
-    return payments + (_payments(wallet, named, batch) if named or batch else [])
+    payments = [_option_payment(call, wallet, *pair) for pair in pairs]
+    return payments + (_payments(call, wallet, named, batch) if named or batch else [])
 
 
-def _option_payment(wallet: SyncedWallet, payee: str, amount: str) -> tuple[bytes, int]:
+def _option_payment(call: Call, wallet: SyncedWallet, payee: str, amount: str) -> tuple[bytes, int]:
     if not looks_like_payee(payee) and wallet.labels.addresses_named(payee):
-        return _payments(wallet, (payee, amount), None)[0]
+        return _payments(call, wallet, (payee, amount), None)[0]
     return intended_payment(payee, amount, wallet.book.wallet.network.value)
 
 
-def _payments(wallet: SyncedWallet, words: tuple[str, ...], batch: Path | None) -> list[tuple[bytes, int]]:
+def _payments(
+    call: Call, wallet: SyncedWallet, words: tuple[str, ...], batch: Path | None
+) -> list[tuple[bytes, int]]:
     asked = read_payees(words, wallet.book.wallet.network, wallet.labels, batch=batch)
     if asked.invoice:
         raise UsageError(
             "a swap's amount is not known in advance; use `assent pay INVOICE --sign-intent`",
             code="invalid-payment",
         )
+    for warning in asked.warnings:
+        call.output.talk(f"warning: {warning}", Level.WARNING)
     return [(payee.script, payee.sats) for payee in asked.payees]
 
 

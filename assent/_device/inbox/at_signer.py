@@ -124,7 +124,7 @@ class SignerInbox:
                 code="command-not-applicable",
             )
         payees, peers = (
-            read_payee_files(payee_files, self._signer.party.datadir.network),
+            read_payee_files(payee_files, self._signer.party.datadir.network, self._progress),
             run.node.policies.heard,
         )
         question = next((asked for asked in run.node.questions(run.now) if asked.subject == subject), None)

@@ -24,6 +24,7 @@ from cluster.io.settings.files import READERS, SettingsError, profile_of_text, p
 from cluster.io.settings.payees import has_payee, payee_lists, with_payee
 from cluster.protocol.inputs.destinations import read_policy_payee
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor, list_item
+from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.protocol.requests.payee_words import REASONS
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import Direction, compare
@@ -182,7 +183,11 @@ def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
         else:
             scripts = (read_policy_payee(typed, Network(network), "the payee").script,)
             address = str(payee_text(scripts[0], Network(network)))
-            text = address if is_link(typed) or offer_of(scripts[0]) else typed.strip()
+            text = (
+                address
+                if is_link(typed) or offer_of(scripts[0])
+                else unspaced_address(typed) or typed.strip()
+            )
     except ValueError as error:
         raise UsageError(
             f"{typed[:100]} is not a valid {network} address or descriptor ({error})", code="invalid-address"

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import time
 from pathlib import Path
+from typing import ClassVar
 
+from assent.events import Event, Level, Progress, ignore
 from cluster.errors import ConfigError, UsageError
 from cluster.io.settings.files import parse_settings, profile_of_text, profile_of_texts
 from cluster.io.settings.payee_files import with_payee_lists
@@ -18,23 +20,48 @@ from policy.profile.tree import Mapping, Node, ProfileError, Scalar
 from policy.reading.profile import extends
 from taproot import Network
 
-__all__ = ["first_policy", "profile_of", "profiles_of", "read_profile_files", "read_profile_text", "wall_ms"]
+__all__ = [
+    "AddressLeftOut",
+    "first_policy",
+    "profile_of",
+    "profiles_of",
+    "read_profile_files",
+    "read_profile_text",
+    "wall_ms",
+]
+
+
+class AddressLeftOut(Event, frozen=True):
+    """A line of a payee file has an address that is not read as a payee."""
+
+    level: ClassVar[Level] = Level.WARNING
+    text: str
+
+    def describe(self) -> str:
+        """Return the warning, which names the file and the line."""
+        return f"warning: {self.text}"
 
 
 def read_profile_files(
-    file: Path, base: Path | None, network: str | None, *, shared_base: bool = False
+    file: Path,
+    base: Path | None,
+    network: str | None,
+    progress: Progress = ignore,
+    *,
+    shared_base: bool = False,
 ) -> Texts:
     """Read and validate a profile, together with its base (parent) profile if it has `extends: NAME`.
 
     Args:
         base: the parent's file. The default is NAME.yaml in the directory of `file`.
         network: the network that the profile must be for, or None for any.
+        progress: receives the warnings about its payee files.
         shared_base: ignore `base` if the profile has no parent, instead of raising UsageError.
 
     Raises:
         ConfigError: the profile is invalid. The message names the file, line and key.
     """
-    text, payees = _read(file)
+    text, payees = _read(file, progress)
     name = _extended_name(text, file)
     if name is None:
         if base is not None and not shared_base:
@@ -43,7 +70,7 @@ def read_profile_files(
             )
         texts = Texts(text, payees=payees)
     else:
-        base_text, base_payees = _read(base or file.parent / f"{name}.yaml")
+        base_text, base_payees = _read(base or file.parent / f"{name}.yaml", progress)
         texts = Texts(text, base_text, (*payees, *base_payees))
     return _checked(texts, str(file), network)
 
@@ -69,7 +96,7 @@ def profile_of(texts: Texts, file: str = "profile") -> Profile:
     return profile_of_text(texts.text, file, texts.base, texts.payees)
 
 
-def _read(file: Path) -> tuple[str, PayeeLists]:
+def _read(file: Path, progress: Progress) -> tuple[str, PayeeLists]:
     """Return a profile's text, and the contents of the payee list files that it names.
 
     The hash of each of those files is inserted into the text, which ties the profile to their exact contents.
@@ -79,7 +106,7 @@ def _read(file: Path) -> tuple[str, PayeeLists]:
         network = Network(str(_top_level_value(parse_settings(text, str(file)), "network")))
     except (ProfileError, ValueError):
         return text, NO_PAYEES  # the full parse reports the problem more precisely
-    return with_payee_lists(text, file.parent, network)
+    return with_payee_lists(text, file.parent, network, lambda warning: progress(AddressLeftOut(warning)))
 
 
 def _top_level_value(tree: Node, key: str) -> object:

@@ -8,6 +8,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from assent._device.policies.profile_files import AddressLeftOut
+from assent.events import Progress, ignore
 from assent.node import Node, Signer
 from cluster.admin.pending import ChangeShown, DecisionResult
 from cluster.errors import StateError, one_line
@@ -31,13 +33,21 @@ class Reviewed:
     was_long: bool = False
 
 
-def read_payee_files(paths: Iterable[Path], network: str, texts: str | None = None) -> PayeeLists:
+def read_payee_files(
+    paths: Iterable[Path], network: str, progress: Progress, texts: str | None = None
+) -> PayeeLists:
     """Read payee files. Raise ConfigError if one is invalid, and UsageError if the profiles `texts` do not name it."""
-    lists = dict(payee_list(read_payees(path, Network(network)), str(path), texts) for path in paths)
+
+    def warn(warning: str) -> None:
+        progress(AddressLeftOut(warning))
+
+    lists = dict(payee_list(read_payees(path, Network(network), warn), str(path), texts) for path in paths)
     return tuple(lists.items())
 
 
-def review_change(node: Node, change: ChangeShown, files: Iterable[Path] = ()) -> Reviewed:
+def review_change(
+    node: Node, change: ChangeShown, files: Iterable[Path] = (), progress: Progress = ignore
+) -> Reviewed:
     """Complete the destinations of a change, which a node's reply may lack, with those in the payee `files`."""
     files = tuple(files)
     is_whole = change.destinations is not None and not (change.more_destinations or change.payee_files_needed)
@@ -45,7 +55,10 @@ def review_change(node: Node, change: ChangeShown, files: Iterable[Path] = ()) -
         return Reviewed(change)
     texts = node.change_texts(change.id)
     old_text, new_text = f"{texts.old_text}\n{texts.old_base}", f"{texts.text}\n{texts.base}"
-    lists = (*node.payee_lists(), *read_payee_files(files, node.datadir.network, old_text + new_text))
+    lists = (
+        *node.payee_lists(),
+        *read_payee_files(files, node.datadir.network, progress, old_text + new_text),
+    )
     found = ChangedDestinations(
         profile_of_texts(texts.old_text, texts.old_base, lists),
         profile_of_texts(texts.text, texts.base, lists),

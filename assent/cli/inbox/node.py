@@ -109,7 +109,7 @@ def _consent(call: Call, node: Node, change: ChangeShown, reply: Reply) -> None:
     from assent._device.policies.reviewing import consent_to, require_consent_wanted, review_change
     from assent.cli.policy.shown import after_consent, change_shown
 
-    reviewed = review_change(node, change, reply.payee_files)
+    reviewed = review_change(node, change, reply.payee_files, call.output.report)
     call.output.talk(change_shown(reviewed.change, with_advice=False))
     require_consent_wanted(reviewed.change)
     reply.confirm(call, Found(change, change.id), "Approve?")

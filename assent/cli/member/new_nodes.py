@@ -47,7 +47,11 @@ def node_options(call: Call, options: NewcomerOptions) -> NodeOptions:
         refuse_given(
             {"--listen": options.listen, "--phone": options.is_phone}, "does not go with --air-gapped"
         )
-    texts = None if policy is None else read_profile_files(policy, None, call.locate().network)
+    texts = (
+        None
+        if policy is None
+        else read_profile_files(policy, None, call.locate().network, call.output.report)
+    )
     has_client = not options.is_phone and not is_air_gapped
     return NodeOptions(options.threshold, texts, options.listen, has_client, is_air_gapped)
 

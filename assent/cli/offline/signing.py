@@ -35,6 +35,7 @@ from cluster.features.airgap.device.envelope import (
 )
 from cluster.protocol.messages.kinds import NO_ID, SignedMessage
 from cluster.protocol.messages.offline import MAX_POOL
+from policy.profile.payee_lists import NO_PAYEES
 
 
 @click.command(short_help="Verify a bundle and write the answer (air-gapped signer).")
@@ -92,10 +93,12 @@ def sign(
     proposal = None
     if policy is not None:
         datadir = call.locate(may_be_pending=True)
-        texts = read_profile_files(policy, None, datadir.network)
+        texts = read_profile_files(policy, None, datadir.network, call.output.report)
         proposal = policy_proposal(texts, str(policy))
         warn_of_pitfalls(datadir, texts, call.output.report)
-    payees = read_payee_files(payee_files, call.locate(may_be_pending=True).network) if payee_files else ()
+    payees = NO_PAYEES
+    if payee_files:
+        payees = read_payee_files(payee_files, call.locate(may_be_pending=True).network, call.output.report)
     wishes = RunOptions(proposal, pool or 0, older, payees, folder=_advised_folder(taking, giving))
     if (folder := folder_of_bundles(call, taking)) is None:
         _read_and_answer(call, taking, giving, wishes)

@@ -66,7 +66,7 @@ def policy_consent(call: Call, *, change_id: str, yes: bool, payee_files: tuple[
         answer_change(call, change_id, consent=True, skip_prompt=yes, payee_files=payee_files)
         return
     node = Node(datadir)
-    reviewed = review_change(node, _find(node, change_id), payee_files)
+    reviewed = review_change(node, _find(node, change_id), payee_files, call.output.report)
     call.output.talk(change_shown(reviewed.change, with_advice=False))
     require_consent_wanted(reviewed.change)
     confirm_consent(call, skip=yes)

@@ -51,7 +51,7 @@ def explain_policy(call: Call, *, file: Path | None, base: Path | None, wallet: 
     ):
         return
     if file is not None:
-        profile = profile_of(read_profile_files(file, base, None), str(file))
+        profile = profile_of(read_profile_files(file, base, None, call.output.report), str(file))
     else:
         profile = profile_of(active_texts(call.locate(), wallet))
     sentences = explain_profile(profile)
@@ -107,7 +107,7 @@ def test_policy(call: Call, *, files: tuple[Path, ...], base: Path | None) -> No
     rows: list[str] = []
     failed = total = 0
     for file in files:
-        profile = profile_of(read_profile_files(file, base, None), str(file))
+        profile = profile_of(read_profile_files(file, base, None, call.output.report), str(file))
         results = run_cases(profile)
         facts.append({"file": str(file), "cases": [_case_facts(result) for result in results]})
         rows += [_case_row(file, result, advice_for(profile, result)) for result in results]
@@ -166,10 +166,14 @@ def simulate_policy(call: Call, *, file: Path, base: Path | None, wallet: str, h
     you need the passphrase.
     """
     if history is not None:
-        facts = _simulate_history_file(history, profile_of(read_profile_files(file, base, None), str(file)))
+        facts = _simulate_history_file(
+            history, profile_of(read_profile_files(file, base, None, call.output.report), str(file))
+        )
     else:
         datadir = call.locate()
-        facts = simulate(datadir, read_profile_files(file, base, datadir.network), wallet, call.unlock)
+        facts = simulate(
+            datadir, read_profile_files(file, base, datadir.network, call.output.report), wallet, call.unlock
+        )
     call.output.give(facts, call.output.amounts("\n".join(_simulation_rows(facts))))
 
 
@@ -228,7 +232,11 @@ def shadow_policy(
         drafts = node.shadow_report()
         call.output.give({"drafts": drafts}, call.output.amounts("\n".join(_shadow_rows(drafts))))
         return
-    texts = Texts("") if file is None else read_profile_files(file, base, node.datadir.network)
+    texts = (
+        Texts("")
+        if file is None
+        else read_profile_files(file, base, node.datadir.network, call.output.report)
+    )
     if off and not node.shadow_report():
         raise StateError(
             "no draft profile is being evaluated (shadow mode), so --off has nothing to stop",

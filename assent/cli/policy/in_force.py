@@ -62,7 +62,7 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
       assent policy set home.yaml
     """
     datadir = call.locate()
-    texts = read_profile_files(file, base, datadir.network)
+    texts = read_profile_files(file, base, datadir.network, call.output.report)
     if removes_rescue(datadir, texts, wallet):
         call.output.talk(
             "This policy has no rescue address, so this node would stop signing a rescue, and adding the address "
@@ -140,13 +140,16 @@ def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, w
     If you give only one file, it is compared with this node's active policy.
     """
     if new is not None:
-        before = profile_of(read_profile_files(old, None, None), str(old))
-        after = profile_of(read_profile_files(new, base, None), str(new))
+        before = profile_of(read_profile_files(old, None, None, call.output.report), str(old))
+        after = profile_of(read_profile_files(new, base, None, call.output.report), str(new))
         weighing = ProfileComparison(compare(before, after), after.digest, before.digest)
     else:
         datadir = call.locate()
         weighing = compare_with_active(
-            datadir, read_profile_files(old, base, datadir.network), wallet, call.output.report
+            datadir,
+            read_profile_files(old, base, datadir.network, call.output.report),
+            wallet,
+            call.output.report,
         )
     direction, changes = weighing.diff.direction.value, Difference.all_of(weighing.diff)
     facts = {

@@ -109,7 +109,7 @@ def _lint_files(
     from policy.linting.profile import lint as look
     from policy.linting.together import lint_set
 
-    profiles = read_profiles(files, base)
+    profiles = read_profiles(files, base, call.output.report)
     named = by_role(profiles, roles)
     members = tuple(role.strip() for role in roles.split(",") if role.strip()) or tuple(named)
     wallet = _wallet(profiles[0], members, threshold)

@@ -65,7 +65,7 @@ def answer_found_change(
     """Show a change, and consent to it once `confirm` has returned. Without `confirm`, cancel it."""
     roster, consent = connection.person.roster, confirm is not None
     if payee_files:
-        payees = read_payee_files(payee_files, connection.datadir.network, view.texts)
+        payees = read_payee_files(payee_files, connection.datadir.network, call.output.report, view.texts)
         connection.person.changes.read_with(view.terms.id, payees)
     change = describe_change(view, connection, roster)
     call.output.talk(change_shown(change, with_advice=False))

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from assent._device.policies.profile_files import profile_of, read_profile_files, wall_ms
+from assent.events import Progress, ignore
 from cluster.errors import UsageError, one_line
 from policy.profile.profile import Profile
 
@@ -42,13 +43,16 @@ roles_option = click.option(
 )
 
 
-def read_profiles(files: Sequence[Path], base: Path | None) -> list[Profile]:
+def read_profiles(files: Sequence[Path], base: Path | None, progress: Progress = ignore) -> list[Profile]:
     """Parse policy files. Raise ConfigError, with the file and line, if one is invalid.
 
     A policy may inherit from a parent with `extends: NAME`. The parent is read from `base` if given, otherwise
     from NAME.yaml in the policy's directory.
     """
-    return [profile_of(read_profile_files(file, base, None, shared_base=True), str(file)) for file in files]
+    return [
+        profile_of(read_profile_files(file, base, None, progress, shared_base=True), str(file))
+        for file in files
+    ]
 
 
 def by_role(profiles: Sequence[Profile], roles: str) -> dict[str, Profile]:

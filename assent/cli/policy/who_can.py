@@ -54,7 +54,7 @@ def who_can(
 
     Give one policy file for each node of the wallet.
     """
-    named = by_role(read_profiles(files, base), roles)
+    named = by_role(read_profiles(files, base, call.output.report), roles)
     survey = survey_of(named, threshold, stolen)
     token_facts, token_lines = token_report(call, named, threshold)
     call.output.give(

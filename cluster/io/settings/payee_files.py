@@ -8,15 +8,15 @@ profile's text identifies its payees exactly.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from itertools import islice
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from cluster.errors import ConfigError, UsageError, one_line
 from cluster.io.settings.strict_yaml import parse_settings
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.destinations import read_policy_payee
-from cluster.protocol.inputs.tables import TableError, read_table
+from cluster.protocol.inputs.tables import Row, Table, TableError, read_table
+from cluster.protocol.inputs.unread_addresses import unread_warnings
 from policy.profile.payee_lists import MOST_PAYEES, PayeeLists, packed, payees_digest
 from policy.profile.read_values import PAYEE_FILE
 from policy.profile.tree import Mapping, Node, Scalar, Sequence
@@ -30,8 +30,13 @@ _FEWER = "remove those that you no longer pay, or let a tier with a budget pay a
 _MAX_REPORTED = 5
 """The maximum number of invalid lines that one error reports."""
 
+Warn = Callable[[str], None]
+"""Receives a warning for each line with an address that is not read as a payee."""
 
-def with_payee_lists(text: str, folder: Path, network: Network) -> tuple[str, PayeeLists]:
+
+def with_payee_lists(
+    text: str, folder: Path, network: Network, warn: Warn | None = None
+) -> tuple[str, PayeeLists]:
     """Read the payee files that a profile references, and pin each reference to its file's digest.
 
     Return the updated profile text and the lists read from `folder`. A reference that is already pinned needs
@@ -49,7 +54,7 @@ def with_payee_lists(text: str, folder: Path, network: Network) -> tuple[str, Pa
         if digest is not None and not (folder / name).exists():
             continue
         if name not in lists:
-            lists[name] = packed(read_payees(folder / name, network))
+            lists[name] = packed(read_payees(folder / name, network, warn))
             if sum(map(_count, lists.values())) > MOST_PAYEES:
                 raise ConfigError(
                     f"the files of one profile list more than {MOST_PAYEES:_} payees in total; {_FEWER}",
@@ -105,20 +110,20 @@ def payee_list(scripts: set[bytes], name: str, texts: str | None) -> tuple[bytes
     return digest, data
 
 
-def read_payees(path: Path, network: Network) -> set[bytes]:
+def read_payees(path: Path, network: Network, warn: Warn | None = None) -> set[bytes]:
     """Return the output scripts in a payee file. Raise ConfigError listing any invalid lines."""
-    return parse_payees(read_user_file(path, max_bytes=_MAX_BYTES), str(path), network)
+    return parse_payees(read_user_file(path, max_bytes=_MAX_BYTES), str(path), network, warn)
 
 
-def parse_payees(data: bytes, name: str, network: Network) -> set[bytes]:
+def parse_payees(data: bytes, name: str, network: Network, warn: Warn | None = None) -> set[bytes]:
     """Act as `read_payees` on the unwrapped content of the file `name`."""
-    addresses = _addresses(data, name)
-    if len(addresses) > MOST_PAYEES:
-        raise ConfigError(
-            f"{one_line(name)}: has more than {MOST_PAYEES:_} payees; {_FEWER}", code="too-many-payees"
-        )
+    try:
+        table = read_table(data)
+        rows, addresses = _rows_and_addresses(table, name)
+    except TableError as error:
+        raise ConfigError(f"{one_line(name)}: {error}") from None
     seen, problems = dict[bytes, int](), list[str]()
-    for number, address in addresses:
+    for number, address in addresses.items():
         try:
             script = read_policy_payee(address, network, f"line {number}").script
         except UsageError as error:
@@ -134,14 +139,21 @@ def parse_payees(data: bytes, name: str, network: Network) -> set[bytes]:
         raise ConfigError(
             f"{one_line(name)}: has no payees; write one address per line", code="payee-list-empty"
         )
+    if warn is not None:
+        for warning in unread_warnings(one_line(name), table, rows, addresses, network):
+            warn(warning)
     return set(seen)
 
 
-def _addresses(data: bytes, name: str) -> list[tuple[int, str]]:
-    """Return the line number and address of each row that is not a comment or a total, to one past the limit."""
-    try:
-        table = read_table(data)
-        rows = (row for row in table.rows if not (row.is_comment or row.is_total))
-        return [(row.line, table.address(row)) for row in islice(rows, MOST_PAYEES + 1)]
-    except TableError as error:
-        raise ConfigError(f"{one_line(name)}: {error}") from None
+def _rows_and_addresses(table: Table, name: str) -> tuple[list[Row], dict[int, str]]:
+    """Return the rows, and by line number the address of each that is not a comment or a total."""
+    rows, addresses = list[Row](), dict[int, str]()
+    for row in table.rows:
+        rows.append(row)
+        if not (row.is_comment or row.is_total):
+            addresses[row.line] = table.address(row)
+        if len(addresses) > MOST_PAYEES:
+            raise ConfigError(
+                f"{one_line(name)}: has more than {MOST_PAYEES:_} payees; {_FEWER}", code="too-many-payees"
+            )
+    return rows, addresses

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import agreed_sats
+from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from policy.profile.read_values import unsigned_payee
 from policy.profile.wording import shown
 from taproot import Invoice, Network, address_to_script, read_payee
@@ -52,7 +53,8 @@ class Destination:
 
 def looks_like_payee(text: str) -> bool:
     """Return True if `text` is meant as some kind of address or link, valid or not, rather than as a name."""
-    return bool(_LIKE_ADDRESS.fullmatch(text.strip()) or _LIGHTNING_ADDRESS.fullmatch(text.strip()))
+    text = text.strip()
+    return bool(_LIKE_ADDRESS.fullmatch(text) or _LIGHTNING_ADDRESS.fullmatch(text) or unspaced_address(text))
 
 
 def payee_name(text: str) -> str:
@@ -93,7 +95,8 @@ def parse_invoice(text: str, network: Network | None) -> Invoice:
 def read_destination(text: str, network: Network, where: str) -> Destination:
     """Parse an address or a `bitcoin:` link for an on-chain payment. `where` names it in a UsageError."""
     if not is_link(text):
-        return Destination(_script(text.strip(), network, where))
+        address = text if text.isalnum() else unspaced_address(text) or text.strip()
+        return Destination(_script(address, network, where))
     link = parse_link(text, where)
     if not link.addresses:
         raise UsageError(f"{where}: {_without_address(link)}", code="invalid-payment-link")

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from itertools import chain, islice
 from typing import NamedTuple
 
+from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.protocol.inputs.text import lines_of
 
 __all__ = ["Row", "Table", "TableError", "read_table", "words_of"]
@@ -67,13 +68,17 @@ class Row(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A list of payees. `rows` yields the non-blank rows below the header once, and may raise TableError."""
+    """A list of payees. `rows` yields the non-blank rows below the header once, and may raise TableError.
+
+    `titles` are the rows above the header.
+    """
 
     header: Row | None
     address_column: int
     delimiter: str
     rows: Iterator[Row]
     lines: list[str]
+    titles: tuple[Row, ...] = ()
 
     def count_lines_below(self, row: Row) -> int:
         """Return how many lines below `row` are not blank. This is much faster than parsing them."""
@@ -110,7 +115,8 @@ def read_table(data: bytes) -> Table:
         if title.has_address and not title.is_comment:
             raise TableError(f"line {title.line}: an address is above the header; move or remove it")
     below = (row for row in chain(top[index + 1 :], rows) if row.cells != header.cells)
-    return Table(header, _named_address_column(header), delimiter, below, lines)
+    column = _named_address_column(header, top[index + 1 :])
+    return Table(header, column, delimiter, below, lines, tuple(top[:index]))
 
 
 def _fit(lines: list[str], delimiter: str) -> tuple[bool, int]:
@@ -128,19 +134,27 @@ def _is_header(row: Row) -> bool:
 
 
 def _address_columns(row: Row) -> list[int]:
-    return (
-        [] if row.is_comment else [at for at, cell in enumerate(row.cells) if _ADDRESS_CELL.fullmatch(cell)]
-    )
+    cells = [] if row.is_comment else list(enumerate(row.cells))
+    plain = [at for at, cell in cells if _ADDRESS_CELL.fullmatch(cell)]
+    return plain or [at for at, cell in cells if unspaced_address(cell)]
 
 
-def _named_address_column(header: Row) -> int:
+def _named_address_column(header: Row, top: list[Row]) -> int:
     names = [words_of(cell) for cell in header.cells]
-    columns = [at for at, name in enumerate(names) if name == "address"] or [
-        at for at, name in enumerate(names) if _ADDRESS_HEADER.fullmatch(name)
-    ]
+    named = [at for at, name in enumerate(names) if _ADDRESS_HEADER.fullmatch(name)]
+    columns = [at for at in named if names[at] == "address"] or named
+    # A postal address may stand beside the column that names bitcoin.
+    filled = [at for at in named if any(_has_address_at(row, at) for row in top)]
+    if len(filled) == 1 and re.search("bitcoin|btc", names[filled[0]]):
+        return filled[0]
     if len(columns) > 1:
         raise TableError(f"line {header.line}: {len(columns)} columns are named address; rename all but one")
     return columns[0]
+
+
+def _has_address_at(row: Row, column: int) -> bool:
+    cell = row.cell(column)
+    return not row.is_comment and bool(_ADDRESS.search(cell) or unspaced_address(cell))
 
 
 def _unnamed_address_column(top: list[Row]) -> int:

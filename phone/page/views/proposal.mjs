@@ -134,6 +134,7 @@ async function looserRules(app, matter, answer) {
       matter.wallet && el("p", {}, t("proposal.for", { wallet: matter.wallet })),
       obstacle(matter),
       needsFile ? fileChooser(app, matter, needed) : files && notice("info", t("places.file.matches")),
+      files?.file_warnings.length > 0 && notice("warn", files.file_warnings.map((line) => el("p", {}, visible(line)))),
       !review && notice("bad", t("proposal.unreadable")),
       (review || isListed) && differences(review && !files ? review : { limits: [], others: changes, destinations }),
       unseen > 0 && notice("warn", t("places.more", { number: grouped(unseen) })),

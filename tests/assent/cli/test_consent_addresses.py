@@ -180,7 +180,7 @@ def test_a_node_refuses_a_consent_to_a_list_that_its_reply_cut_short() -> None:
 
 @pytest.mark.usefixtures("home")
 def test_the_terminal_of_a_node_lists_a_whole_payee_file(capsys: pytest.CaptureFixture[str]) -> None:
-    Path("staff.csv").write_text("\n".join(ADDRESSES[2:]))
+    Path("staff.csv").write_text("\n".join([*ADDRESSES[2:], f"# {ANN}"]))
     Path("other.csv").write_text("\n".join(ADDRESSES[3:]))
     assert init() == 0
     with running(DataDir.locate(Path("home"), "regtest"), "node1") as world:
@@ -198,6 +198,7 @@ def test_the_terminal_of_a_node_lists_a_whole_payee_file(capsys: pytest.CaptureF
             "own (this wallet)",
         ]
         assert all(address in screen for address in ADDRESSES[2:])
+        assert f"line 999 leaves out {ANN}" in screen
         assert world.identity("node1").public in world.pending().agreed
 
 
@@ -218,3 +219,15 @@ def test_an_air_gapped_signer_lists_every_address_and_offers_no_consent_without_
     assert {f"  {address}" for address in ADDRESSES[2:]} <= set(asked[1].lines)
     [pending] = world.node("node0").policies.own.pending.values()
     assert world.run(lambda: world.key("node2") in pending.agreed, ms=5_000)
+
+
+@pytest.mark.usefixtures("home")
+@pytest.mark.parametrize("command", ["set", "diff", "lint", "explain"])
+def test_whoever_loads_a_policy_is_told_of_an_address_that_its_file_leaves_out(
+    capsys: pytest.CaptureFixture[str], command: str
+) -> None:
+    Path("staff.csv").write_text(f"name,address\nAnn,{ANN}\n#1 Plumbing,{ADDRESSES[2]}\n")
+    Path("shop.yaml").write_text(SHOP.replace(f"- {ANN}", "- file:staff.csv"))
+    assert init() == 0
+    run(["policy", command, "shop.yaml", *AT, *(PASS if command == "set" else ())])
+    assert f"line 3 leaves out {ADDRESSES[2]}" in capsys.readouterr().err

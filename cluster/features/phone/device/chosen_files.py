@@ -42,7 +42,8 @@ def review_files(
     UsageError if the change does not name its digest.
     """
     old_text, new_text = f"{change.old_text}\n{change.old_base}", f"{change.text}\n{change.base}"
-    chosen = [_list_in(file, Network(network), old_text + new_text) for file in _files_in(request)]
+    warnings: list[str] = []
+    chosen = [_list_in(file, Network(network), old_text + new_text, warnings) for file in _files_in(request)]
     lists = (*held, *chosen)
     old = profile_of_texts(change.old_text, change.old_base, lists)
     new = profile_of_texts(change.text, change.base, lists)
@@ -51,6 +52,7 @@ def review_files(
         "changes": to_builtins(Difference.all_of(compare(old, new))),
         "destinations": to_builtins(list(found)),
         "payee_files_needed": to_builtins(found.files_needed),
+        "file_warnings": warnings,
         "payees": {digest.hex(): b64encode(data).decode() for digest, data in chosen},
     }
 
@@ -68,6 +70,6 @@ def _files_in(request: Json) -> list[_File]:
         raise UsageError("files must list each file's name and base64 data", code="invalid-field") from None
 
 
-def _list_in(file: _File, network: Network, texts: str) -> tuple[bytes, bytes]:
+def _list_in(file: _File, network: Network, texts: str, warnings: list[str]) -> tuple[bytes, bytes]:
     name = shown(file.name, 60)
-    return payee_list(parse_payees(unwrapped(file.data), name, network), name, texts)
+    return payee_list(parse_payees(unwrapped(file.data), name, network, warnings.append), name, texts)

@@ -1,0 +1,185 @@
+"""No valid address in a file is dropped in silence, and one that was copied with spaces or marks is read."""
+
+import base64
+from hashlib import sha256
+from types import SimpleNamespace
+
+import pytest
+from worlds.pairings import raises_code
+
+from assent._client.payees import listed_payees, read_payees, uploaded_payees
+from assent._device.policies.allow_payee import parse_payee
+from cluster.errors import UsageError
+from cluster.features.phone.device.chosen_files import review_files
+from cluster.features.phone.device.typed import Typed
+from cluster.io.settings.payee_files import parse_payees, with_payee_lists
+from cluster.protocol.inputs import unread_addresses
+from taproot import Network, address_to_script, script_to_address
+
+NET = Network.REGTEST
+ADA = "bcrt1q757psqtrwz2n0pmjxnzva5vx9rcwkn2x05088g"
+BEN = "bcrt1q3n0cz864qugrtnkt5dcapkdpvzvq6ucdlyurhj"
+OLD = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn"
+NO_LABELS = SimpleNamespace(get=lambda kind, ref: "", addresses_named=lambda name: [])
+
+
+def grouped(address, between=" "):
+    return between.join(address[at : at + 4] for at in range(0, len(address), 4))
+
+
+def content(text):
+    return text.replace("@A", ADA).replace("@B", BEN).encode()
+
+
+def pairs(payees):
+    return [(script_to_address(payee.script, NET), payee.sats) for payee in payees]
+
+
+def batch(text):
+    _, found = uploaded_payees(content(text), "f.csv", NET)
+    return pairs(found.payees), list(found.warnings)
+
+
+def payee_file(text):
+    warnings = []
+    scripts = parse_payees(content(text), "f.csv", NET, warnings.append)
+    return {script_to_address(script, NET) for script in scripts}, warnings
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        ("address,amount\n@A,5000 sat,@B,6000 sat\n", 2),
+        ("address,amount,name\n@A,5000 sat,Ada@B,6000 sat,Ben\n", 2),
+        (f"address,amount\n@A,5000 sat,{grouped(BEN)}\n", 2),
+        ("address,amount\n@A,5000 sat,bitcoin:@B?amount=1\n", 2),
+        ("# @B,6000 sat\naddress,amount\n@A,5000 sat\n", 1),
+        (f"address,amount\n@A,5000 sat\n#{grouped(BEN)},6000 sat\n", 3),
+    ],
+)
+def test_a_batch_names_the_line_of_an_address_that_it_does_not_pay(text, line):
+    paid, [warning] = batch(text)
+    assert paid == [(ADA, 5000)]
+    assert f"line {line} " in warning
+    assert BEN in warning
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        (f"{OLD}\n@A,@B\n", 2),
+        (f"name,address\n#1 Plumbing,@B\nAda,@A\nOld,{OLD}\n", 2),
+        (f"{OLD}\n@A # was @B\n", 2),
+        (f"# @B\naddress\n@A\n{OLD}\n", 1),
+        (f"name,address\nAda,@A\nOld,{OLD}\nTotal Gas,{grouped(BEN)}\n", 4),
+    ],
+)
+def test_a_payee_file_loads_and_names_the_line_of_an_address_that_it_does_not_list(text, line):
+    listed, [warning] = payee_file(text)
+    assert listed == {ADA, OLD}
+    assert f"line {line} " in warning
+    assert BEN in warning
+
+
+@pytest.mark.parametrize("cell", ["https://example.com/address/@A", BEN[:-1] + "q", "bc1q is a prefix"])
+def test_the_payee_itself_and_an_invalid_address_cause_no_warning(cell):
+    assert batch(f"address,amount,note\n@A,5000 sat,{cell}\n") == ([(ADA, 5000)], [])
+
+
+def test_a_long_file_decodes_each_further_address_once_and_counts_the_lines_that_it_does_not_name(
+    monkeypatch,
+):
+    decoded = []
+    monkeypatch.setattr(unread_addresses, "read_payee", lambda text, network: decoded.append(text))
+    scripts = (b"\x00\x20" + sha256(str(number).encode()).digest() for number in range(300))
+    rows = "".join(f"{script_to_address(script, NET)},@B\n" for script in scripts)
+    listed, warnings = payee_file(f"address,sender\n{rows}")
+    assert (len(listed), len(decoded), len(warnings)) == (300, 300, 51)
+    assert "250" in warnings[-1]
+
+
+def test_the_page_gets_the_warnings_of_a_chosen_file(tmp_path):
+    data = content("name,address\n#1 Plumbing,@B\nAda,@A\n")
+    (tmp_path / "f.csv").write_bytes(data)
+    old = (
+        "schema: 1\nname: any\nnetwork: regtest\n"
+        "limits: {fee: {max: 5_000sat, max_share: unlimited}, amount: {sent: unlimited}, velocity: unlimited}\n"
+        "tiers: [{name: staff, when: {pays_only: [own]}, then: approve}]\n"
+    )
+    new, _ = with_payee_lists(
+        old.replace("[own]", "[staff]") + "lists: {staff: ['file:f.csv']}\n", tmp_path, NET
+    )
+    change = SimpleNamespace(old_text=old, old_base="", text=new, base="")
+    files = [{"name": "f.csv", "data": base64.b64encode(data).decode()}]
+    [warning] = review_files({"files": files}, change, "regtest")["file_warnings"]
+    assert BEN in warning
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Address,Currency,Amount,BTC Amount\n@A,USD,100,0.001\n@B,BTC,0.002,\nTotal,,,0.003\n",
+        "Address,Currency,Amount,Bitcoin amount\n@A,USD,100,0.001\n@B,EUR,180,0.002\nTotal,,280,0.003\n",
+        "Address;Amount;Sats\n@A;$100;100000\n@B;180,50 EUR;200000\n",
+    ],
+)
+def test_an_amount_in_another_currency_gives_way_to_the_column_in_bitcoin_with_one_warning(text):
+    paid, warnings = batch(text)
+    assert (paid, len(warnings)) == ([(ADA, 100_000), (BEN, 200_000)], 1)
+
+
+@pytest.mark.parametrize(
+    ("text", "code"),
+    [
+        ("Address,Currency,Amount (BTC)\n@A,USD,100\n", "invalid-amount"),
+        ("Address,Currency,Amount,BTC Amount\n@A,USD,100,\n", "invalid-amount"),
+        ("Address;Currency;Amount;BTC Amount\n@A;USD;100;100\n", "invalid-amount"),
+        ("Address,Currency,Amount,BTC price\n@A,USD,100,95000\n", "invalid-amount"),
+        ("Address;Currency;Amount;BTC Amount\n@A;BTC;0.001;0.002\n", "amounts-differ"),
+        ("Address,Currency,Amount,BTC Amount,Note\n@A,USD,1,200,0.012\n", "invalid-batch"),
+        ("Address,Currency,Amount,BTC Amount\n@A,USD,100,0.001\nTotal,USD,100,0.002\n", "total-differs"),
+    ],
+)
+def test_no_amount_of_another_currency_is_paid_as_bitcoin(text, code):
+    with raises_code(UsageError, code):
+        batch(text)
+
+
+def test_an_amount_with_its_own_unit_is_paid_whatever_the_other_columns_say():
+    assert batch("Address,Currency,Amount,BTC\n@A,USD,5000 SAT,0.5\n") == ([(ADA, 5000)], [])
+
+
+@pytest.mark.parametrize("postal", ["Address", "Recipient address"])
+def test_a_postal_address_gives_way_to_the_column_that_names_bitcoin(postal):
+    text = f"{postal},Bitcoin address,Amount\n1 Main St,@A,5000 sat\n"
+    assert batch(text) == ([(ADA, 5000)], [])
+    assert payee_file(text) == ({ADA}, [])
+
+
+def test_a_column_named_address_that_has_addresses_is_still_the_one_that_is_paid():
+    paid, [warning] = batch("Address,Bitcoin address,Amount\n@A,@B,5000 sat\n")
+    assert (paid, BEN in warning) == ([(ADA, 5000)], True)
+
+
+@pytest.mark.parametrize("address", [ADA, OLD])
+@pytest.mark.parametrize(
+    "copy", [grouped, lambda text: f"\u202a{text}\u202c", lambda text: grouped(text, "\u00ad\u202f")]
+)
+def test_every_reader_takes_an_address_with_spaces_or_marks(address, copy):
+    text, wanted = copy(address), [(address, 5000)]
+    assert pairs(read_payees([text, "5000sat"], NET, NO_LABELS).payees) == wanted
+    assert pairs(listed_payees([(text, 5000, "")], NET, NO_LABELS)) == wanted
+    assert Typed.payee(text, NET).script == address_to_script(address, NET)
+    assert parse_payee(text, "regtest", "", "").text == address
+    assert batch(f"Ada,{text},5000 sat\n") == (wanted, [])
+    assert payee_file(f"{text}\n") == ({address}, [])
+
+
+def test_groups_without_quotes_are_joined_and_the_amount_is_not():
+    words = f"{grouped(ADA)} 5000 sat {grouped(BEN)} 6000 sat".split()
+    assert pairs(read_payees(words, NET, NO_LABELS).payees) == [(ADA, 5000), (BEN, 6000)]
+
+
+def test_groups_with_a_wrong_checksum_are_refused():
+    with raises_code(UsageError, "invalid-address"):
+        listed_payees([(grouped(ADA[:-1] + "q"), 5000, "")], NET, NO_LABELS)
