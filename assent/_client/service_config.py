@@ -165,7 +165,7 @@ def parse_service_config(text: str, file: str) -> ServiceConfig:
     try:
         return _service(parse_settings(text, file))
     except (ProfileError, SettingsError) as wrong:
-        raise SettingsError(file, wrong.line, _safe_path(wrong.path), _safe_text(wrong.text)) from None
+        raise SettingsError(file, wrong.line, _safe_path(wrong.path), _safe_text(wrong)) from None
 
 
 def _safe_path(path: str) -> str:
@@ -175,10 +175,10 @@ def _safe_path(path: str) -> str:
     return words[0].rstrip(".")
 
 
-def _safe_text(text: str) -> str:
+def _safe_text(wrong: ProfileError | SettingsError) -> str:
     """Remove the value from those errors of the YAML reader that repeat it."""
-    text = re.sub(r"^`[^`]*` (?=is not a decimal)", "", text)
-    return re.sub(r"^has the invalid key [^;]*", "has an invalid key", text)
+    quoted = wrong.quoted if isinstance(wrong, SettingsError) else ""
+    return wrong.text.replace(quoted, "(hidden)", 1) if quoted else wrong.text
 
 
 def _service(tree: Node) -> ServiceConfig:

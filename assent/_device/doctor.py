@@ -137,7 +137,7 @@ def lacks_wallet(datadir: DataDir) -> bool:
 
 def _check_members(datadir: DataDir, config: Config) -> Iterator[Problem]:
     """Yield what is unsettled about the members. A client knows only the acknowledgements that it last fetched."""
-    for code, text, do in member_news(members_if_known(datadir)):
+    for code, text, do, _ in member_news(members_if_known(datadir)):
         is_stale = config.is_client_or_viewer and code in {
             ProblemCode.EPOCH_UNACKNOWLEDGED,
             ProblemCode.RIVAL_ACKNOWLEDGED,

@@ -10,6 +10,7 @@ from msgspec.structs import asdict, replace
 from cluster.admin.app_views import invoices_of
 from cluster.admin.once_dated import dated
 from cluster.protocol.machine.step import Now
+from cluster.protocol.requests.precedents import warning_kinds
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import PaymentShown
 from cluster.protocol.roster.roster import Roster
@@ -63,6 +64,7 @@ def spend_facts(
         "rate_kvb": spend.fee_sats * 1000 // spend.most_vsize,
         "change_sats": spend.change_sats + spend.sent_sats - paid_sats,
         "warnings": [*unusual.lines(), *refusals],
+        "warning_kinds": warning_kinds([*unusual.lines(), *refusals]),
         **{name: value for name, value in unusual.facts().items() if name != "replaces"},
     }
 

@@ -118,6 +118,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     expires_at_ms: int
     lines: list[str]
     warnings: list[str] | None = None
+    warning_kinds: list[str] | None = None
     why: list[str]
     reasons: list[str]
     decision: str

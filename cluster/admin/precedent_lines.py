@@ -23,6 +23,7 @@ from cluster.protocol.requests.precedents import (
     PayeeRefused,
     Precedent,
     coins_in,
+    labelled,
     most_telling,
     paid_outputs,
     payments_in,
@@ -157,10 +158,10 @@ class _Screen:
 
     def elsewhere(self, device: str, what: str) -> str:
         if device in self.suspended:
-            return f"REFUSED ELSEWHERE: {device}, which is suspended here, refused {what}"
+            return labelled("elsewhere", f"{device}, which is suspended here, refused {what}")
         if self.has_one_owner:
-            return f"REFUSED ELSEWHERE: you refused {what} on {device}"
-        return f"REFUSED ELSEWHERE: the owner of {device} refused {what}"
+            return labelled("elsewhere", f"you refused {what} on {device}")
+        return labelled("elsewhere", f"the owner of {device} refused {what}")
 
     def refusals(self, own: Iterable[PayeeRefused]) -> Iterator[str]:
         tellers: dict[PayeeRefused, list[str]] = {}
@@ -192,7 +193,9 @@ class _Screen:
         more = f", and payments to {refusal.more} more of these payees," if refusal.more else ""
         what = f"{sats(refusal.sats)} to {self._payee(output)}{more}"
         is_elsewhere = party.identity != self.me and roster.node(party.identity) and roster.node(self.me)
-        line = self.elsewhere(party.name, what) if is_elsewhere else f"REFUSED BEFORE: {who} refused {what}"
+        line = (
+            self.elsewhere(party.name, what) if is_elsewhere else labelled("refused", f"{who} refused {what}")
+        )
         line += f" at {local_date(1000 * refusal.at_s)}"
         line += f" (according to {', '.join(tellers)})" if tellers else ""
         until_ms = refusal.at_s * 1000 + BINDS_MS
@@ -222,7 +225,7 @@ class _Screen:
             what = f"{sats(first.amount_sats)} to {self._payee(first)}"
             what += f" and {len(others)} more of these payments" if others else ""
             text = _HOW[one.how].format(what=what, when=local_date(one.at_ms), id=one.request_id.hex()[:8])
-            yield f"REPEAT: {text}; {advice}"
+            yield labelled("repeat", f"{text}; {advice}")
         tellers: dict[str, list[str]] = {}
         for name, codes in self.codes.items():
             short_id = repeat_in(codes)
@@ -230,4 +233,4 @@ class _Screen:
                 tellers.setdefault(short_id, []).append(name)
         for short_id, names in tellers.items():
             what = "the same amount to the same payee in the last 30 days"
-            yield f"REPEAT: {', '.join(names)} signed {what}, in request {short_id}; {advice}"
+            yield labelled("repeat", f"{', '.join(names)} signed {what}, in request {short_id}; {advice}")

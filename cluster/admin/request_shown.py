@@ -20,6 +20,7 @@ from cluster.admin.request_details import (
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.requests.precedents import warning_kinds
 from cluster.protocol.wallets.channel_wallet import is_channel_member
 from cluster.signer.judge.judgement import NO_REPLIES, Gated, Judge
 from cluster.signer.node.node import Node
@@ -52,6 +53,7 @@ def request_shown(
             *earlier,
         ],
         warnings=[*unusual.lines(), *earlier],
+        warning_kinds=warning_kinds([*unusual.lines(), *earlier]),
         why=list(lines),
         reasons=list(ticket.judgement.reasons),
         decision=Decision(ticket.judgement.decision).name.lower(),

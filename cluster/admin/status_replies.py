@@ -70,6 +70,7 @@ class NodeWallet(WalletShown, frozen=True, kw_only=True):
     frozen_everywhere: FrozenEverywhere | None
     drill_passed_ms: int | None
     drill_due: bool
+    frozen_by_rule: bool = False
     is_resharing: bool = False
 
 

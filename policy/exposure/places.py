@@ -27,6 +27,8 @@ _STRANGERS = {
 }
 _OWN_SCRIPT = b"\x51\x20" + bytes.fromhex("0a7e55e7") * 8
 
+OWN_PLACE = "the wallet itself"
+
 
 @dataclass(frozen=True, slots=True)
 class Place:
@@ -137,7 +139,7 @@ def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
         nodes = [place for place in listed if node_of(place.script) and place.script != SOME_NODE]
         listed += [replace(place, name=place.name + _THROUGH_CHANNELS, by_channel=True) for place in nodes]
     kept = listed[: MAX_PLACES - len(strangers) - 1]
-    own = Place("the wallet itself", _OWN_SCRIPT, None, own=True)
+    own = Place(OWN_PLACE, _OWN_SCRIPT, None, own=True)
     return (*strangers, *kept, own), len(listed) - len(kept)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from policy.exposure.losses import DAY, Loss
-from policy.exposure.places import layers
+from policy.exposure.places import OWN_PLACE, layers
 from policy.exposure.survey import ORACLES_ASSUMED, Role, Survey
 from policy.linting.remarks import Remark, Severity
 from policy.linting.routing import routing_together
@@ -73,7 +73,7 @@ def _rescue(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark
             "such as `{ask: ..., wait: ...}`",
         )  # fmt: skip
     for kept in survey.kept:
-        if not any(most != 0 for name, most in kept.places if name != "the wallet itself"):
+        if not any(most != 0 for name, most in kept.places if name != OWN_PLACE):
             text = f"without {' and '.join(kept.lost)} nobody can be paid anything"
             yield _set(Severity.WARNING, text, "give the other nodes tiers that match the same spends")
 

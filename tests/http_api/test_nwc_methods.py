@@ -469,7 +469,8 @@ def test_a_failure_is_retried_by_a_new_event_but_never_by_a_replayed_one(apps, c
     assert [each["state"] for each in apps.listed(unpaid=True)] == ["settled"]
 
 
-def test_a_lack_of_funds_and_a_full_queue_have_their_codes(apps, cluster):
+def test_a_lack_of_funds_and_a_full_queue_have_their_codes(apps, cluster, monkeypatch):
+    monkeypatch.setattr("assent._client.channels.payments.proofs.trouble_of", lambda _: "in other words")
     apps.app = apps.connect(daily_sats=10**8, max_queued=1)
     task = apps.send("pay_invoice", invoice=cluster.peer_invoice(5_000_000_000)[0])
     assert apps.pay(cluster.peer_invoice(5_000)[0]) == "RATE_LIMITED"

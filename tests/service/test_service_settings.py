@@ -279,3 +279,16 @@ def test_doctor_finds_settings_that_cannot_work(datadir: DataDir, text: str) -> 
     [problem] = find_problems(datadir, ignore)
     assert problem.code == "service-settings"
     assert str(service_file(datadir)) in problem.text
+
+
+@pytest.mark.parametrize("text", ["secret: 0.123456", "123456: x"])
+def test_a_value_stays_out_of_an_error_in_any_words(text, monkeypatch):
+    original = SettingsError.__init__
+
+    def reworded(self, file, line, path, problem, quoted=""):
+        original(self, file, line, path, f"in other words, {problem}", quoted)
+
+    monkeypatch.setattr(SettingsError, "__init__", reworded)
+    with pytest.raises(SettingsError) as raised:
+        parse_service_config(text, "service.yaml")
+    assert "123456" not in str(raised.value)

@@ -30,9 +30,9 @@ from cluster.features.channels.admin.findings import UNKNOWN, with_findings
 from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.protocol.addresses import newer_addresses, standing
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.reports import DISK_FULL, LOST_RECORDS
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, EXIT_HELD, Status
 from cluster.process.device_connection import ClientConnection
+from cluster.protocol.requests.older_texts import DISK_FULL, LOST_RECORDS
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.duties import our_commitment

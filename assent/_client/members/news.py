@@ -15,11 +15,12 @@ __all__ = ["News", "member_news", "members_if_known", "older_releases", "rival_n
 
 
 class News(NamedTuple):
-    """One unsettled matter: a stable code, what is the case, and what to do."""
+    """One unsettled matter: a stable code, what is the case, what to do, and its change of members."""
 
     code: str
     text: str
     do: str
+    change_id: str = ""
 
     def __str__(self) -> str:
         return f"{self.text}; {self.do}"
@@ -53,9 +54,8 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
         text = f"change of members {change.id[:16]} by {change.proposer} is open: {'; '.join(change.lines)}"
         answer = f"answer with `assent approve {change.id[:16]}` or `assent refuse {change.id[:16]}`"
         if change.needs_answer or not (change.in_force and change.nodes and change.nodes.keys):
-            yield News(
-                "member-change-open", text, answer if change.needs_answer else "see `assent member list`"
-            )
+            do = answer if change.needs_answer else "see `assent member list`"
+            yield News("member-change-open", text, do, change.id)
     yield from _resharing_news(shown)
     if shown.suspended:
         text = f"suspended at this node: {', '.join(shown.suspended_names)}"

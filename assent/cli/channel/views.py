@@ -9,7 +9,7 @@ from assent._client.channels.listing import ChannelList
 from assent._client.channels.results import Channel, ChannelCondition, ChannelEnding, ChannelPhase, short_id
 from assent._client.channels.warnings import ChannelWarningCode, exact_amount
 from assent.cli.output import Output
-from cluster.features.channels.protocol.reports import LOST_RECORDS
+from cluster.protocol.requests.older_texts import LOST_RECORDS
 from policy.profile.wording import sats, utc_date
 
 __all__ = ["print_channel", "print_list"]

@@ -57,9 +57,9 @@ def show(call: Call, gatherer: str) -> None:
     }
     output.give(facts, "\n\n".join(blocks) or NOTHING_WAITS)
     print_others(output, (_other_text(call, entry) for entry in inbox.others))
-    asked = [change.id[:16] for change in inbox.member_changes]
+    asked = [change.id for change in inbox.member_changes]
     for news in member_news(inbox.members):
-        if news.code == "member-change-open" and not any(change_id in news.text for change_id in asked):
+        if news.code == "member-change-open" and news.change_id not in asked:
             output.talk(f"note: {news}", Level.WARNING)
 
 

@@ -37,9 +37,9 @@ def show(call: Call) -> None:
     """Print what waits for the node's owner."""
     inbox = inbox_at_node(Node(call.locate()))
     print_inbox(call.output, inbox)
-    asked = [change.id[:16] for change in inbox.member_changes]
+    asked = [change.id for change in inbox.member_changes]
     for news in member_news(inbox.members):
-        if not any(change_id in news.text for change_id in asked):
+        if news.change_id not in asked:
             call.output.talk(f"note: {news}", Level.WARNING)
 
 

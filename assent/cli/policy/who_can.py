@@ -19,6 +19,7 @@ from assent.cli.policy.profile_sets import (
 )
 from assent.cli.policy.thefts import loss_lines, routing_facts, routing_lines, token_report
 from assent.cli.policy.wrapping import WIDTH, wrapped
+from policy.exposure.places import OWN_PLACE
 
 if TYPE_CHECKING:
     from policy.exposure.bands import Quorum
@@ -138,7 +139,7 @@ def _survey_lines(survey: Survey, token_lines: Sequence[str]) -> list[str]:
         limits = [
             f"{name} {'everything' if max_sats is None else f'up to {max_sats:_}'}"
             for name, max_sats in remaining.places
-            if max_sats != 0 and name != "the wallet itself"
+            if max_sats != 0 and name != OWN_PLACE
         ]
         lost = " and ".join(remaining.lost) or "nothing"
         lines += wrapped(f"without {lost}: {'; '.join(limits) or 'nobody can be paid'}", "  ", "      ")

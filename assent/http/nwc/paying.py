@@ -97,7 +97,7 @@ class Payer:
                 await asyncio.sleep(_STORE_RETRY_S)
                 continue
             if shown is None or shown.state == "failed":
-                raise AppError(*(refusal or _failure(shown.failure_reason if shown else "")))
+                raise AppError(*(refusal or _failure(shown)))
             if shown.failure_reason:  # it is perhaps paid, and nothing will tell
                 raise AppError("OTHER", shown.failure_reason)
             refusal = None
@@ -158,6 +158,7 @@ def _refusal(error: ClusterError) -> tuple[str, str]:
     return _CODES.get(error.code, "PAYMENT_FAILED"), str(error)  # LNbits takes OTHER as pending
 
 
-def _failure(reason: str) -> tuple[str, str]:
-    lacks_funds = "payment-no-capacity" in reason or "payment-no-channel" in reason
+def _failure(shown: Transaction | None) -> tuple[str, str]:
+    code, reason = ("", "") if shown is None else (shown.failure_code, shown.failure_reason)
+    lacks_funds = code in ("payment-no-capacity", "payment-no-channel")
     return "INSUFFICIENT_BALANCE" if lacks_funds else "PAYMENT_FAILED", f"this attempt failed: {reason}"

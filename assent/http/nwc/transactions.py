@@ -45,6 +45,7 @@ class Transaction(Struct, frozen=True, kw_only=True, omit_defaults=True):
     preimage: str = ""
     settled_at: int | None = None
     failure_reason: str = ""
+    failure_code: str = ""
 
 
 class Listing(Struct, frozen=True):
@@ -83,6 +84,7 @@ def own_payment(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
             preimage=channel.preimage.hex(),
             settled_at=moved_ms // 1000 if channel.preimage else None,
             failure_reason=f"{PERHAPS_PAID}; {reason}" if stop and not has_failed else reason,
+            failure_code=channel.result.code if has_failed and channel.result else "",
         )
     return None
 

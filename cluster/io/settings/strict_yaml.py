@@ -92,15 +92,19 @@ _HINTS = (
 
 
 class SettingsError(ConfigError, ValueError):
-    """A settings file is invalid. The message has the form `FILE:LINE: key path: problem; advice`."""
+    """A settings file is invalid. The message has the form `FILE:LINE: key path: problem; advice`.
 
-    def __init__(self, file: str, line: int, path: str, text: str) -> None:
+    `quoted` is the part of `text` that repeats a value or key of the file, if the YAML reader has put one there.
+    """
+
+    def __init__(self, file: str, line: int, path: str, text: str, quoted: str = "") -> None:
         location = f"{shown(file, 500)}:{line}" if line else shown(file, 500)
         super().__init__(f"{location}: {path}: {text}" if path else f"{location}: {text}")
         self.file = file
         self.line = line
         self.path = path
         self.text = text
+        self.quoted = quoted
 
 
 class Parser(Protocol):
@@ -237,9 +241,9 @@ class _Builder:
             raise SettingsError(self._file, 1, "", "is empty; start from the examples in configs/")
         return self._root
 
-    def _fail(self, event: Event, path: str, text: str) -> SettingsError:
+    def _fail(self, event: Event, path: str, text: str, quoted: str = "") -> SettingsError:
         line = event.start_mark.line + 1 if event.start_mark is not None else 0
-        return SettingsError(self._file, line, path, text)
+        return SettingsError(self._file, line, path, text, quoted)
 
     def _next_path(self) -> str:
         """Return the location of the next value to be parsed, such as `tiers[0].when`, for error messages."""
@@ -369,7 +373,8 @@ class _Builder:
         if _HEX_ID.fullmatch(key):
             return
         if not event.style and not isinstance(self._plain(event), str):
-            raise self._fail(event, path, f"has the invalid key {shown(key, 40)}; a key must be a word")
+            quoted = shown(key, 40)
+            raise self._fail(event, path, f"has the invalid key {quoted}; a key must be a word", quoted)
 
     def _empty_hint(self, event: ScalarEvent) -> str:
         """Return advice on the likely reason why a key has no value, or else ""."""
@@ -406,9 +411,9 @@ class _Builder:
         if _INTEGER.fullmatch(text):
             return int(text.replace("_", ""))
         if _NUMBER_LIKE.fullmatch(text) and not _HEX_KEY.fullmatch(text):
-            raise self._fail(
-                event,
-                self._next_path(),
-                f"`{shown(text, 40)}` is not a decimal whole number; write a number such as `200_000`, or add a unit",
+            quoted = f"`{shown(text, 40)}`"
+            problem = (
+                f"{quoted} is not a decimal whole number; write a number such as `200_000`, or add a unit"
             )
+            raise self._fail(event, self._next_path(), problem, quoted)
         return text

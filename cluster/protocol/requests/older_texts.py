@@ -10,10 +10,26 @@ from collections import Counter
 
 from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
 
-__all__ = ["UNKNOWN_DEVICE", "codes_in_stop", "condition_in", "kind_of_wait", "why_and_advice"]
+__all__ = [
+    "DISK_FULL",
+    "FROZEN_BY_RULE",
+    "LOST_RECORDS",
+    "UNKNOWN_DEVICE",
+    "codes_in_stop",
+    "condition_in",
+    "kind_of_wait",
+    "why_and_advice",
+]
 
 UNKNOWN_DEVICE = "the request is not signed by a device of this cluster"
 """How their gateways reject a request that cannot be decoded, and what their phones look for."""
+
+LOST_RECORDS = "this node may have lost records"
+DISK_FULL = "its disk is nearly full"
+"""How a channel member's trouble starts. Its report has no field for either, and release 14 would refuse one."""
+
+FROZEN_BY_RULE = "a rule of the policy froze it"
+"""The reason in the record of such a freeze, which never changes."""
 
 
 def kind_of_wait(text: str) -> str:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Literal
 
 from msgspec import Struct
 
+from policy.profile.lock_words import HEIGHT_WARNING
 from policy.profile.values import carries_only_data
 from taproot import Spend, SpendOutput
 
@@ -32,6 +33,9 @@ MAX_CHANGES = 4
 
 Payments = tuple[tuple[bytes, int], ...]
 """Pairs of a payee and an amount in sats. The payee of an invoice is its node, whether by swap or by channel."""
+
+LABELS = {"elsewhere": "REFUSED ELSEWHERE", "refused": "REFUSED BEFORE", "repeat": "REPEAT"}
+"""What stands before the colon in each kind of warning about an earlier request."""
 
 
 def paid_outputs(spend: Spend) -> list[SpendOutput]:
@@ -112,3 +116,16 @@ def most_telling(refusals: Iterable[PayeeRefused], count: int) -> list[PayeeRefu
     newest = sorted(refusals, key=lambda refusal: -refusal.at_s)
     firsts = {refusal.party: refusal for refusal in reversed(newest)}
     return sorted(newest, key=lambda refusal: refusal is not firsts[refusal.party])[:count]
+
+
+def labelled(kind: str, text: str) -> str:
+    """Return a warning of a kind in `LABELS`."""
+    return f"{LABELS[kind]}: {text}"
+
+
+def warning_kinds(warnings: Iterable[str]) -> list[str]:
+    """Return for a page the kind that `labelled` gave each warning, `height` for a locked height, or else ""."""
+    kinds = {label: kind for kind, label in LABELS.items()}
+    return [
+        "height" if it.startswith(HEIGHT_WARNING) else kinds.get(it.partition(": ")[0], "") for it in warnings
+    ]

@@ -10,8 +10,8 @@ export async function withReportedHeight(app, one) {
   const { height } = await holdings(false), ahead = Math.max(0, one.locked.height - (height ?? 0));
   if (ahead > 0) app.chores.every(15_000, `height ${one.id}`, () => holdings(true));
   if (!height) return one;
-  const warnings = one.warnings.filter((line) => ahead > 0 || !line.startsWith("locked until block "));
-  return { ...one, warnings, lock_blocks_ahead: ahead, isHeightReported: true };
+  const isKept = (_, at) => ahead > 0 || one.warning_kinds?.[at] !== "height";
+  return { ...one, warnings: one.warnings.filter(isKept), warning_kinds: one.warning_kinds?.filter(isKept), lock_blocks_ahead: ahead, isHeightReported: true };
 }
 
 export function lockWarning({ locked, lock_blocks_ahead: ahead }) {

@@ -5,7 +5,7 @@ import { t } from "../text.mjs";
 import { firstDevice } from "../words.mjs";
 import { payees, warnings } from "./spend.mjs";
 
-export const isRefusedElsewhere = (one) => (one.warnings ?? []).some((line) => /^REFUSED ELSEWHERE/.test(line));
+export const isRefusedElsewhere = (one) => Boolean(one.warning_kinds?.includes("elsewhere"));
 
 // A repeated tap on the button before must not send, so this takes a tick.
 export function overruling(one, send, back) {

@@ -32,7 +32,7 @@ function freezeOf(status, wallet) {
 
 const reasons = (wallet) => [
   wallet.frozen_by_owner && t("safety.own"),
-  wallet.frozen?.includes("a rule of the policy") && t("safety.rule"),
+  wallet.frozen_by_rule && t("safety.rule"),
   ...(wallet.frozen_by ?? []).map(({ who, left_ms: left }) => t("safety.by", { name: who, length: length(left) })),
   wallet.frozen && !wallet.frozen_by_owner && !wallet.frozen_by?.length && t("safety.held"),
 ].filter(Boolean);

@@ -68,17 +68,16 @@ function warningLines(one) {
   ].filter(Boolean);
 }
 
-const PRECEDENTS = { "REFUSED ELSEWHERE": "elsewhere", "REFUSED BEFORE": "refused", REPEAT: "repeat" };
-
-const labelOf = (line) => Object.keys(PRECEDENTS).find((label) => line.startsWith(`${label}: `));
+const PRECEDENTS = ["elsewhere", "refused", "repeat"];
 
 // The short form of the warnings about earlier requests, for a row or a banner.
-export const precedents = (one) => [...new Set((one.warnings ?? []).map(labelOf))].filter(Boolean).map((label) => t(`spend.precedent.${PRECEDENTS[label]}`));
+export const precedents = (one) => [...new Set(one.warning_kinds)].filter((kind) => PRECEDENTS.includes(kind)).map((kind) => t(`spend.precedent.${kind}`));
 
 // Those about earlier requests come first. If the node has another that this page cannot word, all are in its own words.
 export function warnings(one) {
-  const all = one.warnings ?? [], others = all.filter((line) => !labelOf(line)), worded = warningLines(one);
-  const earlier = all.filter(labelOf).map((line) => [el("b", {}, labelOf(line)), plain(line.slice(labelOf(line).length))]);
+  const all = one.warnings ?? [], isEarlier = (line) => PRECEDENTS.includes(one.warning_kinds?.[all.indexOf(line)]);
+  const others = all.filter((line) => !isEarlier(line)), worded = warningLines(one);
+  const earlier = all.filter(isEarlier).map((line) => line.split(/(?=: )/)).map(([label, ...rest]) => [el("b", {}, label), plain(rest.join(""))]);
   const lines = [...earlier, ...(worded.length < others.length ? others.map(plain) : worded)];
   return lines.length > 0 && notice("bad", lines.map((line) => el("p", {}, line)));
 }

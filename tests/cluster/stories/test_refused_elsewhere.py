@@ -20,6 +20,7 @@ from cluster.features.airgap.protocol.refusals import others_can_sign, refusal_w
 from cluster.features.pairing.protocol.set_ups import with_rescue
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.requests.precedents import LABELS
 from cluster.signer.node.owner_commands import Suspend
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
@@ -192,6 +193,14 @@ def test_a_stolen_devices_refusal_does_not_stop_the_rescue(world, stolen):
         world.signer_says(view, yes=False)
         world.approve(view, "phone")
     assert world.is_paid(view)
+
+
+def test_a_page_learns_of_a_refusal_elsewhere_in_any_words(world, monkeypatch):
+    monkeypatch.setitem(LABELS, "elsewhere", "In other words")
+    view = world.pays(LARGER)
+    world.reject(view, "phone")
+    shown = world.shown(view, "home")
+    assert shown.warnings[shown.warning_kinds.index("elsewhere")].startswith("In other words: ")
 
 
 def test_only_a_sole_owner_is_offered_to_cancel(world):

@@ -10,6 +10,7 @@ from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
+from cluster.admin.node_facts import wallet_of_node
 from cluster.devices.client_views import SigningView
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import MessageSigner
@@ -357,6 +358,9 @@ def test_a_rule_freezes_for_good_what_another_froze_for_a_while() -> None:
     world.advance(2 * HOUR_MS)
     world.run(ms=1_000)
     assert why(world, "node1", wallet) == "a rule of the policy froze it"
+    node = world.node("node1")
+    [plan] = (plan for plan in node.keygen.plans.values() if plan.charter.wallet_id == wallet.wallet_id)
+    assert wallet_of_node(node, node.judge, plan, world.now).frozen_by_rule
 
 
 @pytest.mark.parametrize("who", ["client", "coord", "node1", "stranger"])

@@ -10,6 +10,7 @@ from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, SignedMessage, Verdict
 from cluster.protocol.messages.offline import Bundle, Reserved
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
+from cluster.protocol.requests.precedents import labelled
 from cluster.protocol.requests.report_codes import refusals_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.votes import Votes, is_owners_refusal
@@ -35,7 +36,7 @@ def refusal_warnings(
             parties = tuple(refusal.party for refusal in refusals_in(verdict.codes))
             for name in (node.name for node in roster.nodes if node.identity.startswith(parties)):
                 refused.setdefault(name, "an earlier payment to the same payee")
-    return tuple(f"REFUSED ELSEWHERE: {what} was refused on {name}" for name, what in refused.items())
+    return tuple(labelled("elsewhere", f"{what} was refused on {name}") for name, what in refused.items())
 
 
 def _verdicts(bundle: Bundle, messages: Iterable[Message]) -> Iterator[SignedMessage]:

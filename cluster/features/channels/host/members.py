@@ -10,8 +10,9 @@ from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.records import HostRecords
 from cluster.features.channels.host.signer_order import SignerOrder
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.reports import DISK_FULL, MAX_DEALERS, Report, Wishes
+from cluster.features.channels.protocol.reports import MAX_DEALERS, Report, Wishes
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.requests.older_texts import DISK_FULL
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
 from lightning.log.state import Bounds, Forward

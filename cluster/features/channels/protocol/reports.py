@@ -16,12 +16,6 @@ from lightning.log.steps import Back, Fact, Verdict
 from lightning.values import MAX_CHANNELS, U32, U63, Bytes32, Sats, Text, Value
 from lightning.views import MAX_FEE_COINS, ChannelView, Claim
 
-LOST_RECORDS = "this node may have lost records"
-"""How the `trouble` in the report of such a member begins."""
-
-DISK_FULL = "its disk is nearly full"
-"""The same for a member that keeps its last free space for exits and claims."""
-
 MAX_DEALERS = 16
 Dealers = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_DEALERS)]
 """The identity keys of the devices that may deal books."""

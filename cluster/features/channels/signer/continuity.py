@@ -7,11 +7,11 @@ A member that may have lost records promises nothing more until the log has a `b
 from __future__ import annotations
 
 from cluster.features.channels.protocol.orders import NOT_READY
-from cluster.features.channels.protocol.reports import LOST_RECORDS
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.records.channels import ChannelsBack, ChannelsUnproven
 from cluster.protocol.records.log import NO_ANCHOR, Body
+from cluster.protocol.requests.older_texts import LOST_RECORDS
 from cluster.protocol.wallets.charter import Charter
 from cluster.signer.peers.heads import HeadHandler
 from lightning.values import Refusal

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from cluster.features.channels.protocol.orders import NOT_READY
-from cluster.features.channels.protocol.reports import DISK_FULL
+from cluster.protocol.requests.older_texts import DISK_FULL
 from lightning.values import Refusal
 
 RESERVE_MIB = 1_024

@@ -28,6 +28,7 @@ from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.offline import BundleAsk, BundleReply, Outcome
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.requests.precedents import warning_kinds
 from cluster.protocol.requests.subject import request_number
 from cluster.protocol.roster.roster import Roster
 
@@ -91,6 +92,7 @@ class Carrying:
         record = self._stored(request)
         brought, reply = self._read(record.bundle), record.told
         header, name_of = brought.header, self._roster.name_of
+        warnings = refusal_warnings(header.request_id, brought.bundle, brought.letters, self._roster)
         return {
             "to": signer_names(self._roster)[header.addressee],
             "file": wrap(BundleEnvelope(record.bundle)).hex(),
@@ -99,7 +101,8 @@ class Carrying:
             "approved": sorted(
                 name_of(node) for node, reservation in brought.reserved.items() if reservation.entry
             ),
-            "warnings": refusal_warnings(header.request_id, brought.bundle, brought.letters, self._roster),
+            "warnings": warnings,
+            "warning_kinds": warning_kinds(warnings),
             "number": self._own_number(header.request_id),
             "needs_own": self._needs_own(brought),
             "outcome": reply.outcome.value if reply else "held" if record.answer else "",

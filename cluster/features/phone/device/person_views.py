@@ -28,6 +28,7 @@ from cluster.features.phone.device.person_proposals import ApproverProposals
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.log import Record
 from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.requests.precedents import warning_kinds
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.lock_words import Present
 from policy.profile.spend_words import Unusual, describe
@@ -144,6 +145,7 @@ class ApproverViews:
             "expires_at_ms": view.expires_at_ms,
             "lines": [*describe(spend, unusual.replaces, unusual.present), *earlier],
             "warnings": [*unusual.lines(), *earlier],
+            "warning_kinds": warning_kinds([*unusual.lines(), *earlier]),
             "why": [],
             "reasons": [],
             "decision": "ask",

@@ -15,8 +15,8 @@ from assent.cli.joining import entering
 from assent.cli.output import Output
 from cluster.admin.resharing_advice import for_hold
 from cluster.features.channels.protocol.orders import NOT_READY
-from cluster.features.channels.protocol.reports import LOST_RECORDS
 from cluster.io.storage.datadir import DataDir
+from cluster.protocol.requests.older_texts import LOST_RECORDS
 from cluster.signer.node.dealing import Hold
 
 ADD_BACKEND = "`assent chain use URL --node`"
