@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from cluster.admin.facts import called, no_policy
 from cluster.admin.pending import InvoiceOrdered, InvoicePaid, Payment, PolicyWeighed
-from cluster.admin.policies import diff_facts, wallet_named, weighed
+from cluster.admin.policies import wallet_named, weighed, weighed_facts
 from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere, SignedSpends
 from cluster.admin.requests import DescribePolicy, GetAddress, ListSigned, WeighPolicy
 from cluster.errors import StateError, UsageError
@@ -36,9 +36,11 @@ MAX_SIGNED = 100
 
 def weigh_policy(node: Node, request: WeighPolicy) -> PolicyWeighed:
     """Compare a profile with the active policy. Raise StateError if the profile is invalid."""
-    weighing = weighed(node, Texts(request.text, request.base), wallet_named(node, request.wallet))
+    texts = Texts(request.text, request.base)
+    wallet_id = wallet_named(node, request.wallet)
+    weighing = weighed(node, texts, wallet_id)
     return PolicyWeighed(
-        weighing.digest.hex(), weighing.loosens, *diff_facts(weighing.diff, first=weighing.first)
+        weighing.digest.hex(), weighing.loosens, *weighed_facts(node, weighing, texts, wallet_id)
     )
 
 

@@ -39,7 +39,6 @@ __all__ = [
     "change_facts",
     "change_texts",
     "changes_shown",
-    "diff_facts",
     "find_changes",
     "stored_policy_facts",
     "lists_in",
@@ -49,6 +48,7 @@ __all__ = [
     "texts_in",
     "wallet_named",
     "weighed",
+    "weighed_facts",
     "with_demands",
 ]
 
@@ -115,9 +115,30 @@ def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
         raise StateError(str(error), code="invalid-policy") from None
 
 
-def diff_facts(diff: Diff, *, first: bool = False) -> tuple[str, list[Difference]]:
-    """Return a policy change's overall direction (e.g. looser) and its differences. With `first`: `("first", [])`."""
-    return ("first", []) if first else (diff.direction.value, Difference.all_of(diff))
+def diff_facts(diff: Diff) -> tuple[str, list[Difference]]:
+    """Return a policy change's overall direction (e.g. looser) and its differences."""
+    return diff.direction.value, Difference.all_of(diff)
+
+
+def with_node_parts(node: Node, changes: list[Difference], old: Texts, new: Texts) -> list[Difference]:
+    """Add to each difference in a limit over time what one node then signs, which is the figure of other screens."""
+    if not any("velocity" in change.path for change in changes):
+        return changes
+    from cluster.admin.limit_figures import with_figures  # imported late: few changes need it
+
+    shapes = {(wallet.charter.t, wallet.charter.n) for wallet in node.keygen.wallets.values()}
+    return with_figures(changes, old, new, *shapes.pop()) if len(shapes) == 1 else changes
+
+
+def weighed_facts(
+    node: Node, weighing: ProfileComparison, texts: Texts, wallet_id: bytes
+) -> tuple[str, list[Difference]]:
+    """Return the direction and the differences of `texts`, which must not be active yet."""
+    record = node.policies.profiles.in_force(wallet_id)
+    if weighing.first or record is None:
+        return "first", []
+    direction, changes = diff_facts(weighing.diff)
+    return direction, with_node_parts(node, changes, texts_of(record), texts)
 
 
 def changes_shown(node: Node, now_ms: int) -> list[ChangeShown]:
@@ -176,6 +197,7 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
     )
     return replace(
         _with_destinations(facts, destinations),
+        changes=_pending_differences(node, facts, terms.id),
         own=True,
         lines=handler.lines(pending),
         missing_consents=list(standing.missing),
@@ -185,6 +207,13 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
         earliest_ms=pending.at_ms + standing.rule.cooldown_ms if handler.is_offline else None,
         end=policy_end(node, pending, standing, node.wall_ms),
         can=["consent", "cancel"] if is_asked else ["cancel"],
+    )
+
+
+def _pending_differences(node: Node, facts: ChangeShown, change_id: bytes) -> list[Difference]:
+    texts = change_texts(node, change_id)
+    return with_node_parts(
+        node, facts.changes, Texts(texts.old_text, texts.old_base), Texts(texts.text, texts.base)
     )
 
 
@@ -211,6 +240,7 @@ def _heard_change(node: Node, heard: PeerChange) -> ChangeShown:
         )
     return replace(
         _with_destinations(facts, destinations),
+        changes=_pending_differences(node, facts, terms.id),
         is_announced=is_open and heard.until_ms >= node.wall_ms,
         lines=list(handler.lines(heard)),
         announced_until_ms=heard.until_ms,

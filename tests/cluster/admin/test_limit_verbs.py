@@ -187,3 +187,11 @@ def test_typed_amounts_have_the_figures_of_the_limits(solo):
     assert len(typed["warnings"]) == 1
     parts = msgspec.convert(typed["parts"], ChangedParts)
     assert "sum: 200_000sat" in with_parts(SOLO, "", parts)[0]
+
+
+def test_a_difference_gives_the_daily_figure_beside_the_sum():
+    form = Form(SOLO)
+    text = SOLO.replace("sum: 1_000_000sat", "sum: 3_000_000sat")
+    waiting = form.ask({"do": "set-policy", "text": text}, proven=True)
+    for [difference] in (waiting["changes"], waiting["change"]["changes"]):
+        assert difference["text"].endswith("500,000 sat -> 1,500,000 sat")
