@@ -46,9 +46,9 @@ tiers:
 #   fee: 5_000_000sat
 #   then: {ask: {owner: true, people: {treasurer: 1}}}
 
-# A looser policy needs two treasurers, and then waits for two days. So does a new supplier, but one proposal and one
-# consent of each treasurer add it at every node.
-change: {people: {treasurer: 2}, cooldown: 48h, payees: suppliers}
+# A looser policy needs two treasurers, and then waits for two days. So does a new supplier or amount, but one proposal
+# and one consent of each treasurer change every node.
+change: {people: {treasurer: 2}, cooldown: 48h, payees: suppliers, amounts: true}
 
 tests:
   wallet: {nodes: [home, office, shop, audit, offline], threshold: 3, me: home}

@@ -14,8 +14,8 @@ limits:
   swaps: {fee: 20_000sat, fee_share: 5%, timeout: 14d, open: 10}   # Lightning invoices are paid like addresses
   velocity: unlimited            # the budgets are in the tiers, so that a payment above one falls to the next tier
 
-# The budgets keep a large payment from being split into smaller ones. They count the payments of all tiers, and
-# each device allows half: five payments a day, and twice the amount of `larger`.
+# The budgets keep a large payment from being split into smaller ones. Each device allows half of one.
+# With `counts: unasked`, that of `larger` leaves out only the payments of `largest`.
 tiers:
   - name: small        # a phone still asks its owner
     when:
@@ -30,7 +30,7 @@ tiers:
     when:
       pays_only: anyone
       sent_up_to: 10_000_000sat
-      velocity: {window: 24h, sum: 40_000_000sat}
+      velocity: {window: 24h, sum: 40_000_000sat, counts: unasked}
     then: ask
   - name: largest      # if the air-gapped signer is lost, the other two sign after the wait; its refusal ends the wait
     when: {pays_only: anyone}
@@ -54,6 +54,7 @@ tests:
   cases:
     - {name: a coffee, pay: {stranger: 200_000sat}, quorum: [home, phone], expect: approve}
     - {name: also after a large payment, pay: {stranger: 10_000sat}, spent: [{ago: 2h, amount: 30btc}], quorum: [home, phone], expect: approve}
+    - {name: which leaves the budget of larger ones, pay: {stranger: 0.01btc}, spent: [{ago: 2h, amount: 30btc, asked: true}], owner: true, quorum: [home, phone], expect: approve}
     - {name: more asks, pay: {stranger: 200_001sat}, expect: ask, tag: policy-ask}
     - {name: and is paid once approved, pay: {stranger: 0.1btc}, owner: true, quorum: [home, phone], expect: approve}
     - {name: the largest need the signer, pay: {stranger: 10_000_001sat}, owner: {number: true}, quorum: [home, phone], waited: 71h, expect: refuse, tag: policy-quorum-roles}

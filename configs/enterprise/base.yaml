@@ -33,10 +33,13 @@ limits:
 
 intents: {from: [desk, spare-desk]}    # each spend must match an unused intent signed by one of these devices
 
-deny:
+deny:                # outside office hours, only the vault and the wallet itself are paid
   - name: after-hours
-    when: {pays_any: [payroll, suppliers]}
-    unless: {days: [mon, tue, wed, thu, fri], hours: "07:00-19:00"}
+    when: {hours: "19:00-07:00"}
+    unless: {pays_only: [vault, own]}
+  - name: weekend
+    when: {days: [sat, sun]}
+    unless: {pays_only: [vault, own]}
 
 tiers:
   - name: everyday   # spends beyond 20 BTC a day fall through to the next tier
@@ -69,6 +72,8 @@ change:              # loosening needs two node owners, two board members and tw
   people: {board: 2}
   cooldown: 48h
   cancel: [security]
+  payees: suppliers  # one proposal adds a supplier, or changes amounts, at every node whose own file has these two
+  amounts: true
 
 tests:
   wallet: {nodes: [treasury, operations, security, audit, cold], threshold: 3, me: treasury}
@@ -77,6 +82,8 @@ tests:
     - {name: by those who do the business alone, pay: {suppliers: 2btc}, listed: 30d, intent: desk, expect: refuse, tag: policy-quorum-never, quorum: [treasury, operations, cold]}
     - {name: the same on a Saturday, pay: {suppliers: 2btc}, listed: 30d, at: 2027-01-09 12:00, intent: desk, expect: refuse, tag: policy-deny}
     - {name: and at night, pay: {suppliers: 2btc}, listed: 30d, at: 2027-01-04 06:59, intent: desk, expect: refuse, tag: policy-deny}
+    - {name: the vault is paid then, pay: {vault: 2btc}, people: {board: 2}, waited: 12h, at: 2027-01-09 23:00, intent: desk, expect: approve}
+    - {name: but with no supplier, pay: {vault: 2btc, suppliers: 1btc}, listed: 30d, at: 2027-01-04 19:00, intent: desk, expect: refuse, tag: policy-deny}
     - {name: that nobody meant, pay: {suppliers: 2btc}, listed: 30d, expect: refuse, tag: policy-intent}
     - {name: that was meant otherwise, pay: {suppliers: 2btc}, listed: 30d, intent: {device: desk, pay: {suppliers: 1btc}}, expect: refuse, tag: policy-intent-match}
     - {name: the reserve, pay: {suppliers: 2btc}, listed: 30d, inputs: [own/0/7], intent: desk, expect: refuse, tag: policy-coin-frozen}

@@ -13,7 +13,8 @@ tiers:
     when: {pays_only: [vault, own]}
     then: ask
 
-change: {cooldown: 72h}      # a day longer than the base; the base's approvers must still agree
+# A day longer than the base; the base's approvers must still agree.
+change: {cooldown: 72h, payees: suppliers, amounts: true}
 
 tests:
   wallet: {nodes: [treasury, operations, security, audit, cold], threshold: 3, me: cold}

@@ -18,6 +18,8 @@ tiers:
     when: {pays_only: [vault, own]}
     then: ask
 
+change: {cooldown: 48h, payees: suppliers, amounts: true}    # the base's approvers must still agree
+
 tests:
   wallet: {nodes: [treasury, operations, security, audit, cold], threshold: 3, me: operations}
   cases:

@@ -29,6 +29,8 @@ tiers:
     when: {pays_only: [anyone, own]}
     then: {ask: {match: true}}
 
+change: {cooldown: 48h, payees: suppliers, amounts: true}    # the base's approvers must still agree
+
 tests:
   wallet: {nodes: [treasury, operations, security, audit, cold], threshold: 3, me: security}
   cases:

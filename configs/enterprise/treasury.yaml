@@ -14,6 +14,8 @@ tiers:
     then: ask
     notify: true
 
+change: {cooldown: 48h, payees: suppliers, amounts: true}    # the base's approvers must still agree
+
 tests:
   wallet: {nodes: [treasury, operations, security, audit, cold], threshold: 3, me: treasury}
   cases:

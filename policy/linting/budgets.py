@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from policy.judging.asked import has_allowance, spares_allowance
+from policy.judging.asked import budgets_of, has_allowance, spares_allowance
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import evil_nodes, node_part
 from policy.linting.remarks import Known, Remark
@@ -38,7 +38,9 @@ def budgets(profile: Profile, known: Known) -> Iterator[Remark]:
 def _allowances(profile: Profile) -> Iterator[Remark]:
     """Note each tier that asks, and whose spends a window with `counts: unasked` counts all the same."""
     for index, tier in enumerate(profile.tiers if has_allowance(profile) else ()):
-        if tier.then.ask is not None and not spares_allowance(tier):
+        # A window that did not count the spends of its own tier would bound nothing.
+        is_meant = any(rule.only_unasked for rule in budgets_of(tier))
+        if tier.then.ask is not None and not spares_allowance(tier) and not is_meant:
             yield Remark.note(
                 tier.line,
                 f"tiers[{index}]",

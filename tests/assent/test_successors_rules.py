@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import product
 from types import SimpleNamespace
 
 import pytest
@@ -18,11 +19,14 @@ from cluster.admin.requests import GetBackup
 from cluster.errors import UsageError
 from cluster.features.pairing import ready_policies
 from cluster.features.pairing.newcomer_policies import compared_at
-from cluster.features.pairing.protocol.set_ups import ready_policy
-from cluster.features.pairing.protocol.tiers import Tiers
+from cluster.features.pairing.protocol.set_ups import as_in_14, ready_policy
+from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
+from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.files import profile_of_texts
+from cluster.io.settings.named_amounts import named_amounts, typed_parts
+from cluster.io.settings.payees import without_payee
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.messages.device_notes import NotedPayees, NotedRange
+from cluster.protocol.messages.device_notes import DeviceNote, NotedPayees, NotedRange
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.device_notes import sign_note
 from cluster.signer.judge.noted_policy import noted_policy
@@ -299,3 +303,66 @@ def test_a_node_with_a_wallets_own_policy_still_vouches_for_the_tiers():
     assert not chosen(world, SIGNER, HOME).warnings
     stolen(world, HOME, world.ready(HOME, "solo"))
     assert chosen(world, SIGNER, HOME).policies[0].digest == digest(world.ready(HOME, "tiers"))
+
+
+def with_amounts(text, typed):
+    return with_parts(text, "", typed_parts(text, "", typed))[0]
+
+
+CHANGED = {
+    "tiers": {"larger.sum": "3btc", "small.count": "4"},
+    "solo": {"pocket-money": "20000sat", "fee.max": "unlimited"},
+}
+
+
+@pytest.mark.parametrize("kind", ["tiers", "company", "solo", "couple", "couple-spare", "drawer"])
+def test_a_note_gives_back_a_ready_policy_with_all_its_amounts_changed(tiers, kind):
+    text = tiers.ready(HOME, kind, payees=(ACME, THIEF))
+    for name in ("friends", "suppliers"):
+        text = without_payee(text, name, THIEF.__eq__)
+    units = {"rate": "3sat/vB", "share": "3%", "count": "3"}
+    typed = {
+        amount.name: next(
+            (word for end, word in units.items() if amount.name.endswith(end)), f"{50_001 + index}sat"
+        )
+        for index, amount in enumerate(named_amounts(text, ""))
+    }
+    text = with_amounts(text, typed)
+    own = DeviceNote.of(HOME, noted_policy(profile_of_texts(text, "")))
+    ready = ready_policies.rebuilt(own, tiers.roster, built_in_policy_texts())
+    assert (ready.kind, digest(ready.text)) == (kind, digest(text))
+    assert ready.changed
+
+
+@pytest.mark.parametrize("kind", CHANGED)
+def test_a_newcomer_gets_the_amounts_that_a_proposal_gave_both_devices(kind):
+    world = NotingWorld(kind)
+    for name in (HOME, PHONE):
+        world.set(name, with_amounts(world.ready(name, kind), CHANGED[kind]))
+    for inviter, name in product((SIGNER, PHONE), (HOME, "office")):
+        choice = chosen(world, inviter, name, replaces=name == HOME)
+        assert choice.policies[0].digest == digest(with_amounts(world.ready(name, kind), CHANGED[kind]))
+        assert not choice.warnings
+    described, risks, _ = reviewed(world, SIGNER, with_amounts(world.ready(HOME, kind), CHANGED[kind]))
+    assert (f"`{kind}`" in described, risks) == (True, set())
+    assert reviewed(world, SIGNER, world.ready(HOME, kind))[1] == {"other-amounts"}
+
+
+@pytest.mark.parametrize("typed", [{"larger.sum": "900btc"}, {"fee.max": "1sat"}])
+def test_one_stolen_nodes_note_chooses_no_amount(typed):
+    world = NotingWorld()
+    world.set(HOME, with_amounts(world.ready(HOME, "tiers"), typed))
+    for inviter, name in product((SIGNER, PHONE), (HOME, "office")):
+        choice = chosen(world, inviter, name, replaces=name == HOME)
+        assert choice.policies[0].digest == digest(world.ready(name, "tiers"))
+    assert reviewed(world, SIGNER, with_amounts(world.ready(HOME, "tiers"), typed))[1] == {"other-amounts"}
+
+
+def test_a_newcomer_gets_the_tiers_of_release_14_until_the_others_have_upgraded():
+    world = NotingWorld()
+    template = as_in_14(with_tiers(built_in_policy_texts(), AMOUNTS))["tiers"]
+    for name in (HOME, PHONE):
+        world.set(name, ready_policy(template, name, world.roster, RESCUE))
+    for inviter in (SIGNER, PHONE):
+        [policy] = chosen(world, inviter, "office", replaces=False).policies
+        assert policy.digest == digest(ready_policy(template, "office", world.roster, RESCUE))

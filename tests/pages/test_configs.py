@@ -29,7 +29,7 @@ NOTES = {
     "inheritance limits.velocity": "so does this one's",
     "drawer limits.velocity": "and this one's",
     "couple-spare limits.velocity": "and this one's keeper",
-    "enterprise/base deny[0].unless.days": "after a restart it waits for its peers' clocks, as it should",
+    "enterprise/base deny[0].when.hours": "after a restart it waits for its peers' clocks, as it should",
     "channels channels.dealers": "every channel needs a dealer",
     "routing channels.dealers": "so does this one's",
     "routing limits.velocity": "its owner looks at every ordinary payment",

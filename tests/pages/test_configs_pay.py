@@ -215,3 +215,13 @@ def test_every_policy_that_may_spend_has_a_case():
 @pytest.mark.parametrize("name", CASES)
 def test_the_policy_pays(name):
     CASES[name]()
+
+
+def test_the_largest_payments_leave_the_budget_of_larger_ones_and_those_cannot_be_split():
+    world = Shipped(home="tiers", phone="tiers", offline="drawer")
+    world.pays(world.psbt(3_000_000_000), "home", "phone")
+    assert not world.is_signed()
+    request_id = world.view.subject.request_id
+    world.answer("offline", Answer(request_id, True, request_number(request_id)))
+    assert world.is_signed()
+    assert [world.pays(world.psbt(9_000_000), "home", "phone") for _ in range(3)] == [True, True, False]

@@ -24,7 +24,7 @@ DAY_MS = 24 * HOUR_MS
 COOLDOWN_MS = 48 * HOUR_MS + 120_000
 
 COMPANY = (Path(__file__).parents[2] / "configs" / "company.yaml").read_text()
-RULE = "change: {people: {treasurer: 2}, cooldown: 48h, payees: suppliers}"
+RULE = "change: {people: {treasurer: 2}, cooldown: 48h, payees: suppliers, amounts: true}"
 PEOPLE = {"ann": ("treasurer",), "ben": ("treasurer", "board"), "cara": ("treasurer",), "ivy": ("intern",)}
 
 

@@ -22,7 +22,7 @@ from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.pairing_server import ExpectedDevices, PairingServer
 from cluster.features.pairing.protocol.plan import Plan
 from cluster.features.pairing.protocol.planning import make_plan
-from cluster.features.pairing.protocol.set_ups import as_before
+from cluster.features.pairing.protocol.set_ups import for_release
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
 from cluster.io.transport import listening_at
@@ -123,11 +123,9 @@ def _restore_server(node: DataDir, invited: Invited, invitation: Invitation) -> 
     coordinator = node.beside("coordinator")
     policies, wish = built_in_policy_texts(), invited.wish(load_rescue(coordinator), load_tiers(coordinator))
 
-    def make(parts: Sequence[PublicPart], commitments: Sequence[bytes], is_current: bool) -> Plan:
+    def make(parts: Sequence[PublicPart], commitments: Sequence[bytes], release: int) -> Plan:
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
-        return make_plan(
-            wish, parts, own_parties, commitments, policies if is_current else as_before(policies), **ids
-        )
+        return make_plan(wish, parts, own_parties, commitments, for_release(policies, release), **ids)
 
     if invited.kept is not None:
         return PairingServer.again(invitation.meeting, wanted, make, invited.kept)

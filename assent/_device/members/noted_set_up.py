@@ -53,11 +53,29 @@ class NotedSetUp:
             self._notes[board.me] = DeviceNote.of(board.roster.name_of(board.me), noted_policy(own))
 
     @cached_property
-    def ready(self) -> dict[bytes, Ready]:
-        """The policy of each node that has a ready one, by identity key."""
+    def _claimed(self) -> dict[bytes, Ready]:
         texts, notes = built_in_policy_texts(), self._notes.items()
         policies = ((key, rebuilt(note, self._roster, texts, is_own=key == self._me)) for key, note in notes)
         return {key: ready for key, ready in policies if ready is not None}
+
+    @cached_property
+    def ready(self) -> dict[bytes, Ready]:
+        """The policy of each node that has a ready one, by identity key.
+
+        A peer's changed amounts count only if a second node has them, so that one thief cannot choose them.
+        """
+        counts = Counter((ready.kind, ready.choices.figures) for ready in self._claimed.values())
+        return {
+            key: ready
+            for key, ready in self._claimed.items()
+            if key == self._me or not ready.changed or counts[ready.kind, ready.choices.figures] > 1
+        }
+
+    def figures(self, kind: str) -> tuple[int, ...]:
+        """Return the changed amounts that most nodes with the ready policy `kind` have, if any."""
+        alike = (ready for ready in self.ready.values() if ready.kind == kind)
+        votes = Counter(ready.choices.figures if ready.changed else () for ready in alike)
+        return min(votes, key=lambda figures: (-votes[figures], figures), default=())
 
     @property
     def own_kind(self) -> str:
@@ -83,7 +101,7 @@ class NotedSetUp:
             return None
         noted = [
             tiers
-            for ready in self.ready.values()
+            for ready in self._claimed.values()
             if ready.kind == TIERS and (tiers := tiers_in(ready.profile))
         ]
         if len(noted) < 2:  # no second note confirms higher amounts
@@ -153,4 +171,4 @@ class NotedSetUp:
     def _rules(self, name: str, profile: Profile) -> Rules:
         choices = noted_policy(profile)
         ready = recognised(choices.digest, name, [choices], self._roster, built_in_policy_texts())
-        return Rules(name, "" if ready is None else ready.kind, choices)
+        return Rules.of(name, choices, ready)

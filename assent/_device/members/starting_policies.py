@@ -21,7 +21,7 @@ from assent._device.members.noted_set_up import NotedSetUp
 from assent._device.members.sent_policies import own_policies, profile_in
 from assent._device.policies.differences import difference_lines
 from assent._device.policies.noted import notes_of_node
-from assent._device.policies.ready import built_in_policy_texts, has_new_keys
+from assent._device.policies.ready import built_in_policy_texts, first_release
 from assent.node import Node
 from cluster.admin.pending import Difference
 from cluster.errors import ClusterError, UsageError
@@ -29,13 +29,13 @@ from cluster.features.channels.signer.policy import first_channel_texts
 from cluster.features.pairing.protocol.admission.policies import Policies, StartingPolicy
 from cluster.features.pairing.protocol.set_ups import (
     SPARE,
-    as_before,
     every_ready_text,
+    for_release,
     is_plain_address,
     ready_policy,
 )
 from cluster.features.pairing.protocol.tiers import TIERS, Tiers, tiers_in, with_tiers
-from cluster.features.pairing.ready_policies import address_of, with_payees
+from cluster.features.pairing.ready_policies import address_of, with_noted_figures, with_payees
 from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.board import Board
@@ -340,22 +340,27 @@ class PolicySource:
             )
         if (self._is_air_gapped and kind != "couple-spare") or (is_spare and kind == "solo"):  # as at set-up
             kind = SPARE
-        if kind == TIERS and self._tiers and predecessor and predecessor.role == self._tiers.signer:
+        if (
+            TIERS in {kind, self._set_up.own_kind}
+            and self._tiers
+            and predecessor
+            and predecessor.role == self._tiers.signer
+        ):
             kind = SPARE
         if kind is None:
             copies = (starting_policy(_texts(own, name), self._network, own.wallet_id) for own in self._own)
             return Choice(tuple(copies), f"a copy of {self._me}'s policy")
         if kind == "couple-spare" and predecessor is not None and predecessor.role in self._partners:
             kind = "couple"
-        # Until this node has upgraded its policy, an air-gapped signer may be unable to read today's.
-        profiles, own = with_tiers(built_in_policy_texts(), self._tiers), profile_in(self._own[0])
-        others = (it.profile for it in self._set_up.ready.values()) if self._set_up.own_kind == SPARE else ()
-        is_upgraded = any(map(has_new_keys, (own, *others)))
-        profiles = profiles if is_upgraded or self._tiers or kind == SPARE else as_before(profiles)
+        # Until this node has upgraded its policy, another device may be unable to read today's.
+        is_by_notes = self._set_up.own_kind == SPARE
+        held = [profile_in(self._own[0]), *(it.profile for it in self._set_up.ready.values() if is_by_notes)]
+        release = max(14 if self._tiers or kind == SPARE else 13, *map(first_release, held))
+        profiles = for_release(with_tiers(built_in_policy_texts(), self._tiers), release)
         text = ready_policy(profiles[kind], name, self._board.roster, self._rescue, self._partners)
-        text = with_payees(
-            text, self._set_up.payees if self._set_up.own_kind == SPARE else None, self._network
-        )
+        if is_by_notes:
+            text = with_noted_figures(text, self._set_up.figures(kind))
+            text = with_payees(text, self._set_up.payees, self._network)
         return Choice((starting_policy(Texts(text), self._network),), f"the ready policy `{kind}`")
 
     @cached_property

@@ -67,7 +67,7 @@ class NodeNotes:
         notes = (note for note in self.by_node.values() if with_own or note.name != self.me)
         ready = recognised(choices.digest, self.me, [choices], self.roster, texts)
         role = next((entry.role for entry in self.roster.nodes if entry.name == self.me), "")
-        new = Rules(self.me, "" if ready is None else ready.kind, choices)
+        new = Rules.of(self.me, choices, ready)
         return departures(new, role, rules_in_notes(notes, self.roster, texts, self.me), self.roster.network)
 
 

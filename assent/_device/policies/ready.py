@@ -6,10 +6,11 @@ from collections.abc import Mapping
 
 from assent._device.shipped import shipped
 from cluster.features.pairing.protocol.set_ups import READY_NAMES
+from cluster.features.pairing.protocol.tiers import tiers_in
 from policy.judging.asked import has_allowance
 from policy.profile.profile import Profile
 
-__all__ = ["built_in_policy_texts", "has_new_keys"]
+__all__ = ["built_in_policy_texts", "first_release", "has_new_keys"]
 
 
 def built_in_policy_texts() -> Mapping[str, str]:
@@ -21,3 +22,10 @@ def has_new_keys(profile: Profile) -> bool:
     """Return True if a policy has `counts` or `change.payees`, which releases 0.12 and 0.13 cannot read."""
     has_own = has_allowance(profile) or bool(profile.change.payees)
     return has_own or (profile.base is not None and has_new_keys(profile.base))
+
+
+def first_release(profile: Profile) -> int:
+    """Return the first release, from 13 on, whose ready policies have what this policy has."""
+    if profile.change.amounts or (has_allowance(profile) and tiers_in(profile) is not None):
+        return 15
+    return 14 if has_new_keys(profile) else 13

@@ -27,7 +27,7 @@ from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent._device.policies.ready import built_in_policy_texts, has_new_keys
 from assent._device.policies.rescue_address import parse_rescue
-from assent._device.policies.upgrade_words import OLDER_SIGNERS, edit_words
+from assent._device.policies.upgrade_words import OLDER_DEVICES, OLDER_SIGNERS, edit_words
 from assent._device.policies.vacancies import roster_at
 from assent.events import Event, Progress
 from assent.node import Node, Signer
@@ -90,7 +90,7 @@ class PolicyUpgrade(Struct, frozen=True):
         dropped: what the owner would lose.
         if_lost: what to do if somebody whose consent the change needs is lost, or None if it needs none.
         text: the new policy.
-        older: a warning about air-gapped signers before release 14, or None if they can read the new policy.
+        older: a warning about devices of earlier releases, or None if they can read the new policy.
         file: the file to which it was written, if any.
         channel_wallets: what a change of the rescue means for the channel wallets that have a policy of their own.
     """
@@ -219,10 +219,16 @@ def _plan(wallet: str, state: PolicyState, roster: Roster, found: Upgrade, texts
         if_lost=_if_lost(rule_of(old)),
         text=found.text,
         change=None if is_new else pending,
-        older=OLDER_SIGNERS if is_new and has_new_keys(new) else None,
+        older=_older_warning(new) if is_new else None,
     )
     missing = impossible_consents(rule_of(old), roster) if loosens else ""
     return UpgradePlan(upgrade, texts, wallet, is_new and pending is not None, missing)
+
+
+def _older_warning(new: Profile) -> str | None:
+    if new.change.amounts:
+        return OLDER_DEVICES
+    return OLDER_SIGNERS if has_new_keys(new) else None
 
 
 def propose_upgrade(node: Node, plan: UpgradePlan, signer: Signer) -> PolicyUpgrade:

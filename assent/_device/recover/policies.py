@@ -152,11 +152,13 @@ class PolicyOffer:
         network, name = self.roster.network, self.entry.name
         choices = noted_policy(profile_of(texts, "the policy"))
         ready = recognised(choices.digest, name, [choices], self.roster, built_in_policy_texts())
-        kind = "" if ready is None else ready.kind
+        rules = Rules.of(name, choices, ready)
+        kind = rules.kind
         yield f"policy:  {f'the ready policy `{kind}`' if kind else 'your own'}, digest {choices.digest.hex()[:16]}"
         if choices.signer and len(choices.amounts) == 2:
             small, larger = map(sats, choices.amounts)
             yield f"tiers:   small up to {small}, larger up to {larger}, and above that {choices.signer} signs"
+        yield from (f"amount:  {amount}" for amount in rules.changed)
         rescue = ", ".join(address_of(script, network) for script in choices.rescue)
         yield f"rescue:  {rescue or 'NO address'}"
         payees = payee_names(choices.payees, network)
@@ -164,5 +166,5 @@ class PolicyOffer:
             yield f"payees:  {listed(payees) or 'none'}"
         else:
             yield from (f"payee:   {payee}" for payee in payees)
-        for departure in departures(Rules(name, kind, choices), self.entry.role, others, network):
+        for departure in departures(rules, self.entry.role, others, network):
             yield f"note:    it {departure.text}"

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from cluster.features.pairing.protocol.set_ups import COMPANY, SET_UPS, SPARE, TILL
-from cluster.features.pairing.ready_policies import address_of, payee_names, rebuilt
+from cluster.features.pairing.ready_policies import Ready, address_of, payee_names, rebuilt
 from cluster.protocol.messages.device_notes import DeviceNote, NotedPolicy
 from cluster.protocol.roster.roster import Roster
 from policy.profile.wording import sats
@@ -24,6 +24,14 @@ class Rules:
     node: str
     kind: str
     choices: NotedPolicy
+    changed: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, node: str, choices: NotedPolicy, ready: Ready | None) -> Rules:
+        """Return the rules that `ready` proves, or without it those that `choices` claims."""
+        return (
+            cls(node, "", choices) if ready is None else cls(node, ready.kind, ready.choices, ready.changed)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,13 +47,11 @@ def rules_in_notes(
     notes: Iterable[DeviceNote], roster: Roster, ready_texts: Mapping[str, str], me: str = ""
 ) -> list[Rules]:
     """Return the default policy of each node whose note has one. `me` is the name of this node."""
-    rules = []
-    for note in notes:
-        if ready := rebuilt(note, roster, ready_texts, is_own=note.name == me):
-            rules.append(Rules(note.name, ready.kind, ready.choices))
-        elif note.policy is not None:
-            rules.append(Rules(note.name, "", note.policy))
-    return rules
+    return [
+        Rules.of(note.name, note.policy, rebuilt(note, roster, ready_texts, is_own=note.name == me))
+        for note in notes
+        if note.policy is not None
+    ]
 
 
 def departures(new: Rules, role: str, others: Iterable[Rules], network: str) -> list[Departure]:
@@ -62,6 +68,8 @@ def departures(new: Rules, role: str, others: Iterable[Rules], network: str) -> 
 
 def unconfirmed(new: Rules, others: Sequence[Rules]) -> list[Departure]:
     """Return a departure if a policy is a ready one, and only edited policies could say whether it is the right one."""
+    if new.changed and all(other.kind != new.kind for other in others):
+        return [Departure("unconfirmed", f"has amounts that no other node confirms ({_changed_text(new)})")]
     edited = [other.node for other in others if not other.kind]
     if not new.kind or not edited or any(other.kind not in {"", SPARE, TILL} for other in others):
         return []
@@ -109,6 +117,9 @@ def _from_one(new: Rules, role: str, other: Rules, network: str) -> Iterator[Dep
         yield Departure("other-amounts", text, is_higher)
     elif new.kind and other.kind and not _share_a_set_up(new.kind, other.kind):
         yield Departure("other-set-up", f"is `{new.kind}`, but at {{nodes}} it is `{other.kind}`")
+    if new.kind == other.kind and new.changed != other.changed:
+        text = f"has other amounts ({_changed_text(new)}) than at {{nodes}} ({_changed_text(other)})"
+        yield Departure("other-amounts", text, _has_higher(mine.figures, theirs.figures))
     if (new.kind, other.kind) == (SPARE, COMPANY):
         yield Departure(
             "no-treasurer", "asks NO TREASURER, unlike at {nodes}, and suits only an air-gapped signer"
@@ -124,6 +135,17 @@ def _from_one(new: Rules, role: str, other: Rules, network: str) -> Iterator[Dep
             yield Departure(
                 "fewer-payees", f"lacks payees that are listed at {{nodes}}: {listed(fewer)}", False
             )
+
+
+def _has_higher(own: Sequence[int], others: Sequence[int]) -> bool:
+    """Return True unless each figure is at most the other's. 0 is no limit."""
+    if len(own) != len(others):
+        return True
+    return any(other and not 0 < figure <= other for figure, other in zip(own, others, strict=True))
+
+
+def _changed_text(rules: Rules) -> str:
+    return "; ".join(rules.changed) or "those of the set-up"
 
 
 def _share_a_set_up(kind: str, other: str) -> bool:

@@ -96,7 +96,7 @@ def _policy_of(
     if ready := recognised(
         new.policy, name, _likely_choices(rules, board.roster.name_of(board.me)), roster, known.ready_texts
     ):
-        return Rules(name, ready.kind, ready.choices)
+        return Rules.of(name, ready.choices, ready)
     if known.own and new.policy in {known.own.digest, with_fields(known.own, name=name).digest}:
         return Rules(name, "", noted_policy(known.own))
     return None
@@ -110,13 +110,16 @@ def _likely_choices(rules: Sequence[Rules], me: str) -> Iterator[NotedPolicy]:
     yield from chosen
     usual = Tiers()
     for choices in (replace(it, name="", payees=None) for it in chosen):
-        with_usual = replace(choices, amounts=(usual.small_sats, usual.larger_sats), signer=usual.signer)
+        with_usual = replace(
+            choices, amounts=(usual.small_sats, usual.larger_sats), signer=usual.signer, figures=()
+        )
         yield from (choices, with_usual, replace(choices, rescue=()), replace(with_usual, rescue=()))
 
 
 def _described(policy: Rules, agreeing: Sequence[Rules], board: Board) -> str:
     what = f"the ready policy `{policy.kind}`" if policy.kind else "the same as this node's"
     text = f"{what} ({choices_text(policy.choices, board.roster.network)})"
+    text += f", with changed amounts ({'; '.join(policy.changed)})" if policy.changed else ""
     same = "the same tiers as" if policy.choices.signer else "which agrees with"
     names = [it.node for it in agreeing if it.kind and (it.choices.signer or not policy.choices.signer)]
     return f"{text}, {same} {' and '.join(names)}" if names else text

@@ -14,6 +14,7 @@ from cluster.features.pairing.protocol.set_ups import (
     TILL,
     TREASURER,
     as_before,
+    as_in_14,
     is_plain_address,
     node_policies,
     ready_policy,
@@ -184,12 +185,13 @@ def _targets(
 def _tiers_targets(
     text: str, node: str, roster: Roster, profiles: Mapping[str, str], rescue: str
 ) -> list[_Target]:
-    """Return the reading of a policy as the three tiers, if it has them. It has no earlier version to differ from."""
+    """Return the reading of a policy as the three tiers, if it has them. Their first version is 0.14's."""
     with suppress(ValueError, ClusterError):  # a policy with a base or payee files does not parse alone
         if tiers := tiers_in(profile_of_text(text)):
-            ready = with_tiers(profiles, tiers)[TIERS]
-            old = read_values(ready_policy(ready, node, roster))
-            return [_Target(TIERS, tiers.signer, TIERS, old, old, ready_policy(ready, node, roster, rescue))]
+            ready = with_tiers(profiles, tiers)
+            old = read_values(ready_policy(as_in_14(ready)[TIERS], node, roster))
+            new = ready_policy(ready[TIERS], node, roster, rescue)
+            return [_Target(TIERS, tiers.signer, TIERS, old, old, new)]
     return []
 
 

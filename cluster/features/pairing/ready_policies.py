@@ -16,25 +16,40 @@ from itertools import product
 from cluster.errors import ClusterError
 from cluster.features.pairing.protocol.set_ups import PARTNERS, every_ready_text, ready_policy
 from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
+from cluster.io.settings.amount_edits import with_figures
 from cluster.io.settings.files import profile_of_texts
+from cluster.io.settings.named_amounts import named_amounts
 from cluster.protocol.messages.device_notes import DeviceNote, NotedPayees, NotedPolicy
 from cluster.protocol.roster.roster import Roster
-from cluster.signer.judge.noted_policy import noted_policy
+from cluster.signer.judge.noted_policy import noted_figures, noted_policy
 from policy.profile.profile import Profile
 from taproot import Network, script_to_address
 
-__all__ = ["Ready", "address_of", "has_ranges", "payee_names", "rebuilt", "recognised", "with_payees"]
+__all__ = [
+    "Ready",
+    "address_of",
+    "has_ranges",
+    "payee_names",
+    "rebuilt",
+    "recognised",
+    "with_noted_figures",
+    "with_payees",
+]
 
 _PAYEE_LIST = re.compile(r"^(  (?:friends|suppliers):.*\n)(?:    - .*\n)+", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
 class Ready:
-    """A ready policy with its owner's choices. `kind` is its name in `configs/`."""
+    """A ready policy with its owner's choices. `kind` is its name in `configs/`.
+
+    `changed` has the amounts that the set-up does not give, each with its label.
+    """
 
     kind: str
     text: str
     profile: Profile
+    changed: tuple[str, ...] = ()
 
     @property
     def choices(self) -> NotedPolicy:
@@ -52,6 +67,15 @@ def rebuilt(
     return recognised(note.policy.digest, note.name, [note.policy], roster, ready_texts)
 
 
+@lru_cache(maxsize=128)
+def with_noted_figures(text: str, figures: tuple[int, ...]) -> str:
+    """Return a ready text with a note's figures, or unchanged if it has another number of them."""
+    own = {} if (profile := _parsed(text)) is None else noted_figures(profile)
+    if len(own) != len(figures) or tuple(own.values()) == figures:
+        return text
+    return with_figures(text, dict(zip(own, figures, strict=True)))
+
+
 def has_ranges(choices: NotedPolicy) -> bool:
     """Return True if a payee is a descriptor."""
     return choices.payees is not None and bool(choices.payees.ranges)
@@ -62,12 +86,14 @@ def recognised(
 ) -> Ready | None:
     """Return the ready policy of the node called `node` that has this digest with one of the `choices`, or None."""
     for chosen in dict.fromkeys(choices):
-        for (kind, text), name in product(_texts(chosen, node, roster, ready_texts), (node, chosen.name)):
-            if (profile := _parsed(text)) and (named := replace(profile, name=name)).digest == digest:
-                line = f'name: "{name}"'
-                return Ready(
-                    kind, text if name == node else re.sub("(?m)^name: .*", line, text, count=1), named
-                )
+        for (kind, usual, text), name in product(
+            _texts(chosen, node, roster, ready_texts), (node, chosen.name)
+        ):
+            whole = with_payees(text, chosen.payees, roster.network)
+            if (profile := _parsed(whole)) and (named := replace(profile, name=name)).digest == digest:
+                if name != node:
+                    whole = re.sub("(?m)^name: .*", f'name: "{name}"', whole, count=1)
+                return Ready(kind, whole, named, _changed(usual, text))
     return None
 
 
@@ -98,17 +124,25 @@ def address_of(script: bytes, network: str) -> str:
 
 def _texts(
     chosen: NotedPolicy, node: str, roster: Roster, ready_texts: Mapping[str, str]
-) -> Iterator[tuple[str, str]]:
-    """Yield the name and text of each ready policy of any release, with these choices."""
+) -> Iterator[tuple[str, str, str]]:
+    """Yield the name of each ready policy of any release, and its text without and with the chosen figures."""
     rescue = address_of(chosen.rescue[0], roster.network) if chosen.rescue else ""
     # Otherwise a couple's policy that leaves out one partner would count as ready.
     has_partners = len(set(chosen.partners)) >= min(2, len(roster.nodes) - 1)
     for kind, template in every_ready_text(with_tiers(ready_texts, _tiers(chosen))):
         if has_partners or PARTNERS not in template:
             with suppress(ValueError):
-                text = ready_policy(template, node, roster, rescue, chosen.partners)
-                if not has_ranges(chosen) or _has_amounts(text, chosen):  # descriptors are slow to parse
-                    yield kind, with_payees(text, chosen.payees, roster.network)
+                usual = ready_policy(template, node, roster, rescue, chosen.partners)
+                for text in dict.fromkeys((usual, with_noted_figures(usual, chosen.figures))):
+                    if not has_ranges(chosen) or _has_amounts(text, chosen):  # descriptors are slow to parse
+                        yield kind, usual, text
+
+
+def _changed(usual: str, text: str) -> tuple[str, ...]:
+    if text == usual:
+        return ()
+    before = named_amounts(usual, "")
+    return tuple(f"{it.label} {it.value}" for it in named_amounts(text, "") if it not in before)
 
 
 def _has_amounts(text: str, chosen: NotedPolicy) -> bool:
@@ -124,7 +158,7 @@ def _tiers(chosen: NotedPolicy) -> Tiers | None:
     return None
 
 
-@lru_cache(maxsize=128)
+@lru_cache(maxsize=256)
 def _parsed(text: str) -> Profile | None:
     try:
         return profile_of_texts(text, "")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from cluster.io.settings.files import profile_of_texts
@@ -14,7 +14,7 @@ from cluster.protocol.messages.changed_parts import ChangedPart
 from cluster.protocol.requests.amount_changes import check_parts
 from cluster.protocol.requests.part_amounts import UNLIMITED, unit_at
 
-__all__ = ["PartsDiffer", "parts_between", "with_parts"]
+__all__ = ["PartsDiffer", "parts_between", "with_figures", "with_parts"]
 
 _TESTS = re.compile(r"^(?:\r?\n)*(?:#.*\n)*tests:.*\n?(?:(?:\r?\n|#.*\n)*[ -].*\n?)*", re.MULTILINE)
 _NOT_ONLY_AMOUNTS = "the policies differ in more than amounts; use `assent policy set` on each node"
@@ -67,6 +67,18 @@ def parts_between(old_text: str, old_base: str, new_text: str, new_base: str) ->
     if not changes or profile_of_texts(*with_parts(old_text, old_base, changes)).digest != digest:
         raise ValueError(_NOT_ONLY_AMOUNTS)
     return changes
+
+
+def with_figures(text: str, figures: Mapping[str, int]) -> str:
+    """Return a policy's text with these numbers at the paths of amounts, unchecked. 0 means no limit."""
+    edits = []
+    for part in parts_of(text, ""):
+        paths = (
+            path for path in part.values if unit_at(part.tier, path) and f"{part.path}.{path}" in figures
+        )
+        values = {path: str(figures[f"{part.path}.{path}"] or UNLIMITED) for path in paths}
+        edits.append((part, {path: value for path, value in values.items() if value != part.values[path]}))
+    return _edited(text, edits)
 
 
 def _is_old(part: Part, change: ChangedPart) -> bool:

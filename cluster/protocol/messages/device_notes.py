@@ -15,6 +15,9 @@ MAX_NOTE_BYTES = 12 * 1024
 
 MAX_SENT_NOTES = 32
 
+MAX_FIGURES = 24
+"""A policy with more amounts is no ready one, and its note has none."""
+
 LATEST_NOTE_MS = 2**43
 """The latest date of a note (the year 2248)."""
 
@@ -60,6 +63,7 @@ class NotedPolicy(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
         partners: the roles in `change.nodes`.
         rescue: the scripts that a rescue may pay.
         payees: None if the policy has no list of known payees, or one that does not fit into a note.
+        figures: every amount that a proposal can change, in the order of `noted_figures`, with 0 for no limit.
     """
 
     digest: Bytes32
@@ -69,6 +73,7 @@ class NotedPolicy(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     partners: Annotated[tuple[Word, ...], Meta(max_length=MAX_NODES)]
     rescue: Annotated[tuple[Script, ...], Meta(max_length=4)]
     payees: NotedPayees | None
+    figures: Annotated[tuple[Millis, ...], Meta(max_length=MAX_FIGURES)] = ()
 
 
 class DeviceNote(Extensible, frozen=True):

@@ -20,6 +20,7 @@ from cluster.protocol.roster.roster import Name, NameOrNone, RosterError
 
 __all__ = [
     "CURRENT",
+    "SINCE_15",
     "JOINING_VERSION",
     "MAX_DEVICES",
     "REPLY_VERSION",
@@ -33,6 +34,7 @@ __all__ = [
     "split_introduction",
     "signed",
     "approval_message",
+    "release_of",
 ]
 
 JOINING_VERSION = 1
@@ -45,10 +47,13 @@ MAX_DEVICES = 15
 """The maximum number of devices in one pairing."""
 
 CURRENT = b"\n\t\n"
-"""Ends the public key file in the messages of a device of release 14 or later, which reads today's ready policies.
+"""Ends the public key file in the messages of a device of release 14 or later.
 
 An older server refuses any new field, and an air-gapped signer cannot try twice, but all ignore white space in JSON.
 """
+
+SINCE_15 = b"\t\t"
+"""Stands before `CURRENT` from release 15 on, which knows today's ready policies."""
 
 _MESSAGE_DOMAIN = b"assent/joining/said/v1\x00"
 _APPROVAL_DOMAIN = b"assent/joining/yes/v1\x00"
@@ -190,3 +195,10 @@ def _verifies(public: bytes, message: bytes, signature: bytes) -> bool:
     except (BadSignatureError, ValueError):
         return False
     return True
+
+
+def release_of(file: bytes) -> int:
+    """Return the release that ends a device's public key file so: 15 for that or later, and 13 for that or earlier."""
+    if file.endswith(SINCE_15 + CURRENT):
+        return 15
+    return 14 if file.endswith(CURRENT) else 13

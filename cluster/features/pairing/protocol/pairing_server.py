@@ -21,6 +21,7 @@ from cluster.features.pairing.protocol.messages import (
     Trouble,
     is_approval,
     read_device_message,
+    release_of,
     split_introduction,
 )
 from cluster.features.pairing.protocol.participant import UNOPENED
@@ -39,10 +40,10 @@ from cluster.protocol.roster.roster import Roster, RosterError
 
 __all__ = ["DeviceState", "PairingServer", "PairingServerRecord", "ExpectedDevices"]
 
-PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes], bool], Plan]
+PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes], int], Plan]
 """Builds the pairing plan from the devices (by arrival) and their clients, and the commitments (in roster order).
 
-The flag is True if every device reads today's ready policies.
+The last argument is the earliest release among the devices, which decides the version of the ready policies.
 """
 
 
@@ -195,8 +196,8 @@ class PairingServer:
             parts = (*self._parts.values(), *self._clients.values())
             roster = roster_of((*parts, *self.wanted.beside), bytes(32))
             commitments = [self._devices[seat.identity].commitment for seat in devices_of(roster)]
-            is_current = all(device.file.endswith(CURRENT) for device in self._devices.values())
-            self.plan = encode(self.make(parts, commitments, is_current))
+            release = min(release_of(device.file) for device in self._devices.values())
+            self.plan = encode(self.make(parts, commitments, release))
             self._order = _order_of(self.plan)
         return ""
 

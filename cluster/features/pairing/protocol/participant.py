@@ -14,6 +14,7 @@ from cluster.features.pairing.protocol.messages import (
     CURRENT,
     JOINING_VERSION,
     REPLY_VERSION,
+    SINCE_15,
     TROUBLE,
     DeviceMessage,
     Introduction,
@@ -137,7 +138,7 @@ class Participant:
         said = DeviceMessage(
             JOINING_VERSION,
             self.meeting,
-            self.me.file + CURRENT,
+            self.me.file + SINCE_15 + CURRENT,
             self.commitment,
             plan,
             opening,

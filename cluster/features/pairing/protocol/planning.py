@@ -16,6 +16,7 @@ from cluster.features.pairing.protocol.set_ups import (
     SET_UPS,
     TREASURER,
     as_before,
+    as_in_14,
     built_in_name,
     node_policies,
     ready_policy,
@@ -81,7 +82,7 @@ class PairingSetup:
         # A server that only claims to have met an older device gets no looser tiers; `policy upgrade` adds the rest.
         policies = (
             _policies(planned, node.name, read.roster, profiles)
-            for profiles in (self.profiles, as_before(self.profiles))
+            for profiles in (self.profiles, as_in_14(self.profiles), as_before(self.profiles))
             for node in read.roster.nodes
         )
         if read.plan.policies not in policies:

@@ -1,6 +1,6 @@
-"""The ready policies of releases 0.6 to 0.13 that have changed since, without their test cases.
+"""The ready policies of releases 0.6 to 0.14 that have changed since, without their test cases.
 
-An air-gapped signer before 0.14 cannot read today's, so a pairing with one still assigns these. They are recognised by
+A device of those releases does not know today's, so a pairing with one still assigns these. They are recognised by
 their exact text, so never edit them.
 """
 
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-__all__ = ["PREVIOUS_POLICIES"]
+__all__ = ["PHRASES_OF_14", "PREVIOUS_POLICIES"]
 
 _SOLO = """\
 # The everyday devices of one person or a shop. The spare has drawer.yaml.
@@ -229,4 +229,22 @@ PREVIOUS_POLICIES: Mapping[str, str] = {
     "company": _COMPANY,
     "drawer": _DRAWER,
 }
-"""The text of each policy, by name."""
+"""The text of each policy in releases 0.6 to 0.13, by name."""
+
+PHRASES_OF_14: Mapping[str, Mapping[str, str]] = {
+    "tiers": {
+        "Each device allows half of one.\n"
+        "# With `counts: unasked`, that of `larger` leaves out only the payments of `largest`.": (
+            "They count the payments of all tiers, and\n"
+            "# each device allows half: five payments a day, and twice the amount of `larger`."
+        ),
+        "sat, counts: unasked}": "sat}",
+    },
+    "company": {
+        "supplier or amount, but one proposal\n# and one consent of each treasurer change every node.": (
+            "supplier, but one proposal and one\n# consent of each treasurer add it at every node."
+        ),
+        ", amounts: true}": "}",
+    },
+}
+"""What release 0.14 had in place of today's phrases, by policy. They also fit once the owner's tiers are filled in."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 
 import pytest
@@ -12,8 +13,17 @@ from worlds.pairings import READY, party, raises_code
 from cluster.errors import UsageError
 from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
 from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
-from cluster.features.pairing.protocol.set_ups import as_before, node_policies, ready_policy
+from cluster.features.pairing.protocol.set_ups import (
+    as_before,
+    as_in_14,
+    built_in_name,
+    node_policies,
+    ready_policy,
+)
+from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
+from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.files import profile_of_text
+from cluster.io.settings.named_amounts import named_amounts, typed_parts
 from cluster.io.settings.payees import with_payee
 from cluster.io.settings.policy_merge import tiers_of
 from cluster.io.settings.policy_text import read_values, write_values
@@ -91,6 +101,7 @@ def test_release_13s_payees_amounts_and_rescue_are_kept(set_up, payees):
     assert (f"{BOB}   # landlord" in upgrade.text, upgrade.dropped) == (True, ())
     old, new = read_values(text), read_values(upgrade.text)
     assert new["change"].pop("payees", "") == ("suppliers" if set_up == "company" else "")
+    assert new["change"].pop("amounts", False) == (set_up == "company")
     assert new["change"].pop("cancel", []) == (["any-node"] if set_up == "solo" else [])
     assert new["tiers"][0].pop("notify")
     for tier in new["tiers"]:
@@ -234,3 +245,28 @@ def test_oracles_are_kept(own_tiers):
     upgrade = upgraded(text, set_up="solo", spare="spare")
     assert upgrade.text != text
     assert SECTION in upgrade.text
+
+
+@pytest.mark.parametrize(("name", "sha256"), [("tiers", "ad51e5e313f04fc7"), ("company", "bc2bf349904c4eaf")])
+def test_the_texts_of_release_14_are_still_known(name, sha256):
+    text = as_in_14(READY)[name]
+    assert hashlib.sha256(text.encode()).hexdigest().startswith(sha256)
+    assert built_in_name(name, COMPANY.nodes[0], ready_policy(text, "home", COMPANY), COMPANY, READY) == name
+
+
+@pytest.mark.parametrize("rescue", ["", RESCUE])
+@pytest.mark.parametrize(
+    ("name", "typed"), [("tiers", {"larger": "1btc", "small.count": "3"}), ("company", {"usual.sum": "9btc"})]
+)
+def test_a_policy_of_release_14_gets_the_new_keys_and_keeps_its_amounts_and_payees(name, typed, rescue):
+    roster = COMPANY if name == "company" else ROSTER
+    ready = with_tiers(READY, Tiers(50_000, 7_000_000, "spare"))
+    old, new = (ready_policy(texts[name], "home", roster, rescue) for texts in (as_in_14(ready), ready))
+    assert is_outdated(old, "home", roster, READY)
+    assert upgraded(old, roster=roster).text == new
+    old, new = (with_parts(text, "", typed_parts(text, "", typed))[0] for text in (old, new))
+    if name == "company":
+        old, new = (with_payee(text, "suppliers", BOB) for text in (old, new))
+    upgrade = upgraded(old, roster=roster)
+    assert (profile_of_text(upgrade.text).digest, upgrade.dropped) == (profile_of_text(new).digest, ())
+    assert named_amounts(upgrade.text, "") == named_amounts(old, "")

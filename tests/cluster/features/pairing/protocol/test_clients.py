@@ -23,7 +23,7 @@ from cluster.errors import Misbehaviour, Refused
 from cluster.features.pairing.protocol.messages import ServerReply, read_device_message
 from cluster.features.pairing.protocol.pairing_server import PairingServer
 from cluster.features.pairing.protocol.participant import Participant
-from cluster.features.pairing.protocol.set_ups import built_in_name
+from cluster.features.pairing.protocol.set_ups import built_in_name, for_release
 from cluster.io.settings.files import profile_of_text
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.roster.public_part import entry_of
@@ -65,6 +65,18 @@ def test_a_wallet_gets_todays_policies_unless_a_device_cannot_read_them(has_olde
     assert ("counts: unasked" in home.read.plan.policies[0]) != has_older
     for node, text in zip(home.read.roster.nodes, home.read.plan.policies, strict=True):
         assert built_in_name("solo", node, text, home.read.roster, READY)
+
+
+@pytest.mark.parametrize("has_older", [False, True])
+def test_a_company_gets_change_amounts_unless_a_device_is_of_release_14(has_older):
+    server, home, desk, phone = devices()
+    make, releases = server.make, []
+    server.make = lambda *arguments: releases.append(arguments[-1]) or make(*arguments)
+    meet(server, home, desk, rounds=1)
+    with patch("cluster.features.pairing.protocol.participant.SINCE_15", b"" if has_older else b"\t\t"):
+        meet(server, phone, rounds=1)
+    [release] = releases
+    assert profile_of_text(for_release(READY, release)["company"]).change.amounts != has_older
 
 
 def test_a_device_of_release_13_is_refused_at_once_and_joins_after_its_upgrade():
