@@ -12,6 +12,7 @@ from assent._device.pending import runs_while_pending
 from assent._device.processes.processes import in_background, is_service_running, log_file, stop_device
 from assent._device.processes.supervisor import run_device
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.owner import offer_to_date_budgets
 from assent.cli.process_log import with_log_format
 from assent.cli.service_configure import configure
 from assent.cli.service_install import service_install
@@ -118,8 +119,12 @@ def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
 
     if background:
         passphrase, seed = call.open_seed(datadir)
+        identity = seed.keys(datadir.network).identity()
         seed.wipe()
-        report_ready(in_background(report, datadir, passphrase))
+        roles = in_background(report, datadir, passphrase)
+        report_ready(roles)
+        if "node" in roles:
+            offer_to_date_budgets(call, datadir, identity.sign)
         return
     ended = run_device(report, datadir, lambda: _passphrase(call, datadir), report_ready)
     if ended.interrupted:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from cluster.io.storage.datadir import DataDir
     from cluster.protocol.keys.seed import Seed
 
-__all__ = ["confirm", "owner_signer", "unlock_node"]
+__all__ = ["confirm", "offer_to_date_budgets", "owner_signer", "unlock_node"]
 
 
 def owner_signer(call: Call, node: Node) -> Signer:
@@ -43,16 +43,41 @@ def unlock_node(call: Call, datadir: DataDir) -> Seed:
     return seed
 
 
+def offer_to_date_budgets(call: Call, datadir: DataDir, signer: Signer) -> None:
+    """Ask a person at the terminal to confirm the date, if a new or restored node's budgets wait for that."""
+    if not _has_person(call):
+        return
+    with suppress(ClusterError):  # a newcomer's node does not run before it is a member
+        node = Node(datadir)
+        if not node.status().budgets_await_date:
+            return
+        call.output.talk(
+            "this node is new or restored, so its budgets refill only from a date that you confirm"
+        )
+        if click.confirm(f"Is it {_date_text(int(time.time() * 1000))}?", err=True):
+            node.confirm_clock(signer)
+        else:
+            call.output.talk("correct the system's time, and then run `assent clock confirm`")
+
+
+def _has_person(call: Call) -> bool:
+    return call.passphrase.asks and sys.stdin.isatty() and sys.stderr.isatty()
+
+
+def _date_text(wall_ms: int) -> str:
+    return time.strftime("%A, %Y-%m-%d %H:%M %Z", time.localtime(wall_ms // 1000))
+
+
 def _show_date(call: Call, node: Node) -> int | None:
     """Show and return the time that the node wants confirmed, if it has one and a person is at the terminal."""
-    if not (call.passphrase.asks and sys.stdin.isatty() and sys.stderr.isatty()):
+    if not _has_person(call):
         return None
     try:
         date_ms = node.status().date_to_confirm_ms
     except ClusterError:
         return None
     if date_ms is not None:
-        date = time.strftime("%A, %Y-%m-%d %H:%M %Z", time.localtime(date_ms // 1000))
+        date = _date_text(date_ms)
         click.echo(f"Your passphrase also confirms that it is {date}. If it is not, press Ctrl-C.", err=True)
     return date_ms
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from assent._client.signing.awaited_words import (
     awaited_line,
+    budget_text,
     carry_advice,
     lacking_view,
     still_condition,
@@ -159,6 +160,7 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
         "people who approved": [name for name in approvals.approved if name in people],
         "approvals that no longer count, and must be given again": approvals.lapsed,
         "refused by": approvals.refused,
+        "suspended, so not counted": approvals.suspended,
     }
     if (still := approvals.still) is not None and not still.names("unknown"):
         rows = [
@@ -167,7 +169,8 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
             if names
         ]
         awaited = still_text(still) or "nothing; the nodes are signing"
-        return [*rows, f"  {awaited_line(awaited, still_condition(still))}"]
+        rows.append(f"  {awaited_line(awaited, still_condition(still))}")
+        return [*rows, *(f"  {budget_text(used)}" for used in still.budgets)]
     groups |= {
         "waiting for a delay": approvals.delayed,
         "no approval yet from": approvals.missing,

@@ -224,7 +224,8 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
     },
     "PaymentCondition": {
         "": "`held`: it may be paid already. `not_kept`: the state store lacks it. `only_delay`: nobody must act. "
-        "`no_quorum`: a needed node has refused. `ruled_out`: a confirmed transaction has spent its coins."
+        "`no_quorum`: a needed node has refused or is suspended. "
+        "`ruled_out`: a confirmed transaction has spent its coins."
     },
     "InvoiceStage": {"": "The stage of the payment of a Lightning invoice."},
     "NodeVerdict": {

@@ -10,7 +10,7 @@ from assent._client.payees import Payee, uploaded_payees
 from assent._client.signing.forbidden import name_row
 from assent.ui.acts import Batch
 from assent.ui.seats import Facts
-from cluster.admin.forbidden_outputs import ForbiddenOutput
+from cluster.admin.draft_needs import ForbiddenOutput
 from cluster.errors import Refused
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.forms import at_field

@@ -19,7 +19,7 @@ from assent.ui.passphrase import Owner
 from assent.ui.payees import Payees
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
-from cluster.admin.draft_verbs import DraftWeighed, WeighDraft
+from cluster.admin.draft_needs import DraftWeighed, WeighDraft
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError
 from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts
 from cluster.protocol.inputs.forms import form_rate, form_text

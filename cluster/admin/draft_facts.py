@@ -8,7 +8,7 @@ from heapq import nsmallest
 from msgspec.structs import asdict, replace
 
 from cluster.admin.app_views import invoices_of
-from cluster.admin.once_dated import dated
+from cluster.admin.draft_needs import Needs
 from cluster.protocol.machine.step import Now
 from cluster.protocol.requests.precedents import warning_kinds
 from cluster.protocol.requests.subject import Subject
@@ -16,10 +16,13 @@ from cluster.protocol.requests.wallet_payloads import PaymentShown
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum, is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
-from cluster.signer.judge.judgement import Judge, OwnerReply, Replies
+from cluster.signer.judge.judgement import NO_REPLIES, Judge, OwnerReply, PeerReplies, Replies
+from cluster.signer.node.node import Node
 from policy.judging.facts import Facts as PolicyFacts
 from policy.judging.judge import judge as judge_by
+from policy.judging.rescuing import is_rescue
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS
+from policy.judging.used_up import used_up
 from policy.profile.actions import Ask
 from policy.profile.profile import Profile
 from policy.profile.spend_words import Unusual
@@ -69,45 +72,65 @@ def spend_facts(
     }
 
 
-def needs_of(
-    judge: Judge, subject: Subject, roster: Roster, me: bytes, now: Now, *, confirms_date: bool = False
-) -> Facts:
-    """Return who must approve a draft, and what the policy of the node `me` says once its owner has approved."""
-    from policy.explaining.asking import asks_of, roles_beyond_budget  # imported late: only a draft needs it
+def needs_of(node: Node, judge: Judge, subject: Subject, now: Now) -> Needs:
+    """Return who must approve a draft, as the node will judge it when its owner approves and so confirms the date."""
+    # Imported late: only a draft needs it.
+    from policy.explaining.asking import asks_of, tier_of, tiers_beyond_budget
 
+    roster, wallet_id, me = node.roster, subject.wallet.wallet_id, node.roster.name_of(node.me)
     members = [subject.wallet.charter.members[index].identity for index in sorted(subject.route.nodes)]
-    others = [node for node in roster.nodes if node.identity in members and node.identity != me]
-    needs: Facts = {"nodes": subject.route.approvals, "others": [node.name for node in others]}
-    profile = judge.profiles.profile_for(subject.wallet.wallet_id)
+    peers = [entry for entry in roster.nodes if entry.identity in members and entry.identity != node.me]
+    others = [entry for entry in peers if not judge.suspensions.fault(entry.identity, wallet_id)]
+    names = [entry.name for entry in others]
+    profile = judge.profiles.profile_for(wallet_id)
     if profile is None:
-        return {**needs, "required": [], **_people((), roster), "own": "refuse", "own_codes": ["policy-none"]}
-    facts = facts_once_approved(judge, subject, now)
-    facts = dated(facts, now) if confirms_date else facts
-    result = judge_by(profile, facts)
-    own, wait = _own_word(result), result.role_wait
-    beyond = roles_beyond_budget(profile, facts).difference(result.conditions.roles)
-    if names := [node.name for node in others if node.role in beyond]:
-        needs["beyond_budget"] = names
-    return {
-        **needs,
-        "nodes": max(subject.route.approvals, result.conditions.need_nodes),
-        "required": [node.name for node in others if node.role in result.conditions.roles],
-        **(
-            {"or_after_ms": wait.delay_ms} if wait and set(result.conditions.roles) <= set(wait.roles) else {}
-        ),
-        **_people(asks_of(profile, facts), roster),
-        "own": own,
-        "own_codes": [] if own == "approve" else list(result.codes),
-    }
+        return Needs(subject.route.approvals, names, [], [], 0, "refuse", ["policy-none"], me)
+    asks_owner = judge.judge(subject, NO_REPLIES, now).asks_owner
+    judge = judge.once_dated(now) if node.clocks.lacks_one_voucher(now) else judge
+    facts = facts_once_approved(judge, subject, now, _earlier_replies(node, subject))
+    result = judge.with_channels(judge_by(profile, facts), subject)
+    own, wait, roles = _own_word(result), result.role_wait, set(result.conditions.roles)
+    asks = asks_of(profile, facts)
+    beyond = tiers_beyond_budget(profile, facts)
+    roles_if_spent = {role for tier in beyond if tier.quorum for role in tier.quorum.roles} - roles
+    people_if_spent = _least_people([tier.then.ask for tier in beyond if tier.then.ask])
+    return Needs(
+        nodes=max(subject.route.approvals, result.conditions.need_nodes),
+        others=names,
+        required=[entry.name for entry in others if entry.role in roles],
+        people=_people(asks, roster, judge, subject),
+        people_needed=_least_people(asks),
+        own=own,
+        own_codes=[] if own == "approve" else list(result.codes),
+        me=me,
+        tier="" if is_rescue(profile, subject.spend) else tier_of(profile, facts),
+        asks_owner=asks_owner,
+        or_after_ms=wait.delay_ms if wait and roles <= set(wait.roles) else 0,
+        people_named=list(result.awaited_people),
+        beyond_budget=[entry.name for entry in others if entry.role in roles_if_spent],
+        people_beyond_budget=people_if_spent if people_if_spent > _least_people(asks) else 0,
+        used_up=None if own == "refuse" else used_up(profile, facts),
+        suspended=[entry.name for entry in peers if entry not in others and entry.role in roles],
+    )
 
 
-def facts_once_approved(judge: Judge, subject: Subject, now: Now) -> PolicyFacts:
+def facts_once_approved(
+    judge: Judge, subject: Subject, now: Now, replies: Replies = NO_REPLIES
+) -> PolicyFacts:
     """Return the facts by which the node would judge a draft after its owner's approval."""
-    facts = judge.facts(subject, Replies(OwnerReply(True, judge.budget_time(now), matched=True)), now)
+    owner = OwnerReply(True, judge.budget_time(now), matched=True)
+    facts = judge.facts(subject, replace(replies, owner=owner), now)
     if facts.chain_unknown is None:
         return facts
     # Oracles are asked only about requests, so show all that may be needed.
     return replace(facts, chain_unknown=replace(facts.chain_unknown, is_pending=False))
+
+
+def _earlier_replies(node: Node, draft: Subject) -> Replies:
+    """Return the refusals of a draft's payees, and of its very transaction."""
+    tickets = node.signing.tickets
+    peers = PeerReplies(refused_before=tickets.refusals.roles(draft.spend_id))
+    return Replies(peers=peers, refusals=tickets.precedents.refusals_of(draft))
 
 
 def _own_word(result: Judgement) -> str:
@@ -116,13 +139,22 @@ def _own_word(result: Judgement) -> str:
     return result.outcome.name.lower()
 
 
-def _people(asks: Sequence[Ask], roster: Roster) -> Facts:
-    """Return the approvers who can give what `asks` want, and how many of them it takes at least."""
-    counts = [count for ask in asks for count in (ask.distinct, *(n for _, n in ask.people.groups))]
+def _least_people(asks: Sequence[Ask]) -> int:
+    counts = (count for ask in asks for count in (ask.distinct, *(n for _, n in ask.people.groups)))
+    return max(counts, default=0)
+
+
+def _people(asks: Sequence[Ask], roster: Roster, judge: Judge, draft: Subject) -> list[str]:
+    """Return the approvers whose approval would count towards what `asks` want."""
     roles = {role for ask in asks for role, _ in ask.people.groups}
     is_anyone = any(ask.distinct and not ask.people.groups for ask in asks)
-    names = [person.name for person in roster.people if is_anyone or roles & set(person.roles)]
-    return {"people": names, "people_needed": max(counts, default=0)}
+    return [
+        person.name
+        for person in roster.people
+        if is_anyone or roles & set(person.roles)
+        if person != roster.person_of(draft.client)
+        if not judge.suspensions.fault(person.identity, draft.wallet.wallet_id)
+    ]
 
 
 def payment_options(payment: PaymentShown, wallet: Wallet, *, is_own: bool) -> Facts:

@@ -10,10 +10,11 @@ from msgspec import Struct
 
 from cluster.admin.answered import Answered
 from cluster.admin.draft_facts import blocked_scripts, facts_once_approved, known_payees, needs_of
+from cluster.admin.draft_needs import DraftWeighed, WeighDraft
 from cluster.admin.facts import called
-from cluster.admin.forbidden_outputs import ForbiddenOutput, forbidden_output
+from cluster.admin.forbidden_outputs import forbidden_output
 from cluster.admin.precedent_lines import refusals_of_draft
-from cluster.admin.request_fields import Flag, Hex, Id, Json, Text
+from cluster.admin.request_fields import Hex, Id, Json, Text
 from cluster.admin.requests import Request, by_verb
 from cluster.errors import Refused, UsageError
 from cluster.protocol.machine.step import Now
@@ -25,27 +26,7 @@ from cluster.signer.node.node import Node
 from policy.profile.profile import Profile
 from taproot import Spend, address_to_script
 
-__all__ = ["CheckCancel", "DraftWeighed", "FindPsbt", "GetPayee", "WeighDraft", "answer_request"]
-
-
-class DraftWeighed(Struct, frozen=True):
-    """What a node's policy and records say about a draft.
-
-    Attributes:
-        paid_before: the draft's payees that the node has paid before, in hex.
-        signed_s: when the node signed the same payment from other coins, or 0.
-        earlier_fee_sats: the fee of the transaction that a fee bump replaces.
-        forbidden: the first payee for whom the policy refuses the draft, if one alone is the reason.
-        refusals: the warnings about who has refused one of its payees before.
-    """
-
-    needs: dict[str, Any]
-    paid_before: list[str]
-    is_frozen: bool
-    signed_s: int
-    earlier_fee_sats: int
-    forbidden: ForbiddenOutput | None = None
-    refusals: tuple[str, ...] = ()
+__all__ = ["CheckCancel", "FindPsbt", "GetPayee", "answer_request"]
 
 
 class PayeeKnown(Struct, frozen=True):
@@ -64,16 +45,6 @@ class RequestIds(Struct, frozen=True):
     """The ids of signing requests."""
 
     ids: list[str]
-
-
-class WeighDraft(Request[DraftWeighed], frozen=True, tag="weigh-draft"):
-    """Judge a PSBT without storing it. Unless `bumps` is empty, it must only raise the fee of that txid."""
-
-    wallet: Text
-    psbt: Hex
-    client: Id
-    bumps: Text
-    everything: Flag
 
 
 class CancelChecked(Struct, frozen=True):
@@ -134,7 +105,7 @@ def answer_request(
         check_bump(spend, earlier, everything=request.everything)
         earlier_fee_sats = earlier.fee_sats
     return DraftWeighed(
-        needs_of(judge, subject, node.roster, node.me, now),
+        needs_of(node, judge, subject, now),
         [output.payee.hex() for output in spend.outputs if book.paid_before(output.payee, b"")],
         "policy-frozen" in judge.judge(subject, NO_REPLIES, now).codes,
         _duplicate_signed_s(answered(), subject),

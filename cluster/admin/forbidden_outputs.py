@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.admin.draft_needs import ForbiddenOutput
 from cluster.admin.refused_outputs import payee_tags, refused_alone
 from policy.judging.facts import Facts
 from policy.judging.judge import judge
@@ -17,15 +17,7 @@ from policy.profile.profile import Profile
 from policy.verdict import Outcome
 from taproot import SpendOutput
 
-__all__ = ["ForbiddenOutput", "forbidden_output"]
-
-
-class ForbiddenOutput(Struct, frozen=True):
-    """An output, with its script in hex, that the policy refuses even alone, and the rule's own words."""
-
-    script: str
-    sats: int
-    reason: str
+__all__ = ["forbidden_output"]
 
 
 def forbidden_output(profile: Profile, facts: Facts) -> ForbiddenOutput | None:

@@ -183,6 +183,7 @@ class NodeQueries:
             clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
             older_voters=node.beats.older_voters() or UNSET,
             date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
+            budgets_await_date=self._judge.is_undated or UNSET,
         )
         return with_sections(status, node, node.parts, now)
 

@@ -70,6 +70,7 @@ class Approvals(Struct, frozen=True, omit_defaults=True):
     `delayed` nodes wait for a policy's delay. The answers of those in `unknown` do not reach this device.
     `can_be_signed` is False if the nodes known to refuse leave no quorum. `still` says who must still act on an
     open request, if this device has seen the verdicts. The people in `lapsed` approved, but must do so again.
+    Those who are `suspended` at the other nodes are in no list but that of refusals.
     """
 
     approved: list[str]
@@ -81,6 +82,7 @@ class Approvals(Struct, frozen=True, omit_defaults=True):
     can_be_signed: bool
     still: StillNeeded | None = None
     lapsed: list[str] = []
+    suspended: list[str] = []
 
 
 def is_blocked(approvals: Approvals | None) -> bool:
@@ -210,6 +212,7 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     lines: list[str]
     missing_consents: list[str] | None = None
     consents: list[str] | None = None
+    suspended: list[str] | None = None  # those who could consent if they were not suspended at this node
     missing: list[str] | None = None
     wait_ms: int | None = None
     announced_until_ms: int | None = None

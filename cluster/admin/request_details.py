@@ -17,7 +17,13 @@ from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.notes import read_note
-from cluster.protocol.requests.report_codes import delay_end_in, tallies_in
+from cluster.protocol.requests.report_codes import (
+    NEEDS_OWNER,
+    age_code,
+    delay_end_in,
+    tallies_in,
+    used_up_code,
+)
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
@@ -64,8 +70,13 @@ def payment_progress(codes: Collection[str], *, is_sending: bool = False) -> str
     return "failed" if PAYMENT_FAILED in codes else "sending" if is_sending else None
 
 
-def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]:
-    """Return a request's `payments` with `is_first`, the balance, why the node asks, and what it waits for."""
+def grounds_at_node(
+    judge: Judge, ticket: Ticket, now: Now, foreseen: Judgement | None = None
+) -> dict[str, object]:
+    """Return a request's `payments` with `is_first`, the balance, why the node asks, and what it waits for.
+
+    `foreseen` is the judgement that the owner's approval would meet.
+    """
     from policy.explaining.asking import asked_because  # imported late: only a screen needs it
 
     subject, profile = ticket.subject, judge.profiles.profile_for(ticket.wallet_id)
@@ -81,7 +92,7 @@ def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]
             subject, lambda payee: payee in facts.paid_by_channel or book.paid_before(payee, subject.spend_id)
         ),
         "asked_because": asked_because(profile, facts) if asks else [],
-        **_waits(ticket.judgement, judge.budget_time(now), now.wall_ms),
+        **_waits(foreseen or ticket.judgement, judge.budget_time(now), now.wall_ms),
     }
 
 
@@ -105,8 +116,16 @@ def requester_says(subject: Subject) -> RequesterSays:
     return RequesterSays(" | ".join(filter(None, [note.text, *unplaced])), note.origin, note.more)
 
 
-def approvals_at_node(node: Node, ticket: Ticket, wall_ms: int) -> Approvals:
-    """Return who has answered a request, as a node knows it. An older coordinator does not show the other nodes."""
+def approvals_at_node(
+    node: Node, ticket: Ticket, wall_ms: int, foreseen: Judgement | None = None
+) -> Approvals:
+    """Return who has answered a request, as a node knows it. An older coordinator does not show the other nodes.
+
+    `foreseen` is the judgement that the owner's approval would meet.
+    """
+    # Imported late: only a screen needs it.
+    from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
+
     roster, shown = node.roster, ticket.votes.verdicts(wall_ms)
     verdicts: dict[str, Verdict | Judgement | None] = {}
     if shown:
@@ -116,19 +135,16 @@ def approvals_at_node(node: Node, ticket: Ticket, wall_ms: int) -> Approvals:
     counted = node.signing.tickets.words(ticket, wall_ms).people
     replies: dict[str, bool | None] = dict.fromkeys(person.name for person in roster.people)
     replies |= {roster.name_of(reply.identity): reply.yes for reply in counted}
-    approvals = _approvals(ticket.subject, roster, verdicts, replies)
+    stances = {name: Stance.of(verdict) for name, verdict in shown.items()}
+    own = foreseen or ticket.judgement
+    codes = _own_codes(node, ticket, own)
+    decision = ticket.judgement.decision if own.approves else own.decision
+    stances[roster.name_of(node.me)] = Stance(decision, codes, own.conditions, own.policy_digest, wall_ms)
+    approvals = _without(_approvals(ticket.subject, roster, verdicts, replies), uncounted(roster, stances))
     # The others may sign without this node's owner. After any other refusal, their verdicts may be outdated.
     is_open = ticket.live or (ticket.state is State.REFUSED and ticket.judgement.codes == (OWNER_NO,))
     if not shown or not is_open:
         return approvals
-    from cluster.protocol.requests.fewest_acts import (  # imported late: only a screen needs it
-        Stance,
-        fewest_acts,
-    )
-
-    own, stances = ticket.judgement, {name: Stance.of(verdict) for name, verdict in shown.items()}
-    codes = (*own.codes, *own.reports)
-    stances[roster.name_of(node.me)] = Stance(own.decision, codes, own.conditions, own.policy_digest)
     latest_first = sorted(counted, key=lambda reply: -reply.at_ms)
     approvers = [roster.name_of(reply.identity) for reply in latest_first if reply.yes]
     still = fewest_acts(ticket.subject, roster, stances, approvers, air_gap=ticket.votes.air_gap)
@@ -138,10 +154,35 @@ def approvals_at_node(node: Node, ticket: Ticket, wall_ms: int) -> Approvals:
     return _with_lapsed(approvals) if is_short else approvals
 
 
+def _own_codes(node: Node, ticket: Ticket, judgement: Judgement) -> tuple[str, ...]:
+    """Return the codes that a verdict with this judgement has, apart from its warnings."""
+    codes = [*judgement.codes, *judgement.reports, *node.signing.verdicts.suspended_codes()]
+    codes += [NEEDS_OWNER] if ticket.judgement.asks_owner else []
+    codes += [] if judgement.role_wait is None else [age_code(judgement.role_wait)]
+    codes += [] if judgement.used_up is None else [used_up_code(judgement.used_up)]
+    return tuple(codes)
+
+
+def _without(approvals: Approvals, suspended: Collection[str]) -> Approvals:
+    """Move those who do not count to `suspended`. Their refusals stand."""
+
+    def counting(names: list[str]) -> list[str]:
+        return [name for name in names if name not in suspended]
+
+    return replace(
+        approvals,
+        approved=counting(approvals.approved),
+        delayed=counting(approvals.delayed),
+        missing=counting(approvals.missing),
+        unknown=counting(approvals.unknown),
+        suspended=sorted(suspended),
+    )
+
+
 def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
     """Return who has answered a request, as an approver knows it. An older coordinator shows no other approvers."""
     from cluster.devices.client_views import ENDED  # imported late: a node loads this module too
-    from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
+    from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
 
     roster = person.roster
     verdicts = {roster.name_of(node): seen.verdict for node, seen in view.nodes.items()}
@@ -151,12 +192,12 @@ def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
     replies |= view.votes.replies()
     if own := view.body or max(view.receipts.values(), key=lambda receipt: receipt.said_at_ms, default=None):
         replies[person.name] = own.yes
-    approvals = _approvals(view.subject, roster, verdicts, replies)
+    stances = {name: Stance.of(verdict) for name, verdict in verdicts.items() if verdict is not None}
+    approvals = _without(_approvals(view.subject, roster, verdicts, replies), uncounted(roster, stances))
     if view.state == StatusState.FINAL:  # its status has no verdicts, so the last ones seen are outdated
         return replace(approvals, delayed=[], missing=[])
     if view.state in ENDED or not view.nodes:
         return approvals
-    stances = {name: Stance.of(verdict) for name, verdict in verdicts.items() if verdict is not None}
     off = [roster.name_of(key) for key, seen in view.nodes.items() if seen.reach == "unreachable"]
     still = fewest_acts(view.subject, roster, stances, view.votes.approvers(), off)
     judging = {key for key, seen in view.nodes.items() if seen.verdict and seen.reach == "online"}

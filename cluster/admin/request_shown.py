@@ -6,7 +6,6 @@ from msgspec.structs import replace
 
 from cluster.admin.app_views import channel_payment_of, invoices_of, payments_of
 from cluster.admin.node_facts import replaced_here
-from cluster.admin.once_dated import demands_once_dated
 from cluster.admin.one_owner import has_one_owner
 from cluster.admin.pending import RequestShown
 from cluster.admin.precedent_lines import precedents_at_node
@@ -31,6 +30,8 @@ from policy.profile.spend_words import Unusual, describe
 from taproot import Spend
 
 __all__ = ["ended_request", "own_channel_wallets", "request_shown"]
+
+_WITHIN_LIMITS = "this node asked earlier; by the present date, its policy allows this without approval"
 
 
 def request_shown(
@@ -69,7 +70,6 @@ def request_shown(
         payments=named_payments(subject),
         invoices=invoices_of(subject.spend) or None,
         requester_says=requester_says(subject),
-        approvals=None if now is None else approvals_at_node(node, ticket, now.wall_ms),
         txid=subject.spend.txid_hex or None,
         channel_payment=channel_payment_of(subject.spend),
         payment_progress=payment_progress([ticket.closed]),
@@ -77,12 +77,28 @@ def request_shown(
         funds_channel=gated.funded and {"sats": gated.funded[0], "peer": gated.funded[1].hex()},
         own_wallets=own_channel_wallets(node, subject.spend) or None,
     )
-    grounds = {} if now is None else grounds_at_node(judge, ticket, now)
-    if now is not None and node.policies.own.is_phone and node.clocks.lacks_one_voucher(now):
-        grounds |= demands_once_dated(judge, ticket, now)
-    shown = replace(shown, **unusual.facts(), **grounds)
-    awaited = [entry.name for entry in node.roster.nodes if entry.role in (shown.awaited_roles or ())]
-    return replace(shown, awaited_nodes=list(dict.fromkeys(awaited)) or None)
+    shown = replace(shown, **unusual.facts())
+    return shown if now is None else _with_outlook(shown, node, judge, ticket, now)
+
+
+def _with_outlook(shown: RequestShown, node: Node, judge: Judge, ticket: Ticket, now: Now) -> RequestShown:
+    """Add why the node asks and who must act, as it will judge when its owner approves and so confirms the date."""
+    is_dated = node.clocks.lacks_one_voucher(now)
+    foreseen = node.signing.verdicts.foreseen(ticket, now, is_dated=is_dated)
+    if foreseen is not None:
+        judge = judge.once_dated(now) if is_dated else judge
+        # A passphrase from a file confirms no date, so a computer still asks for the number.
+        may_stay_undated = is_dated and not node.policies.own.is_phone
+        number = foreseen.number or (may_stay_undated and ticket.judgement.number)
+        reasons = [_WITHIN_LIMITS] if foreseen.approves else list(foreseen.reasons)
+        shown = replace(shown, number=number, reasons=reasons)
+    approvals = approvals_at_node(node, ticket, now.wall_ms, foreseen)
+    shown = replace(shown, approvals=approvals, **grounds_at_node(judge, ticket, now, foreseen))
+    roles = shown.awaited_roles or ()
+    awaited = [entry for entry in node.roster.nodes if entry.role in roles]
+    if any(entry.identity in judge.suspensions.keys for entry in awaited):  # only time helps, as `still` says
+        return replace(shown, awaited_roles=None, awaited_ms=None)
+    return replace(shown, awaited_nodes=list(dict.fromkeys(entry.name for entry in awaited)) or None)
 
 
 def own_channel_wallets(node: Node, spend: Spend) -> dict[str, str]:

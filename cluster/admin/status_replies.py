@@ -215,6 +215,9 @@ class NodeStatus(Struct, frozen=True):
     verdicts: dict[str, int] = {}  # stored since this start, by decision
     clock_missing: tuple[str, ...] = ()  # the peers that have not confirmed an untrusted clock
     date_to_confirm_ms: int | None = None  # the wall time, if it lacks only the owner's confirmation
+    budgets_await_date: bool | UnsetType = (
+        UNSET  # a new or restored node's begin to refill only once it is confirmed
+    )
     oracle_views: tuple[OracleView, ...] | UnsetType = UNSET  # UNSET is false, and absent from the JSON
     oracle: OwnOracle | UnsetType = UNSET
     channels: tuple[MemberOfChannels, ...] | UnsetType = UNSET

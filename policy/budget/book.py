@@ -134,6 +134,11 @@ class Book:
         since_ms = max(since_ms, self.exhausted_since_ms or 0)
         return replace(self, exhausted_since_ms=since_ms, rebuilt_at_ms=hour_ms)
 
+    @property
+    def is_undated(self) -> bool:
+        """True if the node lost its history, and no window passes until somebody confirms the date."""
+        return self.rebuilt_at_ms == 0
+
     def forgot(self, made_ms: int) -> bool:
         """Return True if the node lost its history after `made_ms`, so it cannot know what it has paid since then."""
         return self.is_exhausted(made_ms) or (

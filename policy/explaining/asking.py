@@ -16,17 +16,19 @@ from policy.judging.facts import Facts
 from policy.judging.granting import covering, left_of
 from policy.judging.judge import judge
 from policy.judging.layer import matching_tiers
+from policy.judging.used_up import restored_budget
 from policy.profile.actions import Action, Ask
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.windows import Rolling, Velocity
 
-__all__ = ["Cause", "asked_because", "asks_of", "roles_beyond_budget"]
+__all__ = ["Cause", "asked_because", "asks_of", "tier_of", "tiers_beyond_budget"]
 
 Cause = dict[str, str | int]
-"""`why` is `amount`, `payee`, `budget`, `fee`, `balance`, `chain`, `always`, `people` or `other`.
+"""`why` is `amount`, `payee`, `budget`, `restored`, `fee`, `balance`, `chain`, `always`, `people` or `other`.
 
 It may have `limit_sats`, `window_ms`, and `more_ms`, the time until some of a used budget is free again. `chain` means
-that the node has no fresh view of the chain.
+that the node has no fresh view of the chain, and `restored` that a budget counts as used up because the node is new or
+was restored.
 
 `why` is `grant` if a grant covers the spend, so that only a phone asks, and `grant-clock` if it would with a confirmed
 clock. Both have the `grant`'s name, `left_sats` and `left_payments`. `grant-used` means that the grants of the
@@ -37,7 +39,7 @@ _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
 _PAYEE = frozenset({"pays_only", "paid_before", "listed_for"})
 _FEE = frozenset({"fee_up_to", "fee_rate_up_to", "fee_share_up_to"})
 _BALANCE = frozenset({"balance_share_up_to", "keeps"})
-_ONLY_A_LIMIT = ({"amount"}, {"budget"})
+_ONLY_A_LIMIT = ({"amount"}, {"budget"}, {"restored"})
 _ONLY_THE_CHAIN: tuple[list[Cause], ...] = ([{"why": "balance"}], [{"why": "chain"}])
 
 
@@ -59,15 +61,19 @@ def asks_of(profile: Profile, facts: Facts) -> list[Ask]:
     return [tier.then.ask for _, tier in _matching(profile, facts) if tier.then.ask is not None]
 
 
-def roles_beyond_budget(profile: Profile, facts: Facts) -> set[str]:
-    """Return the roles that the next tier demands, if the spend's tier has a budget that a node may have used up."""
-    return {
-        role
+def tiers_beyond_budget(profile: Profile, facts: Facts) -> list[Tier]:
+    """Return the next tier, if the spend's tier has a budget that a node may have used up."""
+    return [
+        layer.tiers[layer.tiers.index(tier) + 1]
         for layer, tier in _matching(profile, facts)
-        if tier is not layer.tiers[-1] and any(isinstance(clause.value, Velocity) for clause in tier.clauses)
-        if (quorum := layer.tiers[layer.tiers.index(tier) + 1].quorum) is not None
-        for role in quorum.roles
-    }
+        if tier in layer.tiers[:-1] and any(isinstance(clause.value, Velocity) for clause in tier.clauses)
+    ]
+
+
+def tier_of(profile: Profile, facts: Facts) -> str:
+    """Return the name of the tier that certainly matches a spend, in the profile or else in a base, or ""."""
+    name = "" if (tier := matching_tiers(profile, facts).fitting) is None else tier.name
+    return name or ("" if profile.base is None else tier_of(profile.base, facts))
 
 
 def _granted(profile: Profile, facts: Facts) -> Cause | None:
@@ -87,9 +93,10 @@ def _granted(profile: Profile, facts: Facts) -> Cause | None:
 
 
 def _matching(profile: Profile | None, facts: Facts) -> Iterator[tuple[Profile, Tier]]:
+    """Yield each file's tier that certainly matches, and then the undecidable ones before it."""
     while profile is not None:
         tiers = matching_tiers(profile, facts)
-        yield from ((profile, tier) for tier in (*tiers.undecided, tiers.fitting) if tier is not None)
+        yield from ((profile, tier) for tier in (tiers.fitting, *tiers.undecided) if tier is not None)
         profile = profile.base
 
 
@@ -124,7 +131,9 @@ def _misses(tier: Tier, profile: Profile, facts: Facts) -> list[Cause]:
     if any(clause.key in _AMOUNT and holds is False for clause, holds in results):
         results = [(clause, holds) for clause, holds in results if not isinstance(clause.value, Velocity)]
     causes: list[Cause] = [
-        _undecided(clause, facts) if holds is None else _cause(clause, profile, facts)
+        _undecided(clause, facts)
+        if holds is None and not (isinstance(clause.value, Velocity) and facts.book is not None)
+        else _cause(clause, profile, facts)
         for clause, holds in results
         if not holds
     ]
@@ -158,9 +167,10 @@ def _cause(clause: Clause, profile: Profile, facts: Facts) -> Cause:
 
 def _budget(rule: Velocity, profile: Profile, facts: Facts) -> Cause:
     """Name the wallet's sum only if that is used up, rather than the count or the fees."""
-    cause: Cause = {"why": "budget"}
+    is_restored = restored_budget(rule, facts) is not None
+    cause: Cause = {"why": "restored" if is_restored else "budget"}
     only_sum = replace(rule, count=None, fees_sats=None, recipients=None)
-    if rule.sum_sats is not None and velocity.kept(only_sum, profile, facts) is not None:
+    if rule.sum_sats is not None and not is_restored and velocity.kept(only_sum, profile, facts) is not None:
         cause["limit_sats"] = rule.sum_sats
     if isinstance(rule.window, Rolling):
         cause["window_ms"] = rule.window.length_ms

@@ -52,9 +52,13 @@ class Owner:
     def unlocks(self, name: str, at: Terminal) -> None:
         at.answer("Passphrase[^\n]*: ", f"the passphrase of {name}")
 
-    def starts(self, name: str) -> None:
+    def starts(self, name: str) -> bool:
+        """Start a device, and return True if it asked for the date."""
         self.unlocks(name, at := self.types(name, "run", "--background"))
+        if is_asked := bool(at.see_or_end(r"Is it \w+day, .*\? \[y/N\]: ")):
+            at.type("y")
         assert at.end() == 0, at.screen
+        return is_asked
 
     def loses(self, name: str) -> None:
         self.devices.run(name, "stop")
@@ -226,7 +230,10 @@ def test_a_recovered_node_takes_new_words_and_replaces_a_lost_one_in_the_same_ch
     owner.loses_and_recovers("home")
     owner.unlocks("home", at := owner.types("home", "policy", "set", str(policy)))
     assert at.end() == 0, at.screen
-    owner.starts("home")
+    devices.run("phone", "stop")  # so that its peers cannot confirm the date
+    assert owner.starts("home")
+    assert not Node(place).status().budgets_await_date
+    assert not owner.starts("phone")
     old_key, digest = known_members(place).members[0].identity, owner.policy_of("home")
     until(lambda: all(peer.policies for peer in Node(place).status().heads.peers))
     devices.run("phone", "stop")

@@ -89,7 +89,7 @@ def test_a_payment_is_quoted_drafted_paid_remembered_and_sped_up(app):
     assert draft["payments"] == [{"to": MINER, "amount_sats": 40_000, "is_first": True}]
     assert draft["needs"] == {
         "nodes": 2, "others": ["node0", "node2"], "required": [], "people": [], "people_needed": 0, "own": "approve",
-        "own_codes": [],
+        "own_codes": [], "me": "node1", "tier": "any", "asks_owner": True,
     }  # fmt: skip
     paid = confirm(app, draft)
     assert (paid["status"], paid["txid"], paid["outputs"][0]["name"]) == (

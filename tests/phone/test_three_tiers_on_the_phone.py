@@ -9,6 +9,10 @@ from handset.viewer import MAKE_PASSKEY
 from profiles.shipped import texts
 from worlds.btcd import MINER
 from worlds.phone_app import PhoneApp
+from worlds.waiting import eventually
+
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.table import note
 
 pytestmark = pytest.mark.slow
 
@@ -89,6 +93,7 @@ def test_the_largest_payment_can_be_carried_for_days_and_is_paid_without_the_sig
 
     shown = preview(phone, 50_000_000)
     assert REQUIRED in shown and "Otherwise it waits 3 days" in shown and "“node0” or" not in shown
+    assert "Your rules: The largest payments" in shown
     looked(phone, "tiers-preview")
     send(phone, worker)
     phone.reads("After that, this phone signs it")
@@ -140,6 +145,54 @@ def test_on_the_second_day_a_request_needs_neither_the_number_nor_the_signer(tie
     phone.at("payment")
     worker.others_approve()
     assert worker.does(worker.app.pocket.payments)[-1]["status"] == "broadcast"
+
+
+def restore(worker, name):
+    """Give a running node the record by which a recovery from its seed phrase uses up its budgets."""
+    world = worker.app.world
+    record = note(RecoveredRecord(world.now.wall_ms, confirmed=False))
+    worker.does(lambda: (world.seats[name].disk.append(record), world.restart(name), worker.app.serve(10)))
+
+
+def test_a_restored_phone_asks_for_the_time_and_says_when_small_payments_work_again(tiers, looked):
+    phone, worker = tiers
+    app = worker.app
+    record = note(RecoveredRecord(app.world.now.wall_ms, confirmed=False))
+    worker.does(lambda: (app.shut(), app.host.records.append(record), app.open()))
+    load(phone, worker)
+    phone.reads("They start to refill when you confirm the time")
+    looked(phone, "tiers-restored")
+    phone.press("That is the right time")
+    eventually(lambda: "start to refill" not in phone.text)
+
+    reopen(phone, worker, hours=20)
+    shown = preview(phone, 120_000)
+    assert REQUIRED in shown and "limits count as used up on this device" in shown and "That ends on" in shown
+    looked(phone, "tiers-restored-preview")
+    load(phone, worker)
+    worker.does(lambda: app.pocket("pay", MINER, "120000sat", fails=5))
+    phone.press("asks to send")
+    phone.reads("its limits count as used up. That ends in 4 hours")
+    looked(phone, "tiers-restored-request")
+
+    reopen(phone, worker, hours=5)
+    phone.press("asks to send")
+    phone.at("approval")
+    assert "node2" not in phone.text and "used up" not in phone.text
+    phone.press("Approve")
+    phone.at("payment")
+    worker.others_approve()
+    assert worker.does(app.pocket.payments)[-1]["status"] == "broadcast"
+
+
+def test_the_question_says_that_a_restored_computer_demands_the_signer(tiers, looked):
+    phone, worker = tiers
+    restore(worker, "node0")
+    worker.does(lambda: worker.app.pocket("pay", MINER, "160000sat", fails=5))
+    phone.press("asks to send")
+    phone.reads("limits count as used up on “node0”")
+    assert "That ends 24 hours after the time is confirmed there" in phone.text
+    looked(phone, "tiers-restored-computer")
 
 
 def test_the_preview_and_the_limits_say_that_another_device_may_have_used_up_its_budget(tiers, looked):

@@ -133,6 +133,13 @@ class WatchedJudge:
     def clock_entry(self, now: Now) -> Body | None:
         return self.inner.clock_entry(now)
 
+    def once_dated(self, now: Now) -> Judge:
+        return self.inner.once_dated(now)
+
+    @property
+    def is_undated(self) -> bool:
+        return self.inner.is_undated
+
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
         return self.inner.recovery_entry(now)
 

@@ -172,6 +172,8 @@ class ScriptedJudge:
     def clock_vouched(self) -> bool:
         return True
 
+    is_undated = False
+
     def frozen(self, wallet_id: bytes) -> str:
         return ""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from assent._client.events import report_payment
 from assent._client.payment_state.model import Payment
 from assent._client.payments.drafting import read_payment
-from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
+from assent._client.payments.events import WithdrawalPlanned
 from assent._client.payments.plan import Plan
 from assent._client.payments.wording import summarise
 from assent._client.state import SyncedWallet
@@ -28,6 +28,7 @@ def report_plan(wallet: SyncedWallet, plan: Plan, *, with_approvers: bool) -> No
     for notice in plan.notices:
         progress(notice)
     if with_approvers and subject is not None and party is not None and plan.attempt is not None:
-        members, roster = subject.wallet.charter.members, party.need_roster()
-        nodes = tuple(roster.name_of(members[index].identity) for index in sorted(subject.route.nodes))
-        progress(ApproversExpected(nodes, subject.route.approvals))
+        from assent._client.payments.needs import node_of, report_needs  # imported late: scripts see no draft
+
+        assert record is not None  # the subject was read from it
+        report_needs(progress, node_of(party.datadir), party.need_roster(), subject, record.psbt)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 
 from assent.node import Node
-from cluster.admin.draft_verbs import WeighDraft
+from cluster.admin.draft_needs import WeighDraft
 from cluster.errors import Misbehaviour, PeerError, Refused, Waiting, one_line
 from cluster.protocol.requests.draft_checks import check_payees
 from cluster.protocol.requests.subject import Subject

@@ -13,7 +13,8 @@ from assent._client.dry_run import Preview
 from assent._client.events import ConfirmationAwaited, report_payment
 from assent._client.pauses import pause_after
 from assent._client.payment_state.model import HOLDING, Status
-from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
+from assent._client.payments.events import WithdrawalPlanned
+from assent._client.payments.needs import report_needs
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentResult, outcome_of
 from assent._client.relayed.cancelling import check_relayed_cancel
@@ -242,19 +243,17 @@ class RelayedCommand:
                 check_relayed_cancel(self.service.node, subject, drafted)
             if order is None or drafted.payment is None or drafted.payment.status != "signed":
                 check_fee(subject.spend, wish.rate_kvb)
-            self._show(subject, order)
+            self._show(subject, order, drafted.psbt)
         elif drafted.payment is None:
             raise PeerError("the first device sent an empty draft", code="invalid-draft")
         for notice in drafted.notices:
             self.progress(FirstDeviceNotice(notice))
         return drafted, subject
 
-    def _show(self, subject: Subject, order: Order | None) -> None:
+    def _show(self, subject: Subject, order: Order | None, psbt: bytes) -> None:
         report_payment(self.progress, subject.spend, order)
         if self.is_attended:
-            members, roster = subject.wallet.charter.members, self.service.roster
-            nodes = tuple(roster.name_of(members[index].identity) for index in sorted(subject.route.nodes))
-            self.progress(ApproversExpected(nodes, subject.route.approvals))
+            report_needs(self.progress, self.service.node, self.service.roster, subject, psbt)
 
     def _follow(self, wish: GetStanding, invoice: Invoice | None = None) -> PaymentResult:
         changed_s = time.monotonic()

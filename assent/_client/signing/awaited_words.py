@@ -6,10 +6,11 @@ from collections.abc import Collection
 
 from cluster.admin.dates import local_date
 from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
-from cluster.protocol.requests.still_needed import StillNeeded
+from cluster.protocol.requests.still_needed import BudgetsUsed, StillNeeded
 from policy.judging.tags import CHAIN_FRESH
+from policy.profile.wording import duration
 
-__all__ = ["lacking_view", "carry_advice", "delay_text", "awaited_line", "still_condition", "still_text"]
+__all__ = ["budget_text", "lacking_view", "carry_advice", "delay_text", "awaited_line", "still_condition", "still_text"]
 
 
 def lacking_view(codes: Collection[str]) -> str:
@@ -20,6 +21,18 @@ def lacking_view(codes: Collection[str]) -> str:
 def carry_advice(request_id: str) -> str:
     """Return the command that takes a request to an air-gapped signer."""
     return f"run `assent offline carry {request_id[:16]} --out FOLDER`, with a folder on a USB drive"
+
+
+def budget_text(used: BudgetsUsed) -> str:
+    """Say why nodes demand more than usual of a payment, and until when."""
+    names, why = " and ".join(used.names), used.why
+    if not why.is_restored:
+        return f"this needs more than usual, because a budget is used up on {names}"
+    text = f"this needs more than usual, because budgets count as used up on {names} (new or restored)"
+    if why.after_date_ms:
+        how = "`assent clock confirm`, or Limits in the app"
+        return f"{text}; that ends {duration(why.after_date_ms)} after the date is confirmed there ({how})"
+    return f"{text}; that ends at {local_date(why.until_ms)}" if why.until_ms else text
 
 
 def delay_text(ends_ms: int) -> str:

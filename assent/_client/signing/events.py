@@ -7,6 +7,7 @@ from typing import ClassVar
 
 from assent._client.signing.awaited_words import (
     awaited_line,
+    budget_text,
     carry_advice,
     lacking_view,
 )
@@ -17,6 +18,7 @@ from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.report_codes import reason_codes
+from cluster.protocol.requests.still_needed import BudgetsUsed
 from cluster.protocol.requests.subject import request_number
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, awaits_chain
 
@@ -222,6 +224,17 @@ class ActsAwaited(Event, frozen=True):
         return (
             awaited_line(self.acts, self.condition, f"still needed by {local_date(self.expires_at_ms)}") + how
         )
+
+
+class BudgetsUsedUp(Event, frozen=True):
+    """Nodes report that a used-up budget makes them demand more than usual."""
+
+    level: ClassVar[Level] = Level.WARNING
+    used: BudgetsUsed
+
+    def describe(self) -> str:
+        """Return which nodes do, and until when."""
+        return budget_text(self.used)
 
 
 class ApprovalsMissing(Event, frozen=True):

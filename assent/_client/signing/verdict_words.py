@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from assent._client.signing.awaited_words import carry_advice, delay_text, lacking_view
+from assent._client.signing.awaited_words import budget_text, carry_advice, delay_text, lacking_view
 from assent._client.signing.events import ABSENCES, APPROVER_CODES, IN_THE_APP, needs_owner, with_codes
 from cluster.devices.client_views import NodeView
 from cluster.process.clock import system_clock
@@ -77,10 +77,12 @@ def waits_for(
     waits: list[tuple[str, str]] = [(act.kind, sentence(act)) for act in acts]
     if name in still.names("carry"):
         waits.append(("carry", carry_advice(request_id.hex())))
+    if still.acts and still.acts[-1] in acts:  # the reasons follow the last act
+        waits += [(still.acts[-1].kind, budget_text(used)) for used in still.budgets]
     if CATCHING_UP in codes:
         text = f"the delay is over, but {name} must first learn whether anybody has cancelled the payment"
         waits.append(("catch_up", text))
-    if still.delay_ends_ms and delay_end_in(codes):
+    if still.delay_ends_ms and (delay_end_in(codes) or wait_in(codes)):
         waits.append((DELAY, delay_text(still.delay_ends_ms)))
     return waits
 

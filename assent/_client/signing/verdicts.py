@@ -14,6 +14,7 @@ from assent._client.signing.events import (
     ApprovalAwaited,
     ApprovalGiven,
     ApprovalsMissing,
+    BudgetsUsedUp,
     ClockWrong,
     NodeAbsent,
     NodeApproved,
@@ -40,15 +41,13 @@ from cluster.devices.client_views import NodeView, SigningView
 from cluster.process.clock import system_clock
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
-from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
+from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
 from cluster.protocol.requests.older_texts import kind_of_wait
 from cluster.protocol.requests.report_codes import (
     NEEDS_OWNER,
     reason_codes,
     repeat_in,
-    wait_in,
 )
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.votes import Votes
@@ -145,7 +144,8 @@ class Verdicts:
             before.append(RepeatReported(earlier))
         after: list[Event] = [RemedyKnown(remedy) for remedy in self.remedies(is_early=True)]
         # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
-        if ASK_NUMBER in codes or ({ASK, NEEDS_OWNER} & codes and self._owners_needed(self._still)):
+        # Any owner who is asked may approve, also one whom the fewest acts leave out.
+        if {ASK, ASK_NUMBER, NEEDS_OWNER} & codes:
             after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
         is_held = not all(awaits_chain(each) for _, each in self._deciding(_HOLDING))
         if view.open and (is_held or (self._still is not None and self._still.is_blocked)):
@@ -155,6 +155,7 @@ class Verdicts:
             after += [awaited] if awaited.nodes != self._awaited else []
             self._awaited = awaited.nodes
         after += self._round_trip(view, self._still)
+        after += map(BudgetsUsedUp, self._still.budgets if self._still and self.have_answered() else ())
         return [*self._unreported(before), *events, *self._unreported(after)]
 
     def _round_trip(self, view: SigningView, still: StillNeeded | None) -> list[Event]:
@@ -218,18 +219,21 @@ class Verdicts:
 
     def signers_awaited(self) -> SignersAwaited | None:
         """Return the nodes for which a policy still waits, and until when (`quorum.or_after`), or None."""
-        given = {key: node.verdict for key, node in self._nodes.items() if node.verdict is not None}
-        approving = {key: v for key, v in given.items() if v.decision is Decision.APPROVE}
+        given = {self._roster.name_of(key): node.verdict for key, node in self._nodes.items()}
+        stances = {name: Stance.of(verdict) for name, verdict in given.items() if verdict is not None}
+        suspended = uncounted(self._roster, stances)
+        stances = {name: stance for name, stance in stances.items() if name not in suspended}
+        approving = {name: stance for name, stance in stances.items() if stance.decision is Decision.APPROVE}
         ends = [
-            (verdict.expires_at_ms - VERDICT_LIFE_MS + wait.left_ms, verdict.roles)
-            for verdict in (approving or given).values()
-            if (wait := wait_in(verdict.codes)) is not None and wait.left_ms
+            (stance.wait_ends_ms, stance.conditions.roles)
+            for stance in (approving or stances).values()
+            if stance.wait_ends_ms
         ]
         until_ms, roles = max(ends, default=(0, ()))
         named = {node.role: node.name for node in self._roster.nodes}
-        signing = {node.role for node in self._roster.nodes if node.identity in approving}
+        signing = {node.role for node in self._roster.nodes if node.name in approving}
         missing = tuple(named.get(role, role) for role in roles if role not in signing)
-        return SignersAwaited(missing, until_ms) if missing else None
+        return SignersAwaited(missing, until_ms) if missing and suspended.isdisjoint(missing) else None
 
     def approval_advice(self, view: SigningView) -> list[str]:
         """Return instructions that tell the user on which devices `assent approve` must be run for this

@@ -212,7 +212,7 @@ class RestoredFromBackups(Event, frozen=True):
         return (
             "Restored the node's keys and shares. A backup does not contain the following:\n"
             "  - a chain backend of your own that is not listed below: choose it again with `assent chain use`\n"
-            "  - past spending: every budget starts exhausted, and refills as its time window passes\n"
+            "  - past spending: every budget starts exhausted, and its window passes from when you confirm the date\n"
             "  - used addresses: without --next-receive and --next-change, the node recognises the first 1,000; "
             "`assent address --used N` extends that later\n"
             "  - earlier requests, approvals and rejections: you will be asked again\n"

@@ -23,6 +23,6 @@ class PaymentCondition(StrEnum):
 
 def condition_of_waits(kinds: Collection[str]) -> PaymentCondition | None:
     """Return the condition of a request that waits for things of these kinds."""
-    if "reconsider" in kinds or "refused" in kinds:
+    if not {"reconsider", "refused", "suspended"}.isdisjoint(kinds):
         return PaymentCondition.NO_QUORUM
     return PaymentCondition.ONLY_DELAY if set(kinds) == {DELAY} else None

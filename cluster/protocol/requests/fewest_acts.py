@@ -2,13 +2,14 @@
 
 A node that is off is the last resort, then one that has not answered or does not say what it waits for. Among the
 other quorums, the fewest approvals win, then the fewest owners, and then the earliest end of a delay. An air-gapped
-signer comes after a node that is off, unless the request was made for it.
+signer comes after a node that is off, unless the request was made for it. A node neither signs with, nor counts the
+approval of, anybody who is suspended there.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import combinations, islice
 from math import comb
 from typing import Literal
@@ -18,24 +19,28 @@ from msgspec import structs
 from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.messages.tails import AirGap
-from cluster.protocol.requests.approvals import conditions_of
+from cluster.protocol.requests.approvals import VERDICT_LIFE_MS, conditions_of
 from cluster.protocol.requests.report_codes import (
     CATCHING_UP,
     NEEDS_OWNER,
+    codes_once_approved,
     delay_end_in,
     people_in,
+    remaining_in,
+    suspended_in,
     tallies_in,
+    used_up_in,
     wait_in,
 )
-from cluster.protocol.requests.still_needed import Act, StillNeeded, sentence
+from cluster.protocol.requests.still_needed import Act, BudgetsUsed, StillNeeded, sentence
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
 from policy.judging.tags import ASK, ASK_DISTINCT, ASK_NUMBER, ASK_PEOPLE, OWNER_NO, awaits_chain
 from policy.quorum import NO_DEMANDS, Conditions, Seat
-from policy.verdict import Tally
+from policy.verdict import Tally, UsedUp
 
-__all__ = ["Stance", "fewest_acts"]
+__all__ = ["Stance", "fewest_acts", "uncounted"]
 
 _MOST_QUORUMS = 300
 """The most quorums of one size that are compared, the likeliest first. Up to ten nodes, that is all of them."""
@@ -46,17 +51,39 @@ _NODE_ACTS: tuple[_NodeAct, ...] = ("carry", "connect", "answer", "unknown", "ow
 
 @dataclass(frozen=True, slots=True)
 class Stance:
-    """The parts of a node's verdict that say what it waits for, and with whom it would sign."""
+    """The parts of a node's verdict that say what it waits for, and with whom it would sign.
+
+    `at_ms` is the wall time of the verdict.
+    """
 
     decision: Decision
     codes: tuple[str, ...]
     conditions: Conditions
     policy_digest: bytes
+    at_ms: int = 0
 
     @classmethod
     def of(cls, verdict: Verdict) -> Stance:
-        """Return the stance of a verified verdict."""
-        return cls(verdict.decision, verdict.codes, conditions_of(verdict), verdict.policy_digest)
+        """Return the stance of a verified verdict, without the demands that its owner's approval will end."""
+        codes, conditions = verdict.codes, conditions_of(verdict)
+        if (remaining := remaining_in(codes)) is not None:
+            codes = codes_once_approved(codes, remaining)
+            roles = tuple(role for index, role in enumerate(verdict.roles) if index in remaining.roles)
+            conditions = structs.replace(conditions, need_nodes=remaining.need_nodes, roles=roles)
+        at_ms = verdict.expires_at_ms - VERDICT_LIFE_MS
+        return cls(verdict.decision, codes, conditions, verdict.policy_digest, at_ms)
+
+    @property
+    def wait_ends_ms(self) -> int:
+        """The time from which the node signs without the roles that it awaits (`quorum.or_after`), or 0."""
+        wait = wait_in(self.codes)
+        return self.at_ms + wait.left_ms if wait is not None and wait.left_ms else 0
+
+    def suspended(self, roster: Roster) -> frozenset[str]:
+        """Return the names of the nodes and approvers that are suspended at the node."""
+        prefixes = suspended_in(self.codes)
+        parties = (*roster.nodes, *roster.people)
+        return frozenset(party.name for party in parties if party.identity.startswith(prefixes))
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +96,8 @@ class _Node:
     tallies: tuple[Tally, ...] = ()
     people: tuple[str, ...] = ()
     delay_ends_ms: int = 0
+    suspended: frozenset[str] = frozenset()
+    wait_ends_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +115,9 @@ class _Way:
         is_impossible = any(len(act.names) < act.count for act in self.people)
         approvals = owners + sum(act.count for act in self.people)
         trips = 0 if self.prefers_carrying else carried
-        return is_impossible, trips, off, silent + unknown, approvals, owners, carried, self.delay_ends_ms
+        choice = sum(len(act.names) for act in self.people)
+        effort = trips, off, silent + unknown, approvals, owners, carried
+        return is_impossible, *effort, self.delay_ends_ms, -choice
 
 
 def fewest_acts(
@@ -108,6 +139,9 @@ def fewest_acts(
     people = {
         p.name: p.roles for p in roster.people if p != requester and roster.counts_in(p.identity, wallet_id)
     }
+    quorums = _accepted(subject, nodes) or _accepted(subject, _after_waits(nodes))
+    suspended = uncounted(roster, stances)
+    trusted = [quorum for quorum in quorums if suspended.isdisjoint(node.name for node in quorum)]
     ways = [
         _Way(
             {kind: frozenset(node.name for node in quorum if node.act == kind) for kind in _NODE_ACTS},
@@ -115,17 +149,67 @@ def fewest_acts(
             max((node.delay_ends_ms for node in quorum), default=0),
             prefers_carrying,
         )
-        for quorum in _quorums(subject, nodes)
-        if _is_accepted(quorum)
+        for quorum in trusted or quorums
     ]
     if not ways:
-        return _blocked(subject, roster, stances, nodes)
+        return _barred(subject, nodes) or _blocked(subject, roster, stances, nodes)
     best = min(ways, key=lambda way: way.cost)
     equal = [way for way in ways if way.cost == best.cost and way.people == best.people]
     acts = (*best.people, *_node_acts(equal, [node.name for node in nodes]))
     if not all(way.nodes["carry"] for way in ways):
         acts = tuple(structs.replace(act, is_optional=act.kind == "carry") for act in acts)
-    return StillNeeded(acts, best.delay_ends_ms or None, "; ".join(map(sentence, acts)))
+    budgets = _budgets(stances, suspended) if acts else ()
+    return StillNeeded(acts, best.delay_ends_ms or None, "; ".join(map(sentence, acts)), budgets)
+
+
+def uncounted(roster: Roster, stances: Mapping[str, Stance]) -> frozenset[str]:
+    """Return the nodes and approvers that every other node which may sign has suspended."""
+    lists = {name: stance.suspended(roster) for name, stance in stances.items() if _has_judged(stance)}
+    named = frozenset[str]().union(*lists.values())
+    others = [suspended for name, suspended in lists.items() if name not in named]
+    return frozenset.intersection(*others) if others else frozenset()
+
+
+def _has_judged(stance: Stance) -> bool:
+    is_ready = not awaits_chain(stance.codes) and UNPROVEN not in stance.codes
+    return is_ready and stance.decision is not Decision.REFUSE
+
+
+def _budgets(stances: Mapping[str, Stance], suspended: Collection[str]) -> tuple[BudgetsUsed, ...]:
+    names: dict[UsedUp, list[str]] = {}
+    for name, stance in sorted(stances.items()):
+        if name not in suspended and (why := used_up_in(stance.codes)) is not None:
+            names.setdefault(why, []).append(name)
+    return tuple(BudgetsUsed(tuple(nodes), why) for why, nodes in names.items())
+
+
+def _accepted(subject: Subject, nodes: list[_Node]) -> list[tuple[_Node, ...]]:
+    return list(filter(_is_accepted, _quorums(subject, nodes)))
+
+
+def _after_waits(nodes: list[_Node]) -> list[_Node]:
+    """Return the nodes as they are when their waits for a node that is suspended there have ended."""
+
+    def after_wait(node: _Node) -> _Node:
+        barred = {other.seat.role for other in nodes if other.name in node.suspended}
+        if not node.wait_ends_ms or barred.isdisjoint(node.conditions.roles):
+            return node
+        conditions = structs.replace(node.conditions, roles=())
+        return replace(node, conditions=conditions, delay_ends_ms=max(node.delay_ends_ms, node.wait_ends_ms))
+
+    return list(map(after_wait, nodes))
+
+
+def _barred(subject: Subject, nodes: list[_Node]) -> StillNeeded | None:
+    """Return the fewest suspended nodes without which there is no quorum, if only suspensions stop a request."""
+    barred = frozenset[str]().union(*(node.suspended for node in nodes))
+    trusting = [replace(node, suspended=frozenset()) for node in nodes]
+    choices = [barred.intersection(node.name for node in quorum) for quorum in _accepted(subject, trusting)]
+    if not (count := min(map(len, choices), default=0)):
+        return None
+    names = sorted({name for choice in choices if len(choice) == count for name in choice})
+    act = Act("suspended", count, tuple(names))
+    return StillNeeded((act,), None, sentence(act))
 
 
 def _blocked(
@@ -138,7 +222,7 @@ def _blocked(
     # With `quorum.or_after`, the others may yet sign without a role that they demand now.
     if has_ended or _is_accepted(willing) or any(wait_in(stance.codes) for stance in stances.values()):
         return None
-    quorums = filter(_is_accepted, _quorums(subject, [*willing, *refusing]))
+    quorums = _accepted(subject, [*willing, *refusing])
     choices = [{node.name for node in quorum} & refusals.keys() for quorum in quorums]
     if not (count := min(map(len, choices), default=0)):
         return None
@@ -165,18 +249,20 @@ def _willing(
         if stance is not None and stance.decision is Decision.REFUSE:
             continue
         seat = Seat(entry.role, b"" if stance is None else stance.policy_digest)
+        suspended = frozenset[str]() if stance is None else stance.suspended(roster)
         if index in air_gapped:
             yield _Node(entry.name, index, seat, "carry")
         elif entry.name in off:
-            yield _Node(entry.name, index, seat, "connect")
-        elif stance is None or awaits_chain(stance.codes) or UNPROVEN in stance.codes:
+            yield _Node(entry.name, index, seat, "connect", suspended=suspended)
+        elif stance is None or not _has_judged(stance):
             yield _Node(entry.name, index, seat, "answer")
         else:
             codes = stance.codes
             named = tuple(name for name in people_in(codes) if any(p.name == name for p in roster.people))
             needs = tuple(tallies_in(codes)), named, delay_end_in(codes) or 0
+            act = _own_act(stance, *map(bool, needs))
             yield _Node(
-                entry.name, index, seat, _own_act(stance, *map(bool, needs)), stance.conditions, *needs
+                entry.name, index, seat, act, stance.conditions, *needs, suspended, stance.wait_ends_ms
             )
 
 
@@ -205,13 +291,18 @@ def _quorums(subject: Subject, nodes: list[_Node]) -> Iterator[tuple[_Node, ...]
     least = channel_quorum(subject.wallet.charter) if subject.is_channel_payment else route.least
     roles = {role for node in nodes for role in node.conditions.roles}
     ranks = (None, *reversed(_NODE_ACTS))
-    likeliest = sorted(nodes, key=lambda node: (node.seat.role not in roles, ranks.index(node.act)))
+    barred = {name for node in nodes for name in node.suspended}
+    likeliest = sorted(
+        nodes, key=lambda node: (node.name in barred, node.seat.role not in roles, ranks.index(node.act))
+    )
     for size in sorted({least, len(roles), len(roles) + 1, *(node.conditions.need_nodes for node in nodes)}):
         if size >= least:
             yield from islice(combinations(likeliest, size), _MOST_QUORUMS)
 
 
 def _is_accepted(quorum: Sequence[_Node]) -> bool:
+    if any(other.name in node.suspended for node in quorum for other in quorum):
+        return False
     seats = [node.seat for node in quorum]
     # The policy of a node that has not answered is unknown, and may be one that the others accept.
     unjudged = {seat.role for seat in seats if not seat.policy_digest}
@@ -225,7 +316,26 @@ def _is_accepted(quorum: Sequence[_Node]) -> bool:
 def _people_acts(
     quorum: Sequence[_Node], people: Mapping[str, Sequence[str]], approvers: Sequence[str]
 ) -> tuple[Act, ...]:
-    """Return the approvals that a quorum lacks: those of people whom it names, and then each role's."""
+    """Return the approvals that a quorum lacks. Nodes at which different people are suspended count apart."""
+    groups: dict[frozenset[str], list[_Node]] = {}
+    for node in quorum:
+        groups.setdefault(node.suspended.intersection(people), []).append(node)
+    acts: list[Act] = []
+    for suspended, nodes in sorted(groups.items(), key=lambda group: (-len(group[0]), sorted(group[0]))):
+        counted = {name: roles for name, roles in people.items() if name not in suspended}
+        earlier = tuple(acts)
+        for act in _lacking(nodes, counted, approvers):
+            if not any(act.count <= other.count and set(other.names) <= set(act.names) for other in earlier):
+                acts.append(
+                    structs.replace(act, has_suspended=bool(suspended) and len(act.names) < act.count)
+                )
+    return tuple(acts)
+
+
+def _lacking(
+    quorum: Sequence[_Node], people: Mapping[str, Sequence[str]], approvers: Sequence[str]
+) -> tuple[Act, ...]:
+    """Return the approvals that nodes lack: those of people whom they name, and then each role's."""
     named = tuple(dict.fromkeys(name for node in quorum for name in node.people))
     acts = [Act("approve", len(named), named)] if named else []
     tallies = sorted({t for node in quorum for t in node.tallies}, key=lambda t: (t.need - t.have, t.need))

@@ -5,17 +5,21 @@ writes `reported-` for `waited-`. The others are only displayed: `people-1-of-2-
 `people-1-of-3` those of different people, `needs-person-ann` names an approver who must answer, `needs-owner` the
 node's owner, and `delay-until-1767225600` the Unix time at which a delay ends. `repeat-of-5f0c1234` names a signed
 request that paid the same, and `refused-…` has the fields of a `PayeeRefused`. In a refusal, `output-3` names an output
-whose payee the node refuses at any amount.
+whose payee the node refuses at any amount. `suspended-5f0c1234…` has the first four bytes of each suspended node's or
+approver's key, `used-up-…` the fields of a `UsedUp`, and `once-approved-…` those of a `Remaining`.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec import Struct
 
 from cluster.protocol.requests.precedents import PayeeRefused
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 from policy.quorum import RoleWait
-from policy.verdict import Judgement, Outcome, Tally
+from policy.verdict import Judgement, Outcome, Tally, UsedUp
 
 NEEDS_OWNER = "needs-owner"
 
@@ -35,7 +39,15 @@ _DELAY = re.compile(r"delay-until-([0-9]{1,10})")
 _REPEAT = re.compile(r"repeat-of-([0-9a-f]{8})")
 _REFUSED = re.compile(r"refused-([0-9]{1,4})-([0-9]{1,4})-([0-9]{1,10})-([0-9]{1,16})-([0-9a-f]{16})")
 _OUTPUT = re.compile(r"output-([0-9]{1,4})")
+_SUSPENDED = re.compile(r"suspended-((?:[0-9a-f]{8}){1,6})")
+_USED_UP = re.compile(r"used-up-([01])-([0-9]{1,10})-([0-9]{1,10})")
+_REMAINING = re.compile(r"once-approved-([0-9]{1,4})-([0-9a-f]{1,4})-([01])-([01])")
+_KEYS_IN_CODE = 6
+_MAX_SUSPENDED_TOLD = 18
 _REPORTS = (
+    _SUSPENDED,
+    _USED_UP,
+    _REMAINING,
     _REPEAT,
     _REFUSED,
     _OUTPUT,
@@ -45,6 +57,15 @@ _REPORTS = (
     _DELAY,
     re.compile(f"{NEEDS_OWNER}|{CATCHING_UP}|{AS_RESCUE}"),
 )
+
+
+class Remaining(Struct, frozen=True):
+    """Which of a verdict's demands will remain once the owner approves. `roles` has indexes into its roles."""
+
+    need_nodes: int
+    roles: frozenset[int]
+    asks_people: bool
+    has_delay: bool
 
 
 def reason_codes(codes: Iterable[str]) -> tuple[str, ...]:
@@ -130,6 +151,55 @@ def output_code(index: int) -> str:
 def outputs_in(codes: Iterable[str]) -> set[int]:
     """Return the indexes of the outputs whose payees a verdict refuses at any amount."""
     return {int(match[1]) for match in _matches(_OUTPUT, codes)}
+
+
+def suspended_codes(identities: Sequence[bytes]) -> list[str]:
+    """Return the verdict codes that name suspended parties."""
+    prefixes = [identity[:4].hex() for identity in identities[:_MAX_SUSPENDED_TOLD]]
+    starts = range(0, len(prefixes), _KEYS_IN_CODE)
+    return [f"suspended-{''.join(prefixes[start : start + _KEYS_IN_CODE])}" for start in starts]
+
+
+def suspended_in(codes: Iterable[str]) -> tuple[bytes, ...]:
+    """Return the start of the identity key of each party that a verdict reports as suspended."""
+    joined = b"".join(bytes.fromhex(match[1]) for match in _matches(_SUSPENDED, codes))
+    return tuple(joined[start : start + 4] for start in range(0, len(joined), 4))
+
+
+def used_up_code(used_up: UsedUp) -> str:
+    """Return the verdict code that reports a used-up budget. The times are rounded up to a second."""
+    until_s, after_date_s = -(-used_up.until_ms // 1000), -(-used_up.after_date_ms // 1000)
+    return f"used-up-{int(used_up.is_restored)}-{until_s}-{after_date_s}"
+
+
+def used_up_in(codes: Iterable[str]) -> UsedUp | None:
+    """Return the used-up budget that a verdict reports, or None."""
+    match = next(_matches(_USED_UP, codes), None)
+    return None if match is None else UsedUp(match[1] == "1", int(match[2]) * 1000, int(match[3]) * 1000)
+
+
+def remaining_code(remaining: Remaining) -> str:
+    """Return the verdict code that says which demands will remain once the owner approves."""
+    roles = sum(1 << index for index in remaining.roles)
+    flags = f"{int(remaining.asks_people)}-{int(remaining.has_delay)}"
+    return f"once-approved-{remaining.need_nodes}-{roles:x}-{flags}"
+
+
+def remaining_in(codes: Iterable[str]) -> Remaining | None:
+    """Return the demands that a verdict expects to remain once the owner approves, or None if all will."""
+    match = next(_matches(_REMAINING, codes), None)
+    if match is None:
+        return None
+    roles = frozenset(index for index in range(16) if int(match[2], 16) >> index & 1)
+    return Remaining(int(match[1]), roles, match[3] == "1", match[4] == "1")
+
+
+def codes_once_approved(codes: Iterable[str], remaining: Remaining) -> tuple[str, ...]:
+    """Return a verdict's codes without those about demands that will not remain."""
+    ended = [] if remaining.roles else [_AGE]
+    ended += [] if remaining.asks_people else [_TALLY, _PERSON, re.compile(f"{ASK_PEOPLE}|{ASK_DISTINCT}")]
+    ended += [] if remaining.has_delay else [_DELAY]
+    return tuple(code for code in codes if not any(pattern.fullmatch(code) for pattern in ended))
 
 
 def _matches(pattern: re.Pattern[str], codes: Iterable[str]) -> Iterator[re.Match[str]]:

@@ -7,7 +7,14 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-__all__ = ["Act", "StillNeeded", "sentence"]
+from policy.verdict import UsedUp
+
+__all__ = ["Act", "BudgetsUsed", "StillNeeded", "sentence"]
+
+_TOO_FEW = {
+    False: "the requester never counts, so someone else must request it",
+    True: "suspended approvers do not count",
+}
 
 
 class Act(Struct, frozen=True, omit_defaults=True):
@@ -17,15 +24,27 @@ class Act(Struct, frozen=True, omit_defaults=True):
     say what it waits for. With `need`, this is a demand for approvers of `role` (of any if empty), and has `have`.
     To an air-gapped signer, somebody must `carry` the request; that `is_optional` if online nodes could sign instead.
     If every quorum needs a node that has refused, its owner must `reconsider`, or its policy has `refused`.
+    If every quorum needs a node with which the others do not sign, that is `suspended`.
     """
 
-    kind: Literal["approve", "owner", "connect", "carry", "answer", "unknown", "reconsider", "refused"]
+    kind: Literal[
+        "approve", "owner", "connect", "carry", "answer", "unknown", "reconsider", "refused", "suspended"
+    ]
     count: int
     names: tuple[str, ...]
     role: str = ""
     have: int = 0
     need: int = 0
     is_optional: bool = False
+    has_suspended: bool = False
+    """True if too few are left to approve because somebody is suspended."""
+
+
+class BudgetsUsed(Struct, frozen=True):
+    """The nodes that demand more than usual, because a budget is used up there."""
+
+    names: tuple[str, ...]
+    why: UsedUp
 
 
 class StillNeeded(Struct, frozen=True):
@@ -34,6 +53,7 @@ class StillNeeded(Struct, frozen=True):
     acts: tuple[Act, ...]
     delay_ends_ms: int | None
     text: str
+    budgets: tuple[BudgetsUsed, ...] = ()
 
     @property
     def is_blocked(self) -> bool:
@@ -48,7 +68,7 @@ class StillNeeded(Struct, frozen=True):
         """Return what is needed once the nodes have an approval that is on its way to them."""
         counted = (_with_approval(act, person) for act in self.acts)
         acts = tuple(act for act in counted if act.count)
-        return StillNeeded(acts, self.delay_ends_ms, "; ".join(map(sentence, acts)))
+        return replace(self, acts=acts, text="; ".join(map(sentence, acts)))
 
 
 def _with_approval(act: Act, person: str) -> Act:
@@ -66,6 +86,8 @@ def sentence(act: Act) -> str:
         return f"{refused}; they can approve after all, or the requester can withdraw the payment"
     if act.kind == "refused":
         return f"no quorum can sign without {who}, which refused; the requester can withdraw the payment"
+    if act.kind == "suspended":
+        return f"no quorum can sign without {who}, which {'are' if act.count > 1 else 'is'} suspended at another node"
     if act.kind == "owner":
         return f"the owner{'s' * (act.count > 1)} of {who} must approve"
     if act.kind == "unknown":
@@ -80,7 +102,7 @@ def sentence(act: Act) -> str:
     tally = f"{act.have} of {act.need} {_approvers(act.role, act.need)}"
     if len(act.names) < act.count:
         left = f"only {_joined(act.names, 'and')}" if act.names else "nobody else"
-        return f"{tally}; {left} can approve, as the requester never counts, so someone else must request it"
+        return f"{tally}; {left} can approve, as {_TOO_FEW[act.has_suspended]}"
     return f"{tally}; {who} must approve"
 
 

@@ -8,6 +8,7 @@ bookings are read from the record log once.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from copy import copy
 from dataclasses import dataclass, replace
 from functools import reduce
 
@@ -80,6 +81,18 @@ class Books:
         for wallet_id, since_ms in self._since_ms.items():
             if moved.by_ms and moved.since_ms <= since_ms <= moved.until_ms:
                 self._since_ms[wallet_id] = since_ms + moved.by_ms
+
+    def after(self, moved: SpendsMoved) -> Books:
+        """Return a copy to which `move` was applied."""
+        books = copy(self)
+        books._bookings = {key: dict(spends) for key, spends in self._bookings.items()}
+        books._unrequested = {key: dict(spends) for key, spends in self._unrequested.items()}
+        books._last_before = {key: dict(spends) for key, spends in self._last_before.items()}
+        books._since_ms = dict(self._since_ms)
+        books._moves = list(self._moves)
+        books._cached = {}
+        books.move(moved)
+        return books
 
     def note_resharing(self, wallet_id: bytes, link: bytes) -> None:
         """Remember a wallet's newest spend when the encoded share link `link` is first stored."""

@@ -33,7 +33,7 @@ from policy.judging.facts import ChainFacts, ChainUnknown, Facts, WalletFacts
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait, Seat
-from policy.verdict import Reason
+from policy.verdict import Reason, UsedUp
 
 if TYPE_CHECKING:
     from cluster.signer.judge.paid import PaidByChannel
@@ -61,6 +61,7 @@ class Judgement(Struct, frozen=True):
         chain: the blockchain facts that were used, if the node has a chain backend.
         role_wait: the wait after which fewer roles must sign (`quorum.or_after`), if the policy has one.
         reports: further codes of the verdict, which only screens read (`report_codes`).
+        used_up: the budget because of which the policy demands more than it otherwise would.
     """
 
     decision: Decision
@@ -83,6 +84,7 @@ class Judgement(Struct, frozen=True):
     role_wait: RoleWait | None = None
     asked: bool = False
     reports: tuple[str, ...] = ()
+    used_up: UsedUp | None = None
 
     @classmethod
     def nothing_yet(cls) -> Judgement:
@@ -286,6 +288,10 @@ class Judge(Protocol):
         """True if the system time is untrusted: nobody has confirmed it since a jump or a restart."""
 
     @property
+    def is_undated(self) -> bool:
+        """True if the node is new or was restored, and its budgets' windows wait for a confirmed date."""
+
+    @property
     def clock_vouched(self) -> bool:
         """True if peers have confirmed the wall clock, and it has not jumped since."""
 
@@ -320,6 +326,9 @@ class Judge(Protocol):
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
         """Return a record that dates this node's restore, once its clock is trusted. Budgets refill from then."""
+
+    def once_dated(self, now: Now) -> Judge:
+        """Return a copy that judges as this one will once the owner has confirmed the date. Only read from it."""
 
     def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:
         """Trust the current system time. `by_peers` is True if other nodes confirmed it, False if the owner did."""

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from copy import copy
+from typing import TYPE_CHECKING, Self
 
 from msgspec.structs import replace
 
@@ -53,6 +54,7 @@ from cluster.signer.judge.swaps import NodeSwaps
 from cluster.signer.judge.timekeeper import Timekeeper
 from policy.budget.book import Book
 from policy.budget.clock import ClockReading
+from policy.budget.elapsed import Correction, Corrections
 from policy.judging import tags
 from policy.judging.facts import (
     AgeFacts,
@@ -144,6 +146,19 @@ class PolicyJudge(Timekeeper):
                 self._books.put_away(entry.booked)
             case _:
                 pass
+
+    def once_dated(self, now: Now) -> Self:
+        """Return a copy that judges as this one will once the owner has confirmed the date. Only read from it."""
+        before_ms = self.budget_time(now)
+        dated = copy(self)
+        dated.confirm_clock(now)
+        dated.corrections = Corrections()
+        dated.corrections.all = [*self.corrections.all, Correction(before_ms, dated.budget_time(now), False)]
+        if dated._pending_move is not None:
+            dated._books = self._books.after(dated._pending_move)
+        if (recovered := dated.recovery_entry(now)) is not None:
+            dated._apply_to_clock(recovered)
+        return dated
 
     # Delays.
 

@@ -18,6 +18,7 @@ from policy.judging.facts import (
 from policy.judging.passed_over import passed_over
 from policy.judging.rescuing import is_rescue
 from policy.judging.tags import awaits_chain
+from policy.judging.used_up import used_up
 from policy.profile.profile import Profile
 from policy.verdict import Judgement as PolicyJudgement
 from policy.verdict import Outcome, Reason
@@ -56,6 +57,13 @@ def judgement_of(
         chain=facts.chain,
         role_wait=result.role_wait,
         reports=(*rescue, *_needs(result, lag_ms), *_forbidden(profile, facts, result)),
+        used_up=used_up(profile, facts) if _demands_more(result) else None,
+    )
+
+
+def _demands_more(result: PolicyJudgement) -> bool:
+    return result.outcome is not Outcome.REFUSE and (
+        result.outcome is not Outcome.APPROVE or bool(result.conditions.roles)
     )
 
 

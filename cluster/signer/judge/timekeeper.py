@@ -125,6 +125,11 @@ class Timekeeper:
         return self._clock is None or self._clock.in_doubt
 
     @property
+    def is_undated(self) -> bool:
+        """True if the node is new or was restored, and its budgets' windows wait for a confirmed date."""
+        return self._recovery_open
+
+    @property
     def clock_vouched(self) -> bool:
         """True if peers have confirmed the wall clock, and it has not jumped since."""
         return self._clock is not None and self._clock.vouched and not self._clock.in_doubt

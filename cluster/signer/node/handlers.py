@@ -142,6 +142,7 @@ class Handlers:
         self._swaps = SwapHandler(roster, judge, self.signing.tickets)
         self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
         self.clocks = ClockHandler(roster, self.me, boot_id, judge, self.keygen.wallets)
+        self.signing.verdicts.expects_date = self.clocks.expects_date
         self.policies = PolicyHandler(roster, self.me, judge, wallets, self.clocks.ages, self.catch_up)
         self.freezes = FreezeHandler(roster, self.me, judge, self.keygen.wallets)
         self._passer = FreezePasser(roster, self.freezes)

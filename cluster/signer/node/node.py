@@ -310,6 +310,7 @@ class Node(Handlers):
             gained_ms = self.clocks.confirm(turn, by_peers=True)
             self.freezes.clock_vouched(gained_ms, turn)
             self.signing.verdicts.judge_all(turn)
+        self.signing.verdicts.follow_clock(turn)
         self._drop_suspended_routers()
         if self.catch_up.tick(turn):
             self.signing.verdicts.judge_delayed(turn)

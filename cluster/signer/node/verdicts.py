@@ -6,9 +6,9 @@ for as long as the policy still approves.
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Callable, Container
 
-from cluster.protocol.machine.step import ApprovalPrompt, Notice
+from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import (
@@ -32,6 +32,14 @@ from cluster.protocol.requests.approvals import NONCE_LIFE_MS
 from cluster.protocol.requests.offers import NONCES_USED
 from cluster.protocol.requests.older_texts import FROZEN_BY_RULE
 from cluster.protocol.requests.precedents import Precedent
+from cluster.protocol.requests.report_codes import (
+    Remaining,
+    people_in,
+    remaining_code,
+    suspended_codes,
+    tallies_in,
+    used_up_code,
+)
 from cluster.protocol.requests.subject import Subject, request_number
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge, Judgement
@@ -58,6 +66,16 @@ def refuse_payment(subject: Subject) -> None:
         raise BadMessage("payment-order", "a payment through channels has no transaction to sign")
 
 
+def _remaining(judgement: Judgement, later: Judgement) -> Remaining:
+    roles = judgement.conditions.roles
+    return Remaining(
+        later.conditions.need_nodes,
+        frozenset(index for index, role in enumerate(roles) if role in later.conditions.roles),
+        asks_people=bool(tallies_in(later.reports) or people_in(later.reports)),
+        has_delay=later.decision is Decision.WAIT,
+    )
+
+
 class Verdicts:
     """Judges requests and sends the verdicts."""
 
@@ -72,6 +90,8 @@ class Verdicts:
         self._heads = heads
         self._queue = VerdictQueue()
         self._unchecked_period = range(0)
+        self.expects_date: Callable[[Now], bool] = lambda now: False
+        self._expected_date = False
         self.counts = {decision.name.lower(): 0 for decision in Decision}
 
     def speak(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
@@ -139,7 +159,44 @@ class Verdicts:
         judgement = ticket.judgement
         if not ticket.live or judgement.decision is Decision.REFUSE or awaits_chain(judgement.codes):
             return ticket.verdict(turn)
-        return ticket.verdict(turn, self._tickets.precedents.codes(ticket.subject, turn.now.wall_ms))
+        codes = [*self._tickets.precedents.codes(ticket.subject, turn.now.wall_ms), *self.suspended_codes()]
+        is_dated = self.expects_date(turn.now)
+        used_up = judgement.used_up
+        if (is_dated or used_up) and (later := self.foreseen(ticket, turn.now, is_dated=is_dated)):
+            if (remaining := _remaining(judgement, later)) != _remaining(judgement, judgement):
+                codes.append(remaining_code(remaining))
+            # Until the date is confirmed, a restored node's period has no end.
+            used_up = used_up if used_up and used_up.after_date_ms else later.used_up
+        if used_up is not None:
+            codes.append(used_up_code(used_up))
+        return ticket.verdict(turn, tuple(codes))
+
+    def suspended_codes(self) -> list[str]:
+        """Return the verdict codes that name the nodes and approvers who are suspended here."""
+        keys, roster = self._judge.suspensions.keys, self._roster
+        return suspended_codes(sorted(key for key in keys if roster.node(key) or roster.person(key)))
+
+    def foreseen(self, ticket: Ticket, now: Now, *, is_dated: bool) -> Judgement | None:
+        """Return the judgement that the owner's approval would meet now, or None if none is asked for or it refuses.
+
+        Budgets have changed since the request was judged. With `is_dated`, the approval also confirms the date.
+        """
+        if ticket.state is not State.OPEN or not ticket.judgement.asks_owner:
+            return None
+        judge = self._judge.once_dated(now) if is_dated else self._judge
+        judgement = judge.judge(ticket.subject, self._tickets.words(ticket, now.wall_ms), now)
+        return None if judgement.decision is Decision.REFUSE else judgement
+
+    def follow_clock(self, turn: Turn) -> None:
+        """Send the verdicts that ask the owner again, if `expects_date` has changed."""
+        expects_date = self.expects_date(turn.now)
+        if expects_date == self._expected_date:
+            return
+        self._expected_date = expects_date
+        for ticket in self._tickets.live():
+            if ticket.judgement.asks_owner and ticket.verdict_until_ms:
+                self._queue.add(ticket)
+        self._send_queued(turn)
 
     def send_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         """Send the current verdict and, if it is an approval, the nonces."""
@@ -287,6 +344,11 @@ class Verdicts:
         due = [] if until_ms is None else [now_ms + max(1, until_ms - self._judge.budget_time(turn.now))]
         if ticket.judgement.approves:
             due.append(max(now_ms + 1000, ticket.verdict_until_ms - RENEW_BEFORE_MS))
+        elif ticket.judgement.used_up and ticket.judgement.conditions.roles and ticket.verdict_until_ms:
+            # The budget may be free again, and then the other devices must stop naming those signers.
+            if ticket.verdict_until_ms < now_ms:
+                self._queue.add(ticket)
+            due.append(max(now_ms + 1000, ticket.verdict_until_ms + 1))
         return due
 
     def again(

@@ -38,6 +38,9 @@ ANSWER_EVERY_MS = 5_000
 FRESH_MS = 60_000
 """How long a peer's reported time counts towards confirming the local clock."""
 
+_FIRST_QUERIES = 2
+"""For so many queries, a node that has had no reply assumes that its peers will agree. Only screens rely on it."""
+
 _RELAYED_KINDS = frozenset({Kind.CLOCK_ASK, Kind.CLOCK_SAID})
 
 
@@ -72,6 +75,7 @@ class ClockHandler:
         self._answering = ReplyLimiter(ANSWER_EVERY_MS)
         self._asked_ms: int | None = None
         self._attempts = 0
+        self._queries = 0
         self._repeat_at_ms: int | None = None
         self.ages = AgeHandler(me, boot_id, wallets)
 
@@ -121,6 +125,7 @@ class ClockHandler:
                 # Close the query, so that a reply delayed for days matches nothing.
                 self._attempts += 1
             self._reports.clear()
+            self._queries = 0
             self._asked_ms = self._repeat_at_ms = None
             return False
         if self._agreed(turn):
@@ -129,6 +134,7 @@ class ClockHandler:
         if due and self._groups():
             self._asked_ms = turn.now.monotonic_ms
             self._attempts += 1
+            self._queries += 1
             self._ask(turn)
         elif self._repeat_at_ms is not None and self._repeat_at_ms <= turn.now.monotonic_ms:
             self._ask(turn)
@@ -165,6 +171,12 @@ class ClockHandler:
             len(agreeing.intersection(group.members)) >= max(1, min(group.t, len(group.members) - 1) - 1)
             for group in groups
         )
+
+    def expects_date(self, now: Now) -> bool:
+        """Return True if the owner's next approval will confirm the date, or the peers' first replies are due."""
+        if not self._judge.clock_in_doubt:
+            return False
+        return self.lacks_one_voucher(now) or (self._queries <= _FIRST_QUERIES and not self._reports)
 
     def keep(self, turn: Turn) -> None:
         """Write the budget clock's state to the log when due, so that the clock survives a restart."""

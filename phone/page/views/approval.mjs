@@ -8,10 +8,10 @@ import { fundingNote } from "./channels.mjs";
 import { grantNote } from "./grants.mjs";
 import { lockNote, withReportedHeight } from "./lock-time.mjs";
 import { remember } from "./payment-facts.mjs";
-import { awaitedRoles, whyAsked } from "./reasons.mjs";
+import { askedLead, awaitedRoles, whyAsked } from "./reasons.mjs";
 import { cancelRefused, isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, requestProof, totalRow, warnings } from "./spend.mjs";
-import { needsDevices, stillLines, tripLines } from "./still.mjs";
+import { budgetLines, needsDevices, stillLines, tripLines } from "./still.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
 import { pendingWith } from "./waiting.mjs";
 
@@ -56,6 +56,12 @@ function progress(answers) {
   return still ? [...still, ...answerLines(answers, undefined, false)] : [t("approval.needed", { count: answers.nodes_needed }), ...answerLines(answers)];
 }
 
+// Who else must sign, and why, unless the lead has said why.
+function demands(app, one, answers) {
+  const signers = one.awaited_roles ? [awaitedRoles(one)] : tripLines(answers);
+  return [...signers, ...budgetLines(answers, app.state.name)];
+}
+
 function more(app, one, answers) {
   const says = one.requester_says ?? {};
   return details(
@@ -91,13 +97,13 @@ export async function approval(app, { id }, isOld) {
   };
   return {
     title: t(one.is_own ? "approval.title.own" : "approval.title", { name: asker(one.client) }),
-    lead: whyAsked(one)[0],
+    lead: askedLead(one),
     back: app.home,
     small: true,
     body: [
       warnings(one),
       await fundingNote(app, one),
-      (one.awaited_roles ? [awaitedRoles(one)] : tripLines(answers)).map((line) => el("small", {}, line)),
+      demands(app, one, answers).map((line) => el("small", {}, line)),
       await grantNote(app, one),
       card(payees(one, requesterSays(one)), requestProof(one), facts(feeRows(one)), lockNote(one),
         el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),

@@ -10,6 +10,9 @@ export async function clock(app, why, then = app.again) {
     notice("wait", el("p", {}, why, " ", t("clock.says", { time: moment(Date.now()) })), button(t("clock.confirm"), confirm, "no key"));
 }
 
+// A new or restored device's limits count as used up for a period, which begins with this confirmation.
+export const datingBudgets = (app, status) => status.budgets_await_date && clock(app, t("clock.budgets"));
+
 // If just one device's confirmation is missing, show the date that the next approval confirms.
 // The node ignores a date that is two minutes old.
 export async function dateToConfirm(app) {

@@ -9,6 +9,7 @@ import { sheetBanner } from "./backup.mjs";
 import { balance, holdings, isKnown, leafWarnings } from "./balance.mjs";
 import { tripRows } from "./carry.mjs";
 import { channelBanners, channelsCard, channelWallets } from "./channels.mjs";
+import { datingBudgets } from "./clock.mjs";
 import { deviceTroubles } from "./devices.mjs";
 import { activity, activityList, unasked, undescribed } from "./history.mjs";
 import { memberNews } from "./members.mjs";
@@ -111,6 +112,7 @@ export async function home(app) {
         [...pending, ...changes].map((one) => waitingBanner(app, one)),
         moreButton(app, leftOut.length),
         memberNews(app, members),
+        await datingBudgets(app, status),
         status.wallets.map((one) => frozenBanner(app, status, one)),
         offlineBanner(app, held),
         leafWarnings(held),

@@ -90,7 +90,7 @@ export async function limits(app, { wallet }) {
     lead: t(found.receive_only ? "limits.receive-only" : app.state.desk ? "limits.lead" : "limits.lead.phone", { wallet }),
     back: app.back,
     body: [
-      await clock(app, t("limits.clock")),
+      await clock(app, t(status.budgets_await_date ? "clock.budgets" : "limits.clock")),
       waitingChanges(app, status.policy_changes, wallet),
       upgrades.length > 0 && upgrade(app, wallet, upgrades),
       !found.receive_only && all.some((limit) => limit.field) && button(t("limits.edit"), () => app.go("edit-limits", { wallet }), "no"),

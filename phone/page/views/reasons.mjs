@@ -10,8 +10,14 @@ export function whyAsked({ asked_because: reasons = [] }) {
     return has(key) && (why !== "amount" || limit !== undefined) ? t(key, { limit: money(limit ?? 0), length: length(window ?? 0) }) : t("asked.other");
   });
   const soon = reasons.find(({ more_ms: more }) => more > 0);
-  if (soon) lines.push(t("asked.more", { length: length(soon.more_ms) }));
+  if (soon) lines.push(t(soon.why === "restored" ? "asked.restored.more" : "asked.more", { length: length(soon.more_ms) }));
   return lines.length ? [...new Set(lines)] : [t("asked.other")];
+}
+
+// The first reason. If that is a used-up limit, also when it is free again.
+export function askedLead(request) {
+  const [{ why, more_ms: more } = {}] = request.asked_because ?? [];
+  return [whyAsked(request)[0], more > 0 && t(why === "restored" ? "asked.restored.more" : "asked.more", { length: length(more) })].filter(Boolean).join(" ");
 }
 
 export const awaitedRoles = (request) =>

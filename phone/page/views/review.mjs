@@ -4,6 +4,7 @@ import { button, card, details, el, facts, notice, radios } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
 import { firstDevice, length, moment, names, oneOf, quoted, withoutCommands } from "../words.mjs";
 import { clock } from "./clock.mjs";
+import { tierTitle } from "./limit-words.mjs";
 import { checkRateIsUsed, ownRate } from "./own-rate.mjs";
 import { forgetPayment } from "./payment-facts.mjs";
 import { lacksIntent, whyRefused } from "./reasons.mjs";
@@ -11,6 +12,7 @@ import { isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
 import { stageOfPayment } from "./stages.mjs";
 import { awaitsChain } from "./stages.mjs";
+import { budgetLine } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
 
 const SPEEDS = [2, 6, 144];
@@ -46,14 +48,21 @@ export function whoApproves({ needs }) {
   if (!needs) return false;
   if (needs.own === "refuse") return notice("bad", t("review.rules-refuse"), " ", whyRefused(needs.own_codes));
   const count = needs.nodes - 1, others = (count === 1 ? oneOf : names)(needs.others.map(quoted));
-  const required = needs.required ?? [], isChoice = required.length === 0 || required.length < count;
+  const { required = [], suspended = [], people_named: named = [], used_up: usedUp, or_after_ms: wait } = needs;
+  const isChoice = required.length === 0 || required.length < count, line = (key, values) => el("p", {}, t(key, values));
+  const people = needs.people.length < needs.people_needed ? "review.people.too-few" : usedUp ? "review.people.own" : "review.people";
   return notice("info",
-    isChoice && el("p", {}, count > 0 ? t("review.others", { count, names: others }) : t("review.alone")),
-    required.length > 0 && el("p", {}, t("review.required", { names: names(required.map(quoted)) })),
-    required.length > 0 && needs.or_after_ms && el("p", {}, t("review.or-after", { names: oneOf(required.map(quoted)), length: length(needs.or_after_ms) })),
-    needs.beyond_budget && el("p", {}, t("review.beyond-budget", { names: names(needs.beyond_budget.map(quoted)) })),
-    needs.people_needed > 0 && el("p", {}, t("review.people", { count: needs.people_needed, names: names(needs.people) })),
-    needs.own === "wait" && el("p", {}, t(awaitsChain(needs.own_codes) ? "review.chain" : "review.delay")));
+    needs.tier && el("p", {}, rich("review.tier", { tier: el("b", {}, tierTitle(needs.tier)) })),
+    usedUp && el("p", {}, budgetLine({ names: [], why: usedUp })),
+    isChoice && (count > 0 ? line("review.others", { count, names: others }) : line("review.alone")),
+    required.length > 0 && line("review.required", { names: names(required.map(quoted)) }),
+    required.length > 0 && wait && line("review.or-after", { names: oneOf(required.map(quoted)), length: length(wait) }),
+    suspended.length > 0 && line(wait ? "review.suspended.wait" : "review.suspended", { names: names(suspended.map(quoted)), length: length(wait ?? 0) }),
+    needs.beyond_budget && line("review.beyond-budget", { names: names(needs.beyond_budget.map(quoted)) }),
+    needs.people_needed > 0 && line(people, { count: needs.people_needed, names: names(needs.people) }),
+    named.length > 0 && line("review.people.named", { names: names(named) }),
+    needs.people_beyond_budget && line("review.people.beyond-budget"),
+    needs.own === "wait" && line(awaitsChain(needs.own_codes) ? "review.chain" : "review.delay"));
 }
 
 // The view and the acts of an order. Only the dashboard's batches have a file.

@@ -1,8 +1,8 @@
 // Who must still act on a request. The device has worked that out (`Approvals.still`), and this only words it.
 import { t } from "../text.mjs";
-import { moment, names, oneOf, quoted, visible, withoutCommands } from "../words.mjs";
+import { length, moment, names, oneOf, quoted, visible, withoutCommands } from "../words.mjs";
 
-const KINDS = ["approve", "owner", "connect", "carry", "answer"];
+const KINDS = ["approve", "owner", "connect", "carry", "answer", "suspended"];
 
 // Return `still`, unless it is absent or a device does not say what it waits for.
 export const stillOf = (answers) => (answers?.still?.acts.every((act) => KINDS.includes(act.kind)) ? answers.still : undefined);
@@ -18,15 +18,24 @@ function choice(count, all) {
   return count === 1 ? oneOf(all) : t("still.some", { count, names: names(all) });
 }
 
-function ofPeople({ count, names: all, role = "", have = 0, need = 0 }) {
+function ofPeople({ count, names: all, role = "", have = 0, need = 0, has_suspended: hasSuspended }) {
   const who = choice(count, all.map(visible));
   if (!need) return t("still.approve", { who });
   const tally = t(`still.tally.${role === "treasurer" ? role : role ? "role" : "any"}`, { have, count: need, role: visible(role) });
-  return t(all.length < count ? "still.too-few" : "still.people", { tally, who });
+  return t(all.length < count ? `still.too-few${hasSuspended ? ".suspended" : ""}` : "still.people", { tally, who });
 }
 
 const ofDevices = ({ kind, count, names: all, is_optional: isOptional }) =>
   t(isOptional ? "still.carry.optional" : `still.${kind}`, { count, who: choice(count, all.map(quoted)) });
+
+// Why devices ask for more than usual, and until when.
+export function budgetLine({ names: all, why: { is_restored: isRestored, until_ms: until, after_date_ms: afterDate } }) {
+  const who = all.length ? names(all.map(quoted)) : t("still.this-device"), end = afterDate ? "undated" : until > Date.now() && "until";
+  return [t(isRestored ? "still.restored" : "still.used-up", { who }), end && t(`still.restored.${end}`, { length: length(afterDate ?? 0), time: moment(until ?? 0) })].filter(Boolean).join(" ");
+}
+
+// Leave out what concerns only the device `except`.
+export const budgetLines = (answers, except) => (stillOf(answers)?.budgets ?? []).filter((used) => used.names.some((name) => name !== except)).map(budgetLine);
 
 export const peopleLines = (still) => peopleActs(still).map(ofPeople);
 
@@ -44,7 +53,7 @@ export function stillLines(answers) {
   if (isBlocked(answers)) return [withoutCommands(answers.still.text)];
   const still = stillOf(answers);
   if (!still) return answers?.told ? [answers.told] : undefined;
-  const lines = [...peopleLines(still), ...deviceLines(still)];
+  const lines = [...peopleLines(still), ...deviceLines(still), ...budgetLines(answers)];
   return lines.length ? lines : [t("still.nobody")];
 }
 

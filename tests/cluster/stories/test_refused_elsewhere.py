@@ -1,27 +1,36 @@
 """A refusal on one of an owner's three devices reaches the other two, under the ready tiers."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from worlds.air_gapped import DAY_MS, SafeWorld, forged, needing
 from worlds.couples import HOUR_MS, CoupleWorld
+from worlds.spends import STRANGER
 from worlds.started import RESCUE
 
 from assent._client.airgap.bundles import import_answer
 from assent._client.airgap.relay import Relay
+from assent._client.payments.events import ApproversExpected
+from assent._client.payments.needs import PayeeRefusedBefore, report_needs
+from assent._client.signing.verdicts import Verdicts
+from cluster.admin.answered import Answered
+from cluster.admin.draft_verbs import answer_request
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.precedent_lines import refusals_of_draft
 from cluster.admin.request_shown import request_shown
 from cluster.coordinator.refusals import MAX_STORED
-from cluster.errors import Refused
+from cluster.errors import Refused, StateError
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.protocol.bundles import read_bundle
 from cluster.features.airgap.protocol.refusals import others_can_sign, refusal_warnings
 from cluster.features.pairing.protocol.set_ups import with_rescue
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.requests.precedents import LABELS
-from cluster.signer.node.owner_commands import Suspend
+from cluster.protocol.requests.still_needed import Act
+from cluster.signer.node.owner_commands import ClockConfirmed, Suspend
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 LARGER, LARGEST = 5_000_000, 3_000_000_000
@@ -133,6 +142,52 @@ def test_a_new_draft_shows_the_refusal_once_on_a_signer_that_never_saw_the_reque
     for name in ("home", "safe"):
         [line] = world.refusals(again, name)
         assert "5_000_000sat to this payee on phone" in line
+
+
+def drafted_at_home(world, sats, is_running=True):
+    """Return the events with which `assent pay` on home shows a draft before it asks for the passphrase."""
+    home, events = world.node("home"), []
+
+    def call(request):
+        if not is_running:
+            raise StateError("the node is not running", code="not-running")
+        return answer_request(home, home.judge.inner, request.to_json(), world.now, lambda: Answered(home.me))
+
+    coins = [Coin(OutPoint(b"d" * 32, 0), sats + 500, WalletPath(0, 0))]
+    psbt = build_psbt(world.wallet.public, coins=coins, payments=[Payment(STRANGER, sats)], fee_sats=500)
+    draft = read_draft(world.wallet, psbt, world.key("client"))
+    report_needs(events.append, SimpleNamespace(_call=call), world.roster, draft, psbt)
+    return events
+
+
+def test_the_terminals_draft_has_the_tier_the_signer_and_its_earlier_refusal(world):
+    world.signer_says(world.approved_at_home(LARGEST), yes=False)
+    refusal, judged = drafted_at_home(world, LARGEST + 1)
+    assert isinstance(refusal, PayeeRefusedBefore) and "on safe" in refusal.describe()
+    assert (judged.needs.tier, judged.needs.required) == ("largest", ["safe"])
+    assert drafted_at_home(world, LARGEST, is_running=False) == [
+        ApproversExpected(("home", "phone", "safe"), 2)
+    ]
+
+
+def test_no_screen_sends_the_owner_to_the_signer_if_the_tap_confirms_the_date_and_pays(world):
+    for coin in (1, 2):
+        world.approve(view := world.pays(9_000_000, coin=coin), "home", "phone")
+        assert world.is_paid(view)
+    world.switch_off("phone")
+    world.later(DAY_MS + HOUR_MS)
+    world.restart("phone")
+    world.run(ms=7_000)
+    view = world.pays(9_000_000, coin=3)
+    world.approve(view, "home")
+    assert world.judgement(view, "phone").conditions.roles == ("role2",)
+    stills = {world.shown(view, name).approvals.still for name in ("home", "phone")}
+    assert {still.acts for still in (*stills, Verdicts(world.roster).still_needed(view))} == {
+        (Act("owner", 1, ("phone",)),)
+    }
+    world.answer("phone", ClockConfirmed())
+    world.approve(view, "phone")
+    assert world.is_paid(view)
 
 
 @pytest.mark.parametrize("phone_saw_it", [False, True])

@@ -53,4 +53,4 @@ def others_can_sign(subject: Subject, votes: Votes, roster: Roster, me: bytes) -
     stances = {name: Stance.of(verdict) for name, verdict in votes.verdicts(0).items()}
     stances[roster.name_of(me)] = Stance(Decision.REFUSE, (), NO_DEMANDS, NO_ID)
     still = fewest_acts(subject, roster, stances, ())
-    return still is not None and not still.is_blocked
+    return still is not None and not still.is_blocked and not still.names("suspended")

@@ -8,7 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from cluster.admin.draft_facts import known_payees, needs_of
-from cluster.admin.draft_verbs import DraftWeighed
+from cluster.admin.draft_needs import DraftWeighed
 from cluster.admin.facts import called
 from cluster.admin.precedent_lines import refusals_of_draft
 from cluster.errors import ClusterError
@@ -99,11 +99,8 @@ class Drafting(Drafts):
             earlier = self._signed_spend(subject, bumps)
             check_bump(spend, earlier, everything=shown.is_sweep)
             earlier_fee_sats = earlier.fee_sats
-        confirms_date = node.node.clocks.lacks_one_voucher(now)
         return DraftWeighed(
-            needs_of(
-                node.judge, subject, node.roster, node.identity.public, now, confirms_date=confirms_date
-            ),
+            needs_of(node.node, node.judge, subject, now),
             [output.payee.hex() for output in spend.outputs if self._has_paid(wallet, output.payee)],
             "policy-frozen" in node.judge.judge(subject, NO_REPLIES, now).codes,
             0

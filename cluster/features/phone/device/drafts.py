@@ -9,8 +9,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from msgspec import to_builtins
+
 from cluster.admin.draft_facts import spend_facts
-from cluster.admin.draft_verbs import DraftWeighed
+from cluster.admin.draft_needs import DraftWeighed
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError, UsageError
 from cluster.features.phone.device import wallet_acts
 from cluster.features.phone.device.first_device import Facts, payment_facts
@@ -231,7 +233,7 @@ class Drafts(ABC):
             known = [] if weighed is None else weighed.paid_before
             facts |= spend_facts(shown.subject.spend, paid, lambda payee: payee.hex() in known, refusals)
         if weighed is not None:
-            facts["needs"] = weighed.needs
+            facts["needs"] = to_builtins(weighed.needs)
         return {**facts, "spend": self._offer(replace(shown, refusals=refusals))}
 
 

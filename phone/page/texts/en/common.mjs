@@ -45,6 +45,7 @@ export default {
   "time.ago": "{length} ago",
 
   "clock.says": "Its clock says {time}.",
+  "clock.budgets": "This device is new or restored, so its limits count as used up. They start to refill when you confirm the time.",
   "clock.confirm": "That is the right time",
   "clock.also": "You also confirm that it is {time}.",
 

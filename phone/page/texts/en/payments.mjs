@@ -224,6 +224,8 @@ export default {
   "asked.budget": "You are asked: a limit is used up.",
   "asked.budget-window": "You are asked: the limit for {length} is used up.",
   "asked.more": "Some of that limit is free again in {length}.",
+  "asked.restored": "This device is new or restored, so its limits count as used up.",
+  "asked.restored.more": "That ends in {length}.",
   "asked.fee": "You are asked: the fee is high.",
   "asked.balance": "You are asked: it is a large part of the balance.",
   "asked.chain": "You are asked: this device has no current word from its oracles, so it cannot check the balance or the coins. Check them yourself, or wait.",

@@ -169,6 +169,7 @@ export default {
   "proposal.wallet.command": "On the other devices, `assent pending` shows it.",
   "proposal.own.lead": "Until they take effect, the old rules apply.",
   "proposal.own.wait": "Still to wait",
+  "proposal.own.suspended": "Suspended, so not counted",
   "proposal.own.needs": "Needs the approval of",
   "proposal.own.approved": "Approved by",
   "proposal.own.due": "The wait is over, according to {names}. Approve only if you requested this at least {length} ago.",

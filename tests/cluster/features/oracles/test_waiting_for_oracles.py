@@ -66,8 +66,8 @@ def test_the_owner_can_approve_while_the_oracles_are_away():
 def test_a_draft_is_judged_as_if_the_oracles_were_away(policy, own, codes):
     world = OracleWorld(policy)
     subject, node = world.request(world.wallet, world.pay()).subject, world.node(world.asker)
-    needs = needs_of(node.signing._judge, subject, world.roster, node.me, world.clock(world.asker))
-    assert (needs["own"], needs["own_codes"]) == (own, codes)
+    needs = needs_of(node, node.judge, subject, world.clock(world.asker))
+    assert (needs.own, needs.own_codes) == (own, codes)
 
 
 def test_history_has_the_verdict_that_followed_the_wait():

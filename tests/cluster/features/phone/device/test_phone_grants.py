@@ -100,7 +100,7 @@ def test_after_an_unlock_the_grant_is_named_and_counts_once_the_date_is_confirme
     owner.grants_at_home()
     owner.grants()
     owner.open()
-    assert owner.requests(300_000)["why"] == "grant-clock"
+    assert owner.requests(300_000)["why"] == "grant"  # the approval confirms the date
     owner.asks("confirm-date", shown_ms=owner.asks("status")["date_to_confirm_ms"], proven=True)
     assert owner.approves()
     assert owner.asks("grants")["grants"][0]["here"]["left_sats"] == 300_000
