@@ -24,13 +24,15 @@ __all__ = ["Seen", "change_end", "is_enough", "is_needed"]
 class Seen:
     """What a device knows beside its board: the time, a running node's `own` countdown, and nodes that are `off`.
 
-    `air_gapped` has the nodes that are known to be air-gapped signers.
+    `air_gapped` has the nodes that are known to be air-gapped signers. One that is `suspended` here is asked only if
+    the change cannot be made without it.
     """
 
     wall_ms: int
     own: Countdown | None = None
     off: Collection[bytes] = ()
     air_gapped: Collection[bytes] = ()
+    suspended: Collection[bytes] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +94,8 @@ def change_end(change: Change, board: Board, seen: Seen) -> ChangeEnd | None:
         if node.identity not in signed and board.may_vote(node.identity)
         for part in nodes.part(node.identity)
     ]
+    trusted = [part for part in parts if part.node not in seen.suspended]
+    parts = trusted if suffices(trusted) else parts
     needed = _fewest(sorted(parts, key=lambda part: (part.effort, part.until_ms or 0)), suffices)
     if not needed:
         return ChangeEnd(None, (Act("too-few"),))

@@ -174,6 +174,10 @@ def _change(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> 
         answers[board.me] = standing.answer
     signed = board.history.signers(change.id) | {key for key, vote in votes.items() if vote.body.endorsement}
     approved = signed | {author for author, answer in answers.items() if answer is Answer.YES}
+    suspended = () if node is None else node.suspended
+    approved -= {
+        key for key in suspended if board.roster.person(key)
+    }  # a node's signature counts all the same
     answer = Answer.YES if board.me in signed else answers.get(board.me, Answer.NONE)
     is_due = standing is not None and not standing.wait_ms and not standing.is_signed
     asks_again = is_due and node is not None and not node.counts_delays and answer is Answer.YES
@@ -197,7 +201,7 @@ def _change(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> 
         signed=_names(board, filter(board.roster.node, signed)),
         no_receipt=_names_in(change, board, set(_voting_nodes(board)) - answers.keys() - signed),
         in_force=board.linked(change.id) is not None,
-        waits_for=tuple(_waits(change, board, approved, signed, delay, asks_again)),
+        waits_for=tuple(_waits(change, board, approved, signed, suspended, delay, asks_again)),
         answer=_ANSWERS[answer],
         needs_answer=_is_asked(change, board) and not void and (answer is Answer.NONE or asks_again),
         void=void,
@@ -238,7 +242,9 @@ def _end(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> Cha
     own = None if node is None else node.countdowns.get(change.id)
     off = (board.me,) if own is None else ()
     air_gapped = () if node is None else node.air_gapped
-    return change_end(change, board, Seen(wall_ms, own, off, air_gapped))
+    return change_end(
+        change, board, Seen(wall_ms, own, off, air_gapped, () if node is None else node.suspended)
+    )
 
 
 def _is_asked(change: Change, board: Board) -> bool:
@@ -264,6 +270,7 @@ def _waits(
     board: Board,
     approved: Collection[bytes],
     signed: Collection[bytes],
+    suspended: Collection[bytes],
     delay: MemberDelay | None,
     asks_again: bool,
 ) -> Iterator[str]:
@@ -281,7 +288,8 @@ def _waits(
         yield from _dealing_waits(change, board)
     else:
         if lacking > 0:
-            owners = ", ".join(_names_in(change, board, silent))
+            trusted = [key for key in silent if key not in suspended]
+            owners = ", ".join(_names_in(change, board, trusted if len(trusted) >= lacking else silent))
             yield f"the approval of {lacking} more of these nodes' owners: {owners}"
         if unsigned:
             yield f"the end of the delay at {', '.join(_names_in(change, board, unsigned))}"

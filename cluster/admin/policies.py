@@ -177,6 +177,7 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
     """Summarize one of this node's pending policy changes, with the consents and waiting time that it still needs."""
     terms, handler = pending.terms, node.policies.own
     standing = handler.standing(pending, now_ms)
+    suspended = node.judge.suspensions.keys
     missing = [*standing.missing]
     if standing.wait_ms:
         cooldown_ms = standing.rule.cooldown_ms
@@ -201,7 +202,11 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
         own=True,
         lines=handler.lines(pending),
         missing_consents=list(standing.missing),
-        consents=sorted(node.roster.name_of(who) for who in pending.agreed),
+        consents=sorted(node.roster.name_of(who) for who in pending.agreed if who not in suspended),
+        suspended=sorted(
+            node.roster.name_of(who) for who in suspended if may_send(standing.rule, node.roster, who, True)
+        )
+        or None,
         missing=missing,
         wait_ms=standing.wait_ms,
         earliest_ms=pending.at_ms + standing.rule.cooldown_ms if handler.is_offline else None,

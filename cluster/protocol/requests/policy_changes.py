@@ -96,17 +96,25 @@ def impossible_consents(rule: ChangeRule, roster: Roster) -> str:
     return "; ".join(missing_consents(rule, roster, everybody))
 
 
-def missing_consents(rule: ChangeRule, roster: Roster, agreed: Collection[bytes]) -> Iterator[str]:
-    """Yield a description of each missing consent. `agreed` must include the proposing node."""
+def missing_consents(
+    rule: ChangeRule, roster: Roster, agreed: Collection[bytes], suspended: Collection[bytes] = ()
+) -> Iterator[str]:
+    """Yield a description of each missing consent. `agreed` must include the proposing node.
+
+    It says so if a consent cannot be had because those in `suspended` do not count.
+    """
     nodes = {node.role for node in roster.nodes if node.identity in agreed}
     for role in rule.nodes:
         if role not in nodes:
-            yield f"the owner of {role}"
-    people = [person for person in roster.people if person.identity in agreed]
+            holders = [node.identity for node in roster.nodes if node.role == role]
+            is_barred = bool(holders) and all(holder in suspended for holder in holders)
+            yield f"the owner of {role}{', which does not count while it is suspended' * is_barred}"
     for role, need in rule.people.groups:
-        have = sum(role in person.roles for person in people)
+        people = [person for person in roster.people if role in person.roles]
+        have = sum(person.identity in agreed for person in people)
+        barred = ", ".join(person.name for person in people if person.identity in suspended)
         if have < need:
-            yield f"{have} of {need} people of role {role}"
+            yield f"{have} of {need} people of role {role}{barred and f', without the suspended {barred}'}"
 
 
 def consent_in(message: Message, roster: Roster, node: bytes) -> Consent:

@@ -42,6 +42,7 @@ class Trust:
 
     counted: Collection[bytes]
     online: Collection[bytes]
+    suspended: Collection[bytes] = ()
 
 
 def strictest_rule(profiles: Collection[Profile]) -> ChangeRule:
@@ -124,7 +125,8 @@ def _refusers(change: Change, board: Board) -> tuple[bytes, ...]:
 def _missing(change: Change, board: Board, rule: ChangeRule, trust: Trust) -> tuple[str, ...]:
     votes, leaving = board.votes(change.id), set(change.body.edits.removed)
     agreed = {author for author, vote in votes.items() if vote.body.answer is Answer.YES} | {board.me}
-    return tuple(missing_consents(rule, board.roster, agreed.intersection(trust.counted) - leaving))
+    counted = agreed.intersection(trust.counted) - leaving
+    return tuple(missing_consents(rule, board.roster, counted, trust.suspended))
 
 
 def _silences(change: Change, board: Board, rule: ChangeRule, trust: Trust, age_ms: int) -> Iterator[str]:

@@ -231,7 +231,7 @@ class MemberHandler:
 
     def _trust(self, change: Change, now: Now) -> Trust:
         counted = self._judge.suspensions.counted((*self.board.votes(change.id), self.board.me))
-        return Trust(counted, self._heard(now))
+        return Trust(counted, self._heard(now), self._judge.suspensions.keys)
 
     def _heard(self, now: Now) -> dict[bytes, int]:
         """Return the peers that this node does not accept as spares, each with the time until it would."""

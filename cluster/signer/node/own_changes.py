@@ -183,7 +183,7 @@ class Changes:
         age_ms = max(own_ms, self.ages.get(pending.terms.id, Age(0)).ms)
         return ChangeProgress(
             rule,
-            tuple(missing_consents(rule, self._roster, agreed)),
+            tuple(missing_consents(rule, self._roster, agreed, self._judge.suspensions.keys)),
             max(0, rule.cooldown_ms - age_ms),
             self.catch_up.may_ripen(rule.cooldown_ms),
         )

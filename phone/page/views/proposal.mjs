@@ -99,6 +99,7 @@ function ownProgress(matter, review) {
     !isDue && card(facts([
       [t("proposal.own.wait"), matter.wait_ms > 0 && length(matter.wait_ms)],
       [t("proposal.own.needs"), matter.missing_consents.length > 0 && names(asked)],
+      [t("proposal.own.suspended"), matter.missing_consents.length > 0 && matter.suspended && names(matter.suspended.map(visible))],
       [t("proposal.own.approved"), asked.length > 0 && names(matter.consents)],
     ]), review?.asks_again && el("p", { class: "soft" }, t("rules.effect.again"))),
   ];
