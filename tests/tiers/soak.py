@@ -30,6 +30,7 @@ LONG = {
     "ASSENT_WALLET_HISTORIES": "2000",
     "ASSENT_PHONE_NEWCOMER": "1",  # a phone joins a running cluster
     "ASSENT_PROOFS": "100000",  # altered proofs of blocks and swaps
+    "ASSENT_SCREEN_SEEDS": "2-300",  # lives of each ready set-up, whose screens must be true
     "ASSENT_SIM_SEEDS": "1-5000,100001-102000,200001-202000",  # plain, with roster changes, with changes of nodes
     "ASSENT_STORIES": "all",  # every set of nodes, scheme and quorum, and a phone's whole life in WebKit
     "ASSENT_STORM_LETTERS": "100000",  # hostile messages
