@@ -13,6 +13,7 @@ from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, OTHER, Supplier
 
 from assent._client.approver import payees
 from assent._client.backend.advice import explain_fault
+from assent._client.members.news import member_news
 from assent._device.inbox.found import Found
 from assent._device.policies.reviewing import require_consent_wanted
 from assent.cli.entry_rows import payee_entry
@@ -173,6 +174,20 @@ def test_a_change_without_a_delay_gets_no_advice_about_the_spare(world, proposer
     [change] = members_shown(world.board(proposer), wall_ms=world.now.wall_ms).changes
     assert (change.own, change.may_be_spares) == (True, ())
     assert "delay is long" not in change_text(change)
+
+
+def test_the_inbox_notes_no_change_that_it_asks_about_in_any_words(world, monkeypatch):
+    world.propose_members("node0", world.edits(removed=["cara"]))
+    shown, notes = members_shown(world.board("node1"), wall_ms=world.now.wall_ms), []
+    news = [it._replace(text="in other words") for it in member_news(shown) if it.change_id]
+    inbox = SimpleNamespace(member_changes=shown.changes, members=shown)
+    monkeypatch.setattr(node_inbox, "member_news", lambda _: news)
+    monkeypatch.setattr(node_inbox, "inbox_at_node", lambda _: inbox)
+    for name in ("Node", "print_inbox"):
+        monkeypatch.setattr(node_inbox, name, lambda *_: None)
+    output = SimpleNamespace(talk=lambda text, level: notes.append(text))
+    node_inbox.show(SimpleNamespace(output=output, locate=str))
+    assert (len(news), notes) == (1, [])
 
 
 @pytest.mark.skipif(not shutil.which("node"), reason="NO TEST OF THE WORDS: node is not installed")
