@@ -316,13 +316,14 @@ SERVICE_SECTIONS = {
         {
             "ntfy": ("none", "The URL of an ntfy topic."),
             "token": ("none", "ntfy: an access token."),
-            "amounts": ("`true`", "ntfy: whether the text has amounts."),
+            "amounts": ("`true`", "ntfy: whether the text has amounts and proposed addresses."),
             "allow_plain_http": _PLAIN_HTTP,
             "command": (
                 "none",
                 "A program's absolute path and its arguments. It gets the event as JSON on stdin.",
             ),
             "events": ("none", "Further [event types](events.md) to tell of."),
+            "often_off": ("`[spare]`", "The nodes whose silence sends no message."),
             "wallets": _WALLETS,
         },
         "client",

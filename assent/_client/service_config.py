@@ -47,7 +47,7 @@ SECRET_PREFIX = "whsec_"  # noqa: S105 -- not a secret
 _KEYS = ("http", "public", "batch_every", "batch_size", "webhooks", "notify", "loop_out")
 _HTTP_KEYS = ("listen", "certificate", "key", "requests_per_second")
 _WEBHOOK_KEYS = ("url", "secret", "events", "wallets", "allow_plain_http")
-_NOTIFY_KEYS = ("command", "ntfy", "token", "amounts", "events", "wallets", "allow_plain_http")
+_NOTIFY_KEYS = ("command", "ntfy", "token", "amounts", "events", "wallets", "often_off", "allow_plain_http")
 
 _MAX_BATCH_SIZE = 2_000
 _MAX_BATCH_EVERY_S = 12 * 3600
@@ -110,6 +110,7 @@ class NotifyConfig:
     token: str = field(default="", repr=False)
     amounts: bool = True
     only: EventFilter = EventFilter()
+    often_off: tuple[str, ...] = ("spare",)
 
 
 @dataclass(frozen=True, slots=True)
@@ -336,14 +337,21 @@ def _notify(node: Node) -> NotifyConfig:
         raise ProfileError(node.line, node.path, "set either `command` or `ntfy`")
     if command is None:
         amounts = flag_at(fields, "amounts", default=True)
-        return NotifyConfig(ntfy=_topic(fields), token=_token(fields), amounts=amounts, only=_filter(fields))
+        return NotifyConfig((), _topic(fields), _token(fields), amounts, _filter(fields), _often_off(fields))
     for key in ("token", "amounts", "allow_plain_http"):
         if fields.get(key) is not None:
             raise wrong_at(fields, key, "is for `ntfy` only; remove it")
     words = tuple(need_text(item, f"{_COMMAND}; quote numbers") for item in need_items(command, _COMMAND))
     if not words[0].startswith("/"):
         raise ProfileError(command.line, command.path, _COMMAND)
-    return NotifyConfig(command=words, only=_filter(fields))
+    return NotifyConfig(command=words, only=_filter(fields), often_off=_often_off(fields))
+
+
+def _often_off(fields: Fields) -> tuple[str, ...]:
+    if (names := fields.get("often_off")) is None:
+        return NotifyConfig().often_off
+    hint = "write a list of node names, like [spare, laptop]"
+    return tuple(need_text(item, hint) for item in need_items(names, hint))
 
 
 def _topic(fields: Fields) -> Url:

@@ -1,15 +1,13 @@
-"""Keeps the wallet service level with changes of members, and tells people of them and of alarms."""
+"""Keeps the service level with changes of members, and tells people of the node's news and alarms."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
-from datetime import UTC, datetime
+from functools import partial
 from threading import Thread
 from typing import NamedTuple
-
-from msgspec import json
 
 from assent._client.members.boards import catch_up, known_members, node_beside, store_members_file
 from assent._client.node_alarms import alarm_text, is_often_brief, worth_telling
@@ -17,19 +15,23 @@ from assent._client.records import wallets_of_client
 from assent._client.service_config import NotifyConfig, ServiceConfig
 from assent._client.session import ClientSession
 from assent._device.channels.checks import only_from_host
+from assent._device.monitoring.missing_nodes import missing_nodes
 from assent.events import Progress
 from assent.node import Node
-from assent.service.delivery.channels import publish, run_command
+from assent.service.delivery.announcer import Announcement, Announcer, Outlook
+from assent.service.delivery.backlog import now_ms
+from assent.service.delivery.channels import Notice, publish, run_command
 from assent.service.delivery.posting import NotDelivered, Poster
 from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.admin.channel_replies import ChannelHealth
-from cluster.admin.member_replies import MemberChange, MembersShown
+from cluster.admin.member_replies import MembersShown
+from cluster.admin.news_requests import GetNews, News
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.admin.status_replies import Alarm, NodeStatus
-from cluster.errors import AuthenticationError, PeerError, StateError, one_line
+from cluster.errors import AuthenticationError, PeerError, StateError, UsageError, one_line
 from cluster.io.storage.datadir import DataDir
-from cluster.process.control_socket import process_at
+from cluster.process.control_socket import control_call, process_at
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Keys
 
@@ -41,6 +43,8 @@ _ASK_COORDINATOR_EVERY_S = 600.0
 """How often a client without a running node asks for new links. Any other connection brings them too."""
 
 _ASK_ALARMS_EVERY_S = 30.0
+
+_NEWS_S = 30.0
 
 _LONGEST_RETRY_S = 600.0
 
@@ -75,18 +79,16 @@ def start_following(
 
 
 class _MemberNotice(NamedTuple):
-    """A notification about a change, a resharing or an alarm. It is sent once for each `key`."""
+    """A notification about a resharing or an alarm. It is sent once for each `key`."""
 
     key: tuple[object, ...]
-    about: MemberChange | ResharingShown | Alarm
+    about: ResharingShown | Alarm
     text: str
     needs_reply: bool
 
     def body(self) -> bytes:
-        kind = {MemberChange: "member-change", ResharingShown: "resharing", Alarm: "alarm"}[type(self.about)]
-        return json.encode(
-            {"type": kind, "timestamp": datetime.now(UTC), "data": self.about, "text": self.text}
-        )
+        kind = "alarm" if isinstance(self.about, Alarm) else "resharing"
+        return Announcement(kind, self.about, self.text).body()
 
 
 class MemberFollower:
@@ -103,6 +105,8 @@ class MemberFollower:
         self._progress, self._datadir, self._keys, self._own = progress, datadir, keys, own
         self._found_before: set[tuple[object, ...]] = set()
         self._channels = [(entry, Retry(_LONGEST_RETRY_S)) for entry in settings.notify]
+        self._announcer: Announcer | None = None
+        self._status: NodeStatus | None = None
         self._stored: object = None
         self._told: set[tuple[object, ...]] = set()
         self._ask_alarms_at = 0.0
@@ -117,6 +121,7 @@ class MemberFollower:
             shown = known_members(node)
             self._copy_links(Node(node), shown)
             self._notify(shown)
+            self._announce(node, shown)
             return
         self._notify_alarms(None)
         if time.monotonic() >= self._ask_coordinator_at:
@@ -130,14 +135,23 @@ class MemberFollower:
             store_members_file(self._datadir, node.export_members().file)
             self._stored = state
 
-    def _notify(self, shown: MembersShown) -> None:
-        """Tell each channel of every open change once, and again when the list of those who refuse it changes.
+    def _announce(self, node: DataDir, shown: MembersShown) -> None:
+        if not self._channels:
+            return
+        if self._announcer is None:
+            entries = [entry for entry, _ in self._channels]
+            self._announcer = Announcer(self._progress, self._datadir.path, entries, self._send, now_ms())
+        status, self._status = self._status, None
+        missing = [] if status is None else missing_nodes(node, status)
+        peers = () if status is None else status.heads.peers
+        heard = [peer.name for peer in peers if peer.heard_s is not None and not peer.hidden]
+        self._announcer.step(Outlook(partial(_news, node), shown, missing, heard, now_ms()))
 
-        A resharing is reported when it is stuck, counts or is done, unless it was done when the service started.
-        """
+    def _notify(self, shown: MembersShown) -> None:
+        """Report a resharing when it is stuck, counts or is done, unless it was done when the service started."""
         if self._done_before is None:
             self._done_before = {_sharing(r) for r in shown.resharings if r.stage == "done"}
-        self._tell((*_notices(shown), *_resharing_notices(shown, self._done_before)))
+        self._tell(tuple(_resharing_notices(shown, self._done_before)))
 
     def _notify_alarms(self, node: Node | None) -> None:
         """Send every alarm and every finding about channels once, and again if it returns after it has ended."""
@@ -149,6 +163,7 @@ class MemberFollower:
             PeerError, StateError
         ):  # it has just stopped or hangs, and the service's findings remain
             status = None if node is None else node.status()
+        self._status = status
         at_once = (alarm for alarm in (status.heads.alarms if status else ()) if not is_often_brief(alarm))
         notices = (*_alarm_notices(at_once), *self._lasting_findings(status))
         if node is None or status is not None:
@@ -185,7 +200,7 @@ class MemberFollower:
                         retry.postpone()
                         self._progress(ServiceTrouble(f"notify {number}", error.code, str(error)))
 
-    def _send(self, entry: NotifyConfig, notice: _MemberNotice) -> None:
+    def _send(self, entry: NotifyConfig, notice: Notice) -> None:
         if entry.ntfy is None:
             run_command(entry.command, notice)
             return
@@ -193,13 +208,12 @@ class MemberFollower:
             publish(poster, entry.token, notice)
 
 
-def _notices(shown: MembersShown) -> Iterator[_MemberNotice]:
-    for change in shown.changes:
-        refused = f", and refused by {', '.join(change.refused)}" if change.refused else ""
-        text = f"A change of members was proposed by {change.proposer}{refused}. To review it, run: assent member list"
-        if not change.in_force:
-            limit = "" if change.nodes is None else f"\nIt deals new shares. {change.nodes.limit}"
-            yield _MemberNotice((change.id, change.refused), change, text + limit, needs_reply=True)
+def _news(node: DataDir, first: int, mark: str) -> News:
+    request = GetNews(first, mark)
+    try:
+        return request.parse_reply(control_call(node.control_socket, request.to_json(), _NEWS_S))
+    except UsageError:  # the node still runs an older release, and its log is read once it has restarted
+        return News([], first, mark, more=False)
 
 
 def _resharing_notices(shown: MembersShown, skipped: set[tuple[str, int]]) -> Iterator[_MemberNotice]:

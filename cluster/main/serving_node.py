@@ -54,6 +54,7 @@ from curve import blind
 
 if TYPE_CHECKING:  # imported late, so that a node loads no unused feature
     from cluster.admin.evidence import EvidenceHandler
+    from cluster.admin.news_requests import News
     from cluster.io.state_store.mirror import Mirror
     from cluster.process.chain_watch import ChainWatch
     from cluster.protocol.records.past import RecordLog
@@ -236,6 +237,7 @@ class _NodeProcess:
         verbs.add(
             [
                 query("evidence", lambda request, now: _evidence_of_node(party, node).handle(request)),
+                query("news", partial(_news, party, node)),
                 Verb(OpenInvitation, Proof.NONE, invite),
                 Verb(OpenFurtherInvitation, Proof.NONE, invite),
                 Verb(UseSettings, Proof.OWNER, self._use_settings),
@@ -280,6 +282,13 @@ def _connected(
         endpoints[identity] = NodeEndpoint(endpoint, transports[identity], secret, socks=party.config.socks)
         stack.callback(endpoints[identity].close)
     return endpoints
+
+
+def _news(party: Party, node: Node, request: Mapping[str, object], now: Now) -> News:
+    from cluster.admin.news import news_at  # imported late: only a service with `notify` asks
+    from cluster.admin.news_requests import GetNews
+
+    return news_at(node, party.store.read, GetNews.from_json(request), now)
 
 
 def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:

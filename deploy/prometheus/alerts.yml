@@ -27,6 +27,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Wallet {{ $labels.wallet }} has too few nodes online to sign."
+      - alert: AssentNodeMissing
+        expr: assent_peer_missing{peer!~"spare"} == 1  # add the other computers that are often off: "spare|laptop"
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} no longer hears {{ $labels.peer }}."
       - alert: AssentQuarantined
         expr: assent_quarantined == 1
         labels: {severity: critical}

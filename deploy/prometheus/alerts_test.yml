@@ -60,6 +60,20 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, role: coordinator, name: a, wallet: main}
             exp_annotations: {summary: "Wallet main has too few nodes online to sign."}
+  - name: AssentNodeMissing
+    interval: 1m
+    input_series:
+      - series: assent_peer_missing{role="node", name="a", peer="audit"}
+        values: 0+0x9 1+0x20
+      - series: assent_peer_missing{role="node", name="a", peer="spare"}
+        values: 1+0x30
+    alert_rule_test:
+      - {alertname: AssentNodeMissing, eval_time: 9m, exp_alerts: []}
+      - alertname: AssentNodeMissing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, role: node, name: a, peer: audit}
+            exp_annotations: {summary: "The node a no longer hears audit."}
   - name: AssentQuarantined
     interval: 1m
     input_series:

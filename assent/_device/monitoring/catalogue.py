@@ -49,6 +49,10 @@ BY_REPORTER: Mapping[str, Mapping[str, Metric]] = {
     },
     "Nodes": {
         "verdicts_total": Metric("Verdicts since the start; a changed verdict counts again.", ("decision",)),
+        "peer_missing": Metric(
+            "1 if a computer that this node has heard is silent for ten minutes, unless it has a spare's policy.",
+            ("peer",),
+        ),
         "approvals_pending": Metric("Requests, wallets and policy changes that wait for the node's owner."),
         "policies": Metric("Active policies. Without one, the node refuses everything."),
         "frozen": Metric("1 if spending from the wallet is blocked at this node.", ("wallet",)),

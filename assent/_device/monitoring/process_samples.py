@@ -9,6 +9,7 @@ from assent._device.monitoring.catalogue import Sample
 from assent._device.monitoring.channel_samples import channel_samples
 from assent._device.monitoring.checks import faults_of, is_store_working
 from assent._device.monitoring.client_store import ClientStore
+from assent._device.monitoring.missing_nodes import missing_nodes
 from assent._device.monitoring.readings import OracleStatus, Reading
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
@@ -33,6 +34,8 @@ def process_samples(reading: Reading, version: str) -> Iterator[Sample]:
         case NodeStatus() as node:
             heard = {peer.name: peer.heard_s is not None and not peer.hidden for peer in node.heads.peers}
             yield from _member(node, heard)
+            missing = missing_nodes(reading.datadir, node)
+            yield from (Sample("peer_missing", name in missing, (name,)) for name in heard)
             yield from _signer(node)
             yield from _connections(node)
             yield from _oracles(node)

@@ -15,6 +15,7 @@ from assent._client.members.news import member_news
 from assent._device.members.node_changes import refreshment, removal_of
 from assent.cli.member import commands
 from assent.cli.member.screens import members_text
+from assent.service.delivery.announcer import _member_text
 from assent.service.members import MemberFollower
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
@@ -59,6 +60,7 @@ def test_a_change_is_called_done_only_once_the_leaving_node_has_acknowledged():
     world.stop("node3")
     change = propose(world, removal_of(cluster_at(world), ["node3"]))
     assert (newest(world).stage, codes(world)) == ("approving", [])
+    assert LIMIT in _member_text(shown(world).changes[0])
     follower._notify(shown(world))
     world.vote(change, "node1")
     world.wait(15 * DAY_MS)
@@ -82,8 +84,8 @@ def test_a_change_is_called_done_only_once_the_leaving_node_has_acknowledged():
     assert "copy the new backup" in advice(world) and LIMIT not in members_text(shown(world))
     [wallet] = call(world, "node0", ListWallets()).wallets
     assert (wallet.t, wallet.n, wallet.share_epoch, wallet.is_resharing) == (2, 3, 2, False)
-    assert ["is done" in text for text in told] == [False, False, True]
-    assert [LIMIT in text for text in told] == [True, False, False]
+    assert ["is done" in text for text in told] == [False, True]
+    assert not any(LIMIT in text for text in told)
 
 
 def test_a_retired_node_that_never_acknowledges_can_be_called_lost():

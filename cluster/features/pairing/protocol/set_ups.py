@@ -21,6 +21,7 @@ __all__ = [
     "READY_NAMES",
     "SET_UPS",
     "SPARE",
+    "SPARES",
     "TILL",
     "TREASURER",
     "as_before",
@@ -49,6 +50,9 @@ SPARE = "drawer"
 """The policy of a device that is air-gapped or usually switched off."""
 
 _COUPLE_SPARE = "couple-spare"
+
+SPARES = frozenset({SPARE, _COUPLE_SPARE})
+"""The policies of the devices that are usually switched off."""
 
 TILL = "shop"
 """The policy of a node that signs nothing."""

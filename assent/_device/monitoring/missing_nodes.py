@@ -1,0 +1,32 @@
+"""Finds the computers that a node has heard and now misses, by their signed heartbeats and no coordinator's word."""
+
+from __future__ import annotations
+
+from assent._device.policies.noted import notes_at
+from assent._device.policies.ready import built_in_policy_texts
+from cluster.admin.status_replies import NodeStatus
+from cluster.features.pairing.protocol.set_ups import SPARES
+from cluster.features.pairing.ready_policies import rebuilt
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.device_notes import Device, DeviceNote
+from cluster.protocol.roster.roster import Roster
+
+__all__ = ["MISSING_AFTER_S", "missing_nodes"]
+
+MISSING_AFTER_S = 600
+"""How long a computer may be silent, as for a reboot or an upgrade."""
+
+
+def missing_nodes(node: DataDir, status: NodeStatus) -> list[str]:
+    """Return the names of the silent peers whose own notes say that they are computers, and no spares."""
+    silent = [p.name for p in status.heads.peers if p.hidden and (p.heard_s or 0) >= MISSING_AFTER_S]
+    if not silent or (notes := notes_at(node)) is None:
+        return []
+    return [n.name for n in notes.by_node.values() if n.name in silent and _stays_on(n, notes.roster)]
+
+
+def _stays_on(note: DeviceNote, roster: Roster) -> bool:
+    if note.device is not Device.COMPUTER:
+        return False
+    ready = rebuilt(note, roster, built_in_policy_texts())
+    return ready is None or ready.kind not in SPARES

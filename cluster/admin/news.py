@@ -1,0 +1,145 @@
+"""Finds in a node's log and state what people must be told of: freezes, suspensions, proposals and delays."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from hashlib import sha256
+from itertools import islice
+
+from cluster.admin.dates import local_date
+from cluster.admin.news_requests import GetNews, News, NewsItem
+from cluster.admin.proposal_news import ended_policy, open_proposals, payee_item, policy_item, wallet_name
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import header_of, stored_message
+from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ChangeProposed
+from cluster.protocol.records.freezes import FreezeReceived
+from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.members import ProposalSeen, Resumed, Suspended
+from cluster.protocol.records.payees import PayeeStatement
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.policy_changes import Terms, terms_of
+from cluster.signer.node.node import Node
+from policy.judging.tags import awaits_chain
+
+__all__ = ["news_at"]
+
+MAX_RECORDS = 2_000
+"""The most records that one request reads, so that the node goes on signing while a long log is read."""
+
+MAX_ITEMS = 100
+
+_KINDS = frozenset(
+    {
+        "frozen",
+        "thawed",
+        "freeze-heard",
+        "suspended",
+        "resumed",
+        "proposal-seen",
+        "change-proposed",
+        "change-lists",
+        "change-heard",
+        "change-ended",
+        "payee-statement",
+    }
+)
+
+
+def news_at(node: Node, records_from: Callable[[int], Iterable[Record]], request: GetNews, now: Now) -> News:
+    """Answer `GetNews`. A restored node has another log, which is read from its start."""
+    first, mark = request.first, request.mark
+    if not first or [_mark(record) for record in islice(records_from(first - 1), 1)] != [mark]:
+        first, mark = 0, ""
+    items: list[NewsItem] = []
+    for count, record in enumerate(records_from(first)):
+        if count == MAX_RECORDS or len(items) == MAX_ITEMS:
+            return News(items, first, mark, more=True)
+        first += 1
+        mark = _mark(record)
+        if record.kind in _KINDS and (item := _logged(node, record, now)) is not None:
+            items.append(item)
+    items += (*open_proposals(node, now), *_delays(node, now), *_ended_freezes(node, now))
+    return News(items, first, mark, more=False)
+
+
+def _mark(record: Record) -> str:
+    return sha256(record.kind.encode() + record.wallet_id + record.body).hexdigest()[:32]
+
+
+def _logged(node: Node, record: Record, now: Now) -> NewsItem | None:
+    entry = read(record)
+    wallet = wallet_name(node, record.wallet_id)
+    match entry:
+        case ProposalSeen():
+            return _past_member_change(node, entry)
+        case ChangeProposed():
+            digests = entry.base_digest, entry.digest
+            terms = Terms(record.wallet_id, node.me, *digests, entry.version, entry.since_ms, entry.nonce)
+            return policy_item(node, terms, entry.at_ms, now)
+        case ChangeAnnounced(letter=letter):
+            return policy_item(node, terms_of(stored_message(letter)), entry.at_ms, now)
+        case ChangeEnded():
+            return ended_policy(entry, wallet)
+        case PayeeStatement(proposal_id=proposal_id, letter=letter):
+            is_proposal = header_of(letter.letter).kind is Kind.PAYEE_PROPOSAL
+            return payee_item(node, proposal_id, entry.at_ms if is_proposal else 0, now)
+    kind, text = _restriction(node, entry, wallet)
+    when = local_date(entry.at_ms, with_zone=True)
+    return NewsItem(kind, _mark(record), wallet, entry.at_ms, f"On {when}, {text}. See: assent status")
+
+
+def _restriction(node: Node, entry: Body, wallet: str | None) -> tuple[str, str]:
+    """Return the type and the words for a record that begins or ends a freeze or a suspension."""
+    name_of = node.roster.name_of
+    me = name_of(node.me)
+    match entry:
+        case FrozenRecord(why=why):
+            return "freeze", f"wallet {wallet} was frozen at {me}: {why}"
+        case FreezeReceived(issuer=issuer):
+            return "freeze", f"{name_of(issuer)} froze wallet {wallet}"
+        case Suspended(member=member):
+            return "suspension", f"node {me} suspended {name_of(member)}"
+        case Resumed(member=member):
+            return "resumption", f"node {me} ended its suspension of {name_of(member)}"
+    assert isinstance(entry, ThawedRecord)  # the last of `_KINDS`
+    return "thaw", f"node {me} ended its own freeze of wallet {wallet}"
+
+
+def _past_member_change(node: Node, seen: ProposalSeen) -> NewsItem | None:
+    """Return the item of a change of members, unless that still waits. `ListMembers` has more about those."""
+    board = node.members.board
+    if seen.proposal_id in board.open and board.linked(seen.proposal_id) is None:
+        return None
+    when = local_date(seen.at_ms, with_zone=True)
+    text = f"On {when}, a change of members was proposed, which no longer waits. See: assent member list"
+    return NewsItem("member-change", seen.proposal_id.hex(), None, seen.at_ms, text)
+
+
+def _ended_freezes(node: Node, now: Now) -> Iterator[NewsItem]:
+    """Yield an item for each freeze by another party whose time is over. No record says so."""
+    policy_ms = node.judge.budget_time(now)
+    for wallet_id in node.keygen.wallets:
+        wallet = wallet_name(node, wallet_id)
+        still = ", but the wallet is still frozen" if node.judge.frozen(wallet_id) else ""
+        for hold in (hold for hold in node.judge.holds.of(wallet_id) if not hold.left_ms(policy_ms)):
+            issuer = node.roster.name_of(hold.issuer)
+            text = f"The freeze of wallet {wallet} by {issuer} has ended{still}. See: assent status"
+            hold_id = sha256(wallet_id + hold.issuer + hold.freeze_id).hexdigest()[:32]
+            yield NewsItem("thaw", hold_id, wallet, now.wall_ms - (policy_ms - hold.until_ms), text)
+
+
+def _delays(node: Node, now: Now) -> Iterator[NewsItem]:
+    """Yield an item for each payment, of any client, that this node will sign once some time has passed."""
+    for ticket in node.signing.tickets.listed(now.wall_ms):
+        judgement, wallet = ticket.judgement, wallet_name(node, ticket.wallet_id)
+        is_delayed = judgement.decision is Decision.WAIT and not awaits_chain(judgement.codes)
+        awaits_role = judgement.approves and judgement.role_wait is not None and judgement.role_wait.left_ms
+        if ticket.live and (is_delayed or awaits_role):
+            text = (
+                f"Wallet {wallet}: a payment can be signed after a delay, unless somebody refuses it. "
+                f"To review request {ticket.request_id.hex()[:16]}, run: assent pending"
+            )
+            spend_id = ticket.subject.spend_id.hex()
+            yield NewsItem("payment-delayed", spend_id, wallet, ticket.made_at_ms, text, state="open")

@@ -1,0 +1,118 @@
+"""What people are told of a proposal about payees or amounts, and of a node's looser policy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.admin.dates import local_date
+from cluster.admin.news_requests import NewsItem, Outcome
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.payees import PayeeState
+from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.changes import ChangeEnded
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.payee_words import headline, missing_at
+from cluster.protocol.requests.policy_changes import Terms
+from cluster.signer.node.node import Node
+
+__all__ = ["ended_policy", "open_proposals", "payee_item", "policy_item", "wallet_name"]
+
+_MAX_HEADLINE_CHARS = 600
+_MAX_OPEN = 1_024
+_DROPPED = frozenset({PayeeState.CANCELLED, PayeeState.EXPIRED, PayeeState.NOT_TAKEN})
+_REVIEW = "To review it, run: assent pending"
+
+
+def wallet_name(node: Node, wallet_id: bytes) -> str | None:
+    """Return a wallet's name, the start of its id if the node does not hold it, or None for `NO_WALLET`."""
+    if (wallet := node.keygen.wallets.get(wallet_id)) is not None:
+        return wallet.charter.name
+    return None if wallet_id == NO_WALLET else wallet_id.hex()[:16]
+
+
+def open_proposals(node: Node, now: Now) -> Iterator[NewsItem]:
+    """Yield an item for each proposal and each looser policy that waits."""
+    yield from _open_policies(node, now)
+    if (payees := node.policies.payees) is not None:
+        waiting = (it for it in payees.dossiers.values() if it.state(now.wall_ms) == PayeeState.PENDING)
+        for proposal_id in list(dict.fromkeys(it.id for it in (*payees.pending(), *waiting)))[:_MAX_OPEN]:
+            yield from filter(None, [payee_item(node, proposal_id, 0, now)])
+
+
+def _open_policies(node: Node, now: Now) -> Iterator[NewsItem]:
+    own, heard = node.policies.own, node.policies.heard
+    for pending in own.pending.values():
+        standing = own.standing(pending, node.judge.budget_time(now))
+        yield _open_policy(node, pending.terms, pending.at_ms, now.wall_ms + standing.wait_ms)
+    for change in heard.heard.values():
+        if not change.over and change.until_ms >= now.wall_ms:
+            since_ms = min(max(change.terms.since_ms, change.change.counts_from_ms), change.heard_at_ms)
+            try:
+                due_ms = since_ms + heard.reading(change).rule.cooldown_ms
+            except ValueError:
+                due_ms = None
+            yield _open_policy(node, change.terms, change.heard_at_ms, due_ms)
+
+
+def _open_policy(node: Node, terms: Terms, at_ms: int, due_ms: int | None) -> NewsItem:
+    wallet, wanted = wallet_name(node, terms.wallet_id), _wanted_policy(node, terms)
+    text = f"{wanted}{_from(due_ms)}. {_REVIEW}"
+    missed = f"{wanted}, which has missed its date and still waits. {_REVIEW}"
+    return NewsItem("policy-change", terms.id.hex(), wallet, at_ms, text, "", "open", due_ms, missed)
+
+
+def policy_item(node: Node, terms: Terms, at_ms: int, now: Now) -> NewsItem:
+    """Return the item of a looser policy in its present state."""
+    text = f"{_wanted_policy(node, terms)}, and no longer announces it. See: assent policy changes"
+    ended = NewsItem("policy-change", terms.id.hex(), wallet_name(node, terms.wallet_id), at_ms, text)
+    return next((item for item in _open_policies(node, now) if item.id == ended.id), ended)
+
+
+def ended_policy(end: ChangeEnded, wallet: str | None) -> NewsItem | None:
+    """Return the item of a looser policy that has ended without taking effect, or None if it has taken effect."""
+    if end.code == ChangeState.IN_FORCE:
+        return None
+    missed = f"The looser policy {end.change_id.hex()[:16]} does not take effect ({end.code})."
+    return NewsItem("policy-change", end.change_id.hex(), wallet, 0, "", state="dropped", missed_text=missed)
+
+
+def _wanted_policy(node: Node, terms: Terms) -> str:
+    wallet = wallet_name(node, terms.wallet_id)
+    scope = "" if wallet is None else f" for wallet {wallet}"
+    return (
+        f"Node {node.roster.name_of(terms.node)} has proposed a looser policy{scope} ({terms.id.hex()[:16]})"
+    )
+
+
+def payee_item(node: Node, proposal_id: bytes, at_ms: int, now: Now) -> NewsItem | None:
+    """Return the item of a proposal in its present state, or None if the node has forgotten it.
+
+    The payee's name is left out, since the proposer chooses it and a notification must not lend it credibility.
+    """
+    handler = node.policies.payees
+    if handler is None or (dossier := handler.dossiers.get(proposal_id)) is None:
+        return None
+    wallet, short_id = handler.wallet_name(dossier), proposal_id.hex()[:16]
+    state = handler.state_of(dossier)
+    if state in _DROPPED:  # the other nodes may still take it
+        state = dossier.state(now.wall_ms)
+    own = dossier.reports.get(node.me)
+    due_ms = own.due_ms if own is not None and own.state == PayeeState.PENDING and own.due_ms else None
+    outcome: Outcome = "open" if state == PayeeState.PENDING else "dropped" if state in _DROPPED else "done"
+    proposal = f"Proposal {short_id} by {node.roster.name_of(dossier.proposer)}"
+    if outcome == "open":
+        standing = f"It waits{_from(due_ms)}. To review it, run: assent approve {short_id}"
+        missing = ", and ".join(missing_at(dossier, node.me, node.roster))
+        why = f": {missing} must consent" if missing else ""
+        missed = f"{proposal} has missed its date and still waits{why}. {_REVIEW}"
+    else:
+        standing = f"It is {state.replace('-', ' ')}."
+        missed = f"{proposal} does not take effect ({state})."
+    what = headline(dossier, node.roster, wallet)
+    what = what if len(what) <= _MAX_HEADLINE_CHARS else f"{what[:_MAX_HEADLINE_CHARS]}..."
+    texts = f"{what}. {standing}", f"{proposal} concerns payees or amounts. {standing}"
+    return NewsItem("proposal", proposal_id.hex(), wallet, at_ms, *texts, outcome, due_ms, missed)
+
+
+def _from(due_ms: int | None) -> str:
+    return "" if due_ms is None else f", and can take effect from {local_date(due_ms, with_zone=True)}"

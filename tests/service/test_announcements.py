@@ -1,0 +1,231 @@
+"""Whatever has a time to object sends one message through `notify`, also across a restart of the service."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from msgspec import to_builtins
+from worlds.controlled import shown
+from worlds.spends import payment
+from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorld, address
+
+from assent._client.deliveries.subscriptions import subscribe
+from assent._client.service_config import parse_service_config
+from assent.service.delivery.announcer import Announcer, Outlook
+from assent.service.delivery.posting import NotDelivered
+from cluster.admin import news
+from cluster.admin.news_requests import GetNews
+from cluster.errors import ConfigError, StateError
+from cluster.protocol.records.log import NO_WALLET
+from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
+
+LOOSER = COMPANY.partition("\ntests:")[0].replace("sent_up_to: 0.5btc", "sent_up_to: 0.7btc")
+COMMAND = "{command: [/bin/true]}"
+
+
+class Service:
+    """The wallet service beside node0. Each look is made by a new process."""
+
+    def __init__(self, world, directory, *entries):
+        self.world, self.directory = world, directory
+        self.config = parse_service_config(f"notify: [{', '.join(entries or [COMMAND])}]", "")
+        self.troubles, self.sent, self.accepts = [], [], lambda entry: True
+        subscribe(directory, self.config, world.now.wall_ms)
+        self.at_start = self.look()
+
+    def look(self, *, missing=(), heard=()) -> list[str]:
+        """Return the types of the messages that are sent now. `sent` has their bodies."""
+        self.sent, now_ms = [], self.world.now.wall_ms
+        announcer = Announcer(self.troubles.append, self.directory, self.config.notify, self._send, now_ms)
+        announcer.step(Outlook(self._news, shown(self.world), missing, heard, now_ms))
+        return [body["type"] for body in self.sent]
+
+    def once(self) -> list[str]:
+        """Like `look`, and check that the next look sends nothing."""
+        types, sent = self.look(), self.sent
+        assert self.look() == []
+        self.sent = sent
+        return types
+
+    def _send(self, entry, message):
+        if not self.accepts(entry):
+            raise NotDelivered("it is down")
+        self.sent.append(json.loads(message.body()))
+
+    def _news(self, first, mark):
+        disk, request = self.world.seats["node0"].disk, GetNews.from_json(GetNews(first, mark).to_json())
+        reply = news.news_at(self.world.node("node0"), lambda first: disk[first:], request, self.world.now)
+        return request.parse_reply(to_builtins(reply))
+
+
+@pytest.fixture
+def world():
+    return SupplierWorld()
+
+
+@pytest.fixture
+def service(world, tmp_path):
+    return Service(world, tmp_path)
+
+
+def freezes(world, who, ms=DAY_MS):
+    world.perform(who, world.fetch(who).freeze(world.wallet, ms, world.now, world.entropy())[1])
+    world.settle()
+
+
+def loosens(world, node):
+    world.propose_policy(node, LOOSER)
+    world.settle()
+    return world.node(node).policies.own.pending[NO_WALLET].terms.id
+
+
+def test_each_proposed_payee_sends_one_message_without_the_name_that_its_proposer_chose(world, service):
+    ids = [world.propose_payee("ann", address(n), f"verified {n}").hex() for n in (1, 2, 3)]
+    assert service.once() == ["proposal"] * 3
+    assert [body["data"]["id"] for body in service.sent] == ids
+    assert ACME in service.sent[0]["text"] and "verified" not in json.dumps(service.sent)
+    assert service.sent[0]["data"]["due_ms"] == pytest.approx(world.now.wall_ms + 48 * HOUR_MS, abs=60_000)
+    for payee_id in ids:
+        world.reply(bytes.fromhex(payee_id), "ben")
+    world.wait(COOLDOWN_MS + HOUR_MS)
+    world.restart("node0")
+    assert service.look() == []
+
+
+def test_a_payee_misses_its_date_because_a_consenting_treasurer_was_suspended(world, service):
+    payee_id = world.propose_payee("ann")
+    world.reply(payee_id, "ben")
+    assert service.once() == ["proposal"]
+    world.suspend("ben", *world.node_names)
+    assert service.once() == ["suspension"]
+    world.wait(COOLDOWN_MS)
+    assert service.look() == []
+    world.wait(HOUR_MS)
+    assert service.once() == ["date-missed"]
+    assert (service.sent[0]["data"]["id"], service.sent[0]["data"]["state"]) == (payee_id.hex(), "open")
+
+
+def test_a_proposal_that_is_dropped_says_so(world, service):
+    payee_id = world.propose_payee("ann")
+    service.look()
+    world.reply(payee_id, "ann", yes=False)
+    assert service.once() == ["date-missed"]
+    assert service.sent[0]["data"]["state"] == "dropped"
+
+
+@pytest.mark.parametrize("node", ["node0", "node1"])
+def test_a_looser_policy_of_any_node_is_announced_and_followed(world, service, node):
+    change_id = loosens(world, node)
+    assert service.once() == ["policy-change"]
+    assert (service.sent[0]["data"]["id"], service.sent[0]["data"]["state"]) == (change_id.hex(), "open")
+    world.wait(COOLDOWN_MS + HOUR_MS)
+    assert service.once() == ["date-missed"]
+    world.answer(node, Answer(change_id, False))
+    world.settle()
+    assert service.once() == ["date-missed"]
+    assert service.sent[0]["data"]["state"] == "dropped"
+
+
+def test_a_treasurers_freeze_and_its_end(world, service):
+    freezes(world, "cara")
+    assert service.once() == ["freeze"]
+    assert service.sent[0]["data"]["wallet"] == "vault"
+    world.wait(DAY_MS + HOUR_MS)
+    assert service.once() == ["thaw"]
+
+
+def test_a_change_of_members_is_not_repeated_after_a_restart_but_after_a_refusal(world, service):
+    change_id = world.propose_members("node1", world.edits(world.newcomer("eye", "viewer")))
+    assert service.once() == ["member-change"]
+    assert service.sent[0]["data"]["proposer"] == "node1"
+    world.vote(change_id, "node2", yes=False)
+    assert service.once() == ["member-change"]
+    assert service.sent[0]["data"]["refused"] == ["node2"]
+
+
+def test_what_began_and_ended_while_the_service_was_stopped_is_sent_in_order(world, service, monkeypatch):
+    monkeypatch.setattr(news, "MAX_RECORDS", 3)
+    for command in (Freeze, Thaw, Freeze, Thaw):
+        world.answer("node0", command(world.wallet.wallet_id))
+        world.settle()
+    world.add()
+    for node in ("node0", "node1"):
+        world.propose_policy(node, world.text(node).replace("sent_up_to: 0.5btc", "sent_up_to: 0.7btc"))
+        world.settle()
+        world.answer(node, Answer(world.node(node).policies.own.pending[NO_WALLET].terms.id, False))
+        world.settle()
+    change_id = world.propose_members("node1", world.edits(world.newcomer("eye", "viewer")))
+    world.vote(change_id, "node1", yes=False)
+    world.wait(100 * DAY_MS)
+    world.restart("node0")
+    assert service.once() == [*["freeze", "thaw"] * 2, "proposal", *["policy-change"] * 2, "member-change"]
+
+
+def test_a_new_entry_gets_what_is_open_and_no_history(world, tmp_path):
+    world.add()
+    world.suspend("ivy", "node0")
+    world.propose_payee("ann", address(7), "open")
+    world.settle()
+    assert Service(world, tmp_path).at_start == ["proposal"]
+
+
+def test_an_entry_that_fails_loses_nothing_and_holds_up_no_other(world, tmp_path):
+    service = Service(world, tmp_path, "{ntfy: 'https://ntfy.example/t', amounts: false}", COMMAND)
+    world.suspend("ivy", "node0")
+    world.propose_payee("ann")
+    service.accepts = lambda entry: entry.ntfy is None
+    assert service.look() == ["suspension", "proposal"]
+    assert [trouble.subject for trouble in service.troubles] == ["notify 1"]
+    service.accepts = lambda entry: True
+    assert service.once() == ["suspension", "proposal"]
+    assert ACME not in service.sent[1]["text"]
+
+
+def test_an_entry_for_another_wallet_gets_only_what_concerns_all(world, tmp_path):
+    service = Service(world, tmp_path, "{command: [/bin/true], wallets: [other]}")
+    freezes(world, "cara")
+    world.propose_payee("ann")
+    assert service.once() == ["proposal"]
+
+
+def test_a_log_that_was_replaced_is_read_again_without_repeats(world, service):
+    world.suspend("ivy", "node0")
+    assert service.once() == ["suspension"]
+    world.suspend("ben", "node0")
+    file = service.directory / "announced.json"
+    stored = json.loads(file.read_text())
+    for known in stored.values():
+        known["first"], known["mark"] = len(world.seats["node0"].disk), "of another log"
+    file.write_text(json.dumps(stored))
+    assert service.once() == ["suspension"]
+    file.write_text("{")
+    with pytest.raises(StateError) as raised:
+        service.look()
+    assert raised.value.code == "subscriptions-damaged"
+
+
+def test_a_payment_that_only_waits_for_a_delay_is_announced(tmp_path):
+    delaying = COMPANY.partition("\ntests:")[0].replace(
+        "{ask: {people: {treasurer: 2}}}", "{wait: {delay: 2d}}"
+    )
+    world = SupplierWorld(delaying)
+    service = Service(world, tmp_path)
+    world.request(world.wallet, payment(world.wallet))
+    world.settle(8_000)
+    assert service.once() == ["payment-delayed"]
+
+
+def test_a_missing_node_is_announced_once_until_it_is_heard_again(service):
+    assert service.look(missing=["node1", "spare"]) == ["node-missing"]
+    assert service.sent[0]["data"] == {"node": "node1"}
+    assert service.look() == service.look(missing=["node1"]) == service.look(heard=["node1"]) == []
+    assert service.look(missing=["node1"]) == ["node-missing"]
+
+
+def test_often_off_names_the_nodes_whose_silence_is_no_news(world, tmp_path):
+    service = Service(world, tmp_path, "{command: [/bin/true], often_off: [node1]}")
+    service.look(missing=["node1", "spare"])
+    assert [body["data"]["node"] for body in service.sent] == ["spare"]
+    with pytest.raises(ConfigError):
+        parse_service_config("notify: [{command: [/bin/true], often_off: node1}]", "")
