@@ -125,7 +125,8 @@ def refuse(call: Call, *, subject: str, out: Path | None, gatherer: str) -> None
     """Reject a payment, a payee, a wallet, or a change of policy or members.
 
     ID is as for `assent approve`. Refusing this device's own proposal withdraws it. A running node needs no
-    passphrase for this.
+    passphrase to refuse. If all devices are yours, the passphrase or an unlocked terminal also withdraws a refused
+    payment, unless it is a sweep, a wallet move or a rescue.
 
     \b
     Examples:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from msgspec import Struct, to_builtins
@@ -31,6 +31,8 @@ class Output:
         self.verbose = verbose
         self.given = False
         self.interruption_advice = ""
+        self.reporter: Callable[[Event], None] | None = None
+        """Prints the events instead, while a prompt may be open."""
 
     def talk(self, text: str = "", level: Level = Level.INFO) -> None:
         """Print a message for the user on stderr."""
@@ -40,7 +42,10 @@ class Output:
 
     def report(self, event: Event) -> None:
         """Print a progress event on stderr. Commands pass this method to workflows as their `Progress` callback."""
-        self.talk(event.describe(), event.level)
+        if self.reporter is None:
+            self.talk(event.describe(), event.level)
+        else:
+            self.reporter(event)
 
     def amounts(self, text: str) -> str:
         """Return `text` for stdout: on a terminal, each `500_000sat` in it becomes `0.005 BTC (500,000 sat)`."""

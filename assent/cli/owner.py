@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from cluster.io.storage.datadir import DataDir
     from cluster.protocol.keys.seed import Seed
 
-__all__ = ["confirm", "offer_to_date_budgets", "owner_signer", "unlock_node"]
+__all__ = ["confirm", "offer_to_date_budgets", "owner_signer", "show_date", "signer_of", "unlock_node"]
 
 
 def owner_signer(call: Call, node: Node) -> Signer:
@@ -26,7 +26,13 @@ def owner_signer(call: Call, node: Node) -> Signer:
     Raise StateError before prompting if the node is not running.
     """
     node.require_running()
-    seed = unlock_node(call, node.datadir)
+    shown_ms = show_date(call, node)
+    return signer_of(node, call.unlock(node.datadir), shown_ms)
+
+
+def signer_of(node: Node, seed: Seed, shown_ms: int | None) -> Signer:
+    """Return a function that signs with the node's identity key, confirm the date that was shown, and wipe `seed`."""
+    _confirm_date(node, seed, shown_ms)
     identity = seed.keys(node.datadir.network).identity()
     seed.wipe()
     return identity.sign
@@ -35,11 +41,9 @@ def owner_signer(call: Call, node: Node) -> Signer:
 def unlock_node(call: Call, datadir: DataDir) -> Seed:
     """Read the passphrase and return the node's seed. A typed passphrase also confirms a date shown above it."""
     node = Node(datadir)
-    shown_ms = _show_date(call, node)
+    shown_ms = show_date(call, node)
     seed = call.unlock(datadir)
-    if shown_ms is not None:
-        with suppress(ClusterError):  # the command itself does not depend on the clock's confirmation
-            node.confirm_date(shown_ms, seed.keys(datadir.network).identity().sign)
+    _confirm_date(node, seed, shown_ms)
     return seed
 
 
@@ -68,7 +72,13 @@ def _date_text(wall_ms: int) -> str:
     return time.strftime("%A, %Y-%m-%d %H:%M %Z", time.localtime(wall_ms // 1000))
 
 
-def _show_date(call: Call, node: Node) -> int | None:
+def _confirm_date(node: Node, seed: Seed, shown_ms: int | None) -> None:
+    if shown_ms is not None:
+        with suppress(ClusterError):  # the command itself does not depend on the clock's confirmation
+            node.confirm_date(shown_ms, seed.keys(node.datadir.network).identity().sign)
+
+
+def show_date(call: Call, node: Node, act: str = "passphrase") -> int | None:
     """Show and return the time that the node wants confirmed, if it has one and a person is at the terminal."""
     if not _has_person(call):
         return None
@@ -78,7 +88,7 @@ def _show_date(call: Call, node: Node) -> int | None:
         return None
     if date_ms is not None:
         date = _date_text(date_ms)
-        click.echo(f"Your passphrase also confirms that it is {date}. If it is not, press Ctrl-C.", err=True)
+        click.echo(f"Your {act} also confirms that it is {date}. If it is not, press Ctrl-C.", err=True)
     return date_ms
 
 

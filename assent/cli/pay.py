@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
@@ -26,8 +27,9 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, choose_half, pay_over_lightning
 from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
-from assent.cli.money.paying import paying, read_with_names, unpaid_on_usage_error
+from assent.cli.money.paying import approving_here, paying, read_with_names, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
+from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.events import Level
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.io.walletdb.labels import Labels
@@ -187,9 +189,10 @@ def pay(call: Call, **given: Any) -> None:
     otherwise by a swap. So is a Lightning address or an LNURL, but an offer (lno1...) needs a channel. These three take
     an AMOUNT, unless the payee fixes it.
 
-    Each node checks the payment against its own policy. The payment goes on after the command ends, as long as
-    `assent run` is running; `assent payments` shows it. Repeating the command never pays twice: once the payment is
-    final, a repeat exits with code 11, unless it has --again or a new --key.
+    Each node checks the payment against its own policy. At a terminal, the command asks for this node's approval if
+    that is needed, but not with --yes or --json. The payment goes on after the command ends, as long as `assent run`
+    is running; `assent payments` shows it. Repeating the command never pays twice: once the payment is final, a
+    repeat exits with code 11, unless it has --again or a new --key.
 
     \b
     Examples:
@@ -203,6 +206,8 @@ def pay(call: Call, **given: Any) -> None:
         options = InvoiceOptions.of(order, typed.wallet, typed.via, typed.provider, typed.max_fee)
         if typed.out is not None:
             call, wait_s = _for_round_trip(call, order, typed.out), 0
+        elif wait_s and not (typed.yes or typed.dry_run or typed.offline) and _is_at_terminal(call):
+            call = OnePassphrase.of(call)
     if is_relayed(call):
         from assent.cli.money.relayed import pay_relayed
 
@@ -213,6 +218,10 @@ def pay(call: Call, **given: Any) -> None:
         _pay_here(call, typed, order, options.with_wallet(call, typed.payees), wait_s)
 
 
+def _is_at_terminal(call: Call) -> bool:
+    return call.passphrase.asks and not call.output.as_json and sys.stdin.isatty() and sys.stderr.isatty()
+
+
 def _pay_here(call: Call, typed: _Typed, order: Order, options: InvoiceOptions, wait_s: int) -> None:
     confirms, signs = not typed.yes and not typed.dry_run, typed.sign_intent and not typed.dry_run
     with (
@@ -220,6 +229,7 @@ def _pay_here(call: Call, typed: _Typed, order: Order, options: InvoiceOptions, 
             call, options.wallet, wait_s=wait_s, confirms=confirms, needs_passphrase=signs, key=typed.key
         ) as command,
         advising_on_intents(command, Role.PAY),
+        approving_here(call, (lambda _: True) if wait_s and command.confirm is not None else None),
     ):
         asked, order = _read_bill(call, command, order, typed)
         for warning in asked.warnings:

@@ -9,11 +9,12 @@ from contextlib import suppress
 
 from assent._client.members.boards import node_beside
 from assent._client.payments.plan import Plan
+from assent._client.payments.refused_here import is_plain_withdrawal
 from assent._client.state import SyncedWallet
 from assent.node import Node
 from cluster.admin.pending import RequestShown
 from cluster.errors import ClusterError
-from cluster.protocol.records.payments import Origin, PaymentKind, Role
+from cluster.protocol.records.payments import Origin
 
 __all__ = ["is_shared_withdrawal"]
 
@@ -21,23 +22,10 @@ __all__ = ["is_shared_withdrawal"]
 def is_shared_withdrawal(wallet: SyncedWallet, plan: Plan) -> bool:
     """Return True if a plan only withdraws a plain, unsigned payment, and the node beside the client allows that."""
     record = plan.payment
-    if (
-        plan.role is not Role.CANCEL
-        or plan.attempt is not None
-        or [stop.payment for stop in plan.stops] != [record.id]
-    ):
+    if record.origin not in (Origin.TERMINAL, Origin.DEVICE) or not is_plain_withdrawal(wallet, plan):
         return False
     payment = wallet.ledger.state(record.id).payments[record.id]
-    return (
-        record.kind in (PaymentKind.PAY, PaymentKind.INVOICE)
-        and record.origin in (Origin.TERMINAL, Origin.DEVICE)
-        and not (
-            payment.members or record.key.startswith("move-")
-        )  # a part of a wallet move can be a payment
-        and bool(payment.attempts)
-        and not any(attempt.raw for attempt in payment.attempts)
-        and _node_allows(wallet, payment.attempts[-1].txid[::-1].hex())
-    )
+    return _node_allows(wallet, payment.attempts[-1].txid[::-1].hex())
 
 
 def _node_allows(wallet: SyncedWallet, txid: str) -> bool:

@@ -66,6 +66,7 @@ class Owner:
     def carries(self, payment):
         at = self.runs("offline", "carry", payment["request_id"][:16], "--out", str(self.drive))
         while (prompt := at.see("Type yes: |device: |Waiting for the answer")[0]).endswith(": "):
+            assert "yes" in prompt or payment["origin"] != "terminal", "home asks for its own number"
             at.type("yes" if "yes" in prompt else payment["number"])
         return at
 

@@ -74,13 +74,14 @@ def test_both_partners_see_the_balance_receive_and_pay(couple: Couple) -> None:
     )
     btcd.mine(1)
 
-    # Ben reads the summary before his passphrase. Both approve with the number that his command shows.
+    # Ben reads the summary before his passphrase. He approves there, and Ann with the number that it shows.
     ben = couple.devices.begin("ben", "pay", MINER, "500_000sat", "--note", "car", *FEE)
     ben.see(rf"(?s)500,000 sat\) to {MINER}.*note: car")
     ben.answer("Passphrase: ", "the passphrase of ben")
     request_id, number = ben.see(r"(?s)request (\w+).*?number: (\d{6})").groups()
-    for name in ("ann", "ben"):
-        couple(name, "approve", request_id, "--number", number)
+    ben.answer("Approve. Type yes: ", "yes")
+    ben.see("You approved it on this device")
+    couple("ann", "approve", request_id, "--number", number)
     ben.see("waiting for a miner")
     btcd.mine(1)
     txid = ben.see(r"(\w{64}) is confirmed")[1]
@@ -90,6 +91,9 @@ def test_both_partners_see_the_balance_receive_and_pay(couple: Couple) -> None:
     # Ben can withdraw his own payment, and not Ann's.
     before_sats = couple.available_sats()
     anns = couple("ann", "pay", MINER, "600_000sat", *FEE, "--wait", "0s", exits=5)["payment"]["id"]
+    request_id = couple("ann", "payments", anns)["payment"]["request_id"]
+    passphrase = "--passphrase-file", str(couple.devices.root / "ann.pass")
+    assert "withdrawn" not in couple("ann", "refuse", request_id, *passphrase), "it is one vote"
     assert couple("ben", "cancel", anns, exits=4)["error"]["code"] == "not-own-payment"
     assert couple("ben", "pay", MINER, "700_000sat", *FEE, "--wait", "0s", exits=5)["outcome"] == "pending"
     for name, words in (("ben", ()), ("ann", (anns,))):

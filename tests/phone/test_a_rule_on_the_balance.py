@@ -106,8 +106,7 @@ def test_the_owner_enters_the_rule_and_sees_why_the_phone_asks(browser, host, tm
             return
         phone.press("Refuse")
         phone.press("Done")
-        at.kill()
-        assert held.gives("cancel").end() == 0
+        assert at.end() == 4
 
         assert devices.run("offline", "stop").returncode == 0
         asks("22_000sat", 22, "no current word from its oracles")

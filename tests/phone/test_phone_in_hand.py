@@ -177,7 +177,7 @@ class Life:
 
     def refuses_and_freezes(self):
         for answer, heading in (
-            ("Refuse", "You refused it"),
+            ("Refuse", "Cancelled, not sent"),
             ("Something is wrong", "Frozen on this device"),
         ):
             at = self.asked_to_sign(answer)

@@ -35,11 +35,12 @@ def asks(held, thousands):
 def test_refuse_and_cancel_frees_the_coin_and_a_refusal_elsewhere_takes_more_than_a_tap(held, looked):
     phone = held.phone
     paying = asks(held, 300)
-    phone.press("Refuse and cancel")
-    phone.at("cancel", STARTS_S)
-    paying.see("refused on phone: `assent cancel")
-    phone.press("Cancel the payment")
+    buttons = phone.run("[...document.querySelectorAll('.acts button')].map((it) => it.textContent)")
+    assert buttons == ["Approve", "Refuse", "Something is wrong"]
+    looked(phone, "one-refusal")
+    phone.press("Refuse")
     phone.sees("Cancelled, not sent")
+    looked(phone, "refused-and-withdrawn")
     assert paying.end() != 0
     assert "cancelled, not sent" in held.devices.run("home", "payments").stdout
     phone.press("Done")
@@ -59,7 +60,7 @@ def test_refuse_and_cancel_frees_the_coin_and_a_refusal_elsewhere_takes_more_tha
     looked(phone, "overrule")
     phone.press("Do not send")
     phone.at("approval")
-    phone.press("Refuse and cancel")  # two refusals end it, so there may be nothing left to cancel
+    phone.press("Refuse")  # two refusals end it, so there may be nothing left to cancel
     assert paying.end() != 0
 
     phone.run("void dispatchEvent(new PopStateEvent('popstate', { state: { name: 'home', args: {} } }))")

@@ -46,7 +46,6 @@ class Reader:
         assert line.startswith(start), line
         stick = self.walk.stick.at_home if name == "home" else self.walk.stick.at_signer
         called = {"/media/stick": stick, "ADDRESS": FRIEND, "URL": self.btcd.where}
-        called |= {"ID": self.payment["request_id"][:8]} if " ID" in line else {}
         called["tiers.yaml"] = str(self.devices.root / "tiers.yaml")
         return self.runs(
             name, *(called.get(word, word) for word in shlex.split(line)), *more, unlocks=unlocks
@@ -167,7 +166,7 @@ def test_the_page_leads_from_nothing_to_a_payment_in_each_tier(reader, looked):
     reader.taps()
     phone.reads("must approve")
     assert not reader.btcd("getrawmempool")
-    assert reader.types("approve", "--yes").end() == 0
+    larger.answer("Approve. Type yes: ", "yes")
     reader.sees_paid(larger, BTC // 20)
     phone.press("Done")
 

@@ -25,11 +25,12 @@ from assent._client.payments.requesting import CommandSigner, collect_signatures
 from assent._client.payments.results import PaymentResult, payment_result
 from assent._client.payments.wording import cancel_advice, shown_txid
 from assent._client.session import ClientSession
+from assent._client.signing.events import ApprovalAwaited, NumberNeeded, RequestIdentified, needs_owner
 from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at
 from cluster.protocol.records.payments import PaymentKind, Role
-from cluster.protocol.requests.report_codes import wait_in
+from cluster.protocol.requests.report_codes import reason_codes, wait_in
 from policy.judging.channel_tags import FROZEN
 
 __all__ = [
@@ -89,6 +90,8 @@ class Wait:
             state, payment = self._checked_state()
             if not standing.is_sent(state, payment, self.plan.role):
                 self._check_time_is_left(state, payment, is_driven=is_driven)
+                if not is_driven:
+                    self._report_request(state, payment)
                 self._await_block() if is_driven else pause_watching(started_s)
                 continue
             self._report_broadcast(state, payment)
@@ -168,6 +171,18 @@ class Wait:
         else:
             return
         refusal.args = (f"{refusal}; {advice}",)
+
+    def _report_request(self, state: PaymentState, payment: Payment) -> None:
+        """Say who must approve a request that another process, such as the wallet service, has made."""
+        attempt = state.to_request(payment)
+        if attempt is None or attempt.request is None or (request_id := attempt.request.id) in self._reported:
+            return
+        if asking := [it for it in attempt.verdicts if it.decision == "ask" and needs_owner(it.codes)]:
+            self._reported.add(request_id)
+            self.wallet.progress(RequestIdentified(request_id))
+            for verdict in asking:
+                self.wallet.progress(ApprovalAwaited(verdict.node, reason_codes(verdict.codes), request_id))
+            self.wallet.progress(NumberNeeded(request_id, is_certain=False))
 
     def _report_broadcast(self, state: PaymentState, payment: Payment) -> None:
         """Report a broadcast that another process, such as the wallet service, has made for this command."""

@@ -34,6 +34,7 @@ from assent._client.signing.events import (
 )
 from assent._client.signing.verdict_words import decided, wait_left
 from assent.events import Event, Level, Progress
+from cluster.admin.pending import RequestShown
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Waiting, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.sources import Source
@@ -105,7 +106,16 @@ class RelayedCommand:
     _invoice: Invoice | None = None
     _is_new_bill: bool = False
     _was_broadcast: bool = True
+    _confirmed: str = ""
     _reported: set[Event] = field(default_factory=set)
+
+    def has_confirmed(self, request: RequestShown) -> bool:
+        """Return True if a request is for the transaction or invoice that was checked here.
+
+        Only the first device says which request is this payment's, and a thief there could name any.
+        """
+        paid = request.txid if request.channel_payment is None else request.channel_payment.payment_hash
+        return paid == self._confirmed != ""
 
     def preview(self, order: Order) -> Preview:
         """Fetch and check the draft of `order`. The nodes' verdicts are missing, as only a client can ask for them."""
@@ -121,12 +131,14 @@ class RelayedCommand:
     def pay(self, order: Order) -> PaymentResult:
         """Start or continue the payment `order`, and wait for it. Raises as `PaymentCommand.settle` does."""
         subject = self._instruct(self._transfer(order), order)
+        self._confirmed = _txid(subject)
         wish = GetStanding(self._payment_id(), "pay", _txid(subject))
         return self._follow(wish, order.swapped or self._invoice)
 
     def follow(self, payment_id: str, confirmed: Invoice | None = None) -> PaymentResult:
         """Wait for a repeated payment, or for that of an invoice which was just confirmed."""
         self.may_be_stored, self._was_broadcast = True, confirmed is None
+        self._confirmed = "" if confirmed is None else confirmed.payment_hash.hex()
         return self._follow(GetStanding(payment_id, "pay", ""), confirmed)
 
     def confirm(self, wish: Wish, kind: type[Wanted]) -> Wanted:

@@ -127,8 +127,15 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
         from cluster.admin.late_replies import check_refusal
 
         check_refusal(result.about)
-    _print_result(call.output, result, approvals, "refused", Level.REFUSAL)
-    if isinstance(matter, RequestShown):
+    withdrawn = ""
+    if isinstance(matter, RequestShown) and matter.may_cancel:
+        from assent.cli.inbox.withdrawing import withdraw_refused  # imported late: it needs the wallet
+
+        withdrawn = withdraw_refused(call, matter)
+    _print_result(call.output, result, approvals, "refused", Level.REFUSAL, withdrawn=withdrawn)
+    if withdrawn:
+        call.output.talk(f"payment {withdrawn[:12]} is withdrawn, and its coins are free")
+    elif isinstance(matter, RequestShown):
         undo = f"your refusal stands; to take it back, run `assent approve {matter.id[:16]}`"
         outlook = undo if is_blocked(approvals) else after_rejection(approvals)
         if matter.may_cancel and matter.txid:
@@ -163,12 +170,16 @@ def _print_result(
     answer: str,
     level: Level,
     change: ChangeShown | None = None,
+    *,
+    withdrawn: str = "",
 ) -> None:
     matter = result.about
     current = matter.decision if isinstance(matter, RequestShown) else matter.state
     facts: dict[str, object] = {"id": matter.id, "answer": answer, "state": matter.state, "now": current}
     if approvals is not None:
         facts["approvals"] = approvals
+    if withdrawn:
+        facts["withdrawn"] = withdrawn
     if change is not None:
         facts["destinations"] = change.destinations or []
     if isinstance(matter, PayeeProposed):

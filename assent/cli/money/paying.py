@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from typing import TypeVar
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from typing import TYPE_CHECKING, TypeVar
 
 from assent._client.client_device import reject_viewer
 from assent._client.payee_names import (
@@ -23,12 +23,23 @@ from assent._client.state import KnownWallet, open_wallet
 from assent.cli.call import Call
 from assent.cli.channel_wallets import wallet_with_payment
 from assent.cli.client import client_datadir, terminal_keys
+from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.cli.prompts import confirmed_by_user
 from cluster.errors import Refused, UsageError
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys
 
-__all__ = ["is_started_by_hand", "paying", "read_with_names", "unlockable", "unpaid_on_usage_error"]
+if TYPE_CHECKING:
+    from cluster.admin.pending import RequestShown
+
+__all__ = [
+    "approving_here",
+    "is_started_by_hand",
+    "paying",
+    "read_with_names",
+    "unlockable",
+    "unpaid_on_usage_error",
+]
 
 T = TypeVar("T")
 
@@ -147,6 +158,15 @@ class _Owner:
             self.keys()
         elif not confirmed_by_user("Go ahead? Type yes"):
             raise Refused("not confirmed, so nothing was changed", code="not-confirmed")
+
+
+def approving_here(call: Call, is_own: Callable[[RequestShown], bool] | None) -> AbstractContextManager[None]:
+    """Ask for this node's approval during the block, if `call` keeps its passphrase and `is_own` is given."""
+    if is_own is None or not isinstance(call, OnePassphrase):
+        return nullcontext()
+    from assent.cli.money.own_approval import asking_owner  # imported late: no script needs it
+
+    return asking_owner(call, is_own)
 
 
 def is_started_by_hand() -> bool:

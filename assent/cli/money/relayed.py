@@ -23,7 +23,7 @@ from assent._client.relayed.paying import RelayedCommand
 from assent._client.relayed.reading import WalletReport, fetch_report, newest_signed, with_channels
 from assent.cli.call import Call
 from assent.cli.money.over_lightning import check_options, print_quote
-from assent.cli.money.paying import is_started_by_hand
+from assent.cli.money.paying import approving_here, is_started_by_hand
 from assent.cli.money.results import print_payment, print_preview
 from assent.cli.owner import owner_signer
 from assent.cli.prompts import confirmed_by_user
@@ -170,7 +170,8 @@ def _command(call: Call, wallet: str, wait_s: int, *, may_ask: bool) -> Iterator
     owner = _Owner(call, service, may_ask=may_ask)
     command = RelayedCommand(service, call.output.report, owner.authorise, wait_s, owner.is_present)
     try:
-        yield command
+        with approving_here(call, command.has_confirmed if wait_s and owner.is_present else None):
+            yield command
     except KeyboardInterrupt:
         if not call.output.given and command.may_be_stored:
             call.output.interruption_advice = "that stops nothing at the first device; see `assent payments`"

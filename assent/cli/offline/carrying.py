@@ -28,6 +28,7 @@ from assent.cli.offline.round_trip import RequestOver, RoundTrip
 from assent.node import Node
 from cluster.errors import ChainError, NoQuorum, Refused, UsageError, one_line
 from cluster.process.config import read_config
+from cluster.protocol.records.payments import Origin
 
 __all__ = ["carry_request", "pay_by_folder", "prepared"]
 
@@ -68,7 +69,9 @@ def carry_request(call: Call, typed_id: str, folder: Path, signer: str) -> None:
             result = payment.finish()
         else:
             request_id = bytes.fromhex(info.request_id)
-            result = _pay(_trip(call, _relay(call, command), folder, request_id, signer), payment)
+            trip = _trip(call, _relay(call, command), folder, request_id, signer)
+            trip.is_requester = info.origin is Origin.TERMINAL  # a phone or a program may be a thief's
+            result = _pay(trip, payment)
         print_payment(call.output, result)
 
 

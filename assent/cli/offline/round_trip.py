@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import click
+from msgspec.structs import replace
 
 from assent._client.airgap.bundles import (
     ExportedBundle,
@@ -57,7 +58,7 @@ class RoundTrip:
     Attributes:
         signers: the air-gapped signer's name, or nothing if there is only one.
         resume: the command that resumes it.
-        is_requester: this command made the request, so the owner need not copy its number from one line to the next.
+        is_requester: the payment was entered on this device, so the owner need not copy its number from this screen.
         is_signed: says whether the requester has the signature, and raises if it no longer wants one.
     """
 
@@ -177,10 +178,12 @@ class RoundTrip:
 
     def _ask_owner(self, node: Node, request: RequestShown) -> None:
         advice = carry_rows(request, request.approvals)[:1]
-        shown = with_lock_distance(node.datadir, request)
+        shown = with_lock_distance(
+            node.datadir, replace(request, number=None) if self.is_requester else request
+        )
         self.call.output.talk(f"request {request.id}")
         for text, level in request_rows(shown, people_in(members_if_known(node.datadir))):
-            if text not in advice and not (self.is_requester and text.startswith("  number: ")):
+            if text not in advice:
                 self.call.output.talk(text, level)
         if not confirmed_by_user("Approve? Type yes"):
             raise Refused(

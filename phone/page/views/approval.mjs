@@ -9,7 +9,7 @@ import { grantNote } from "./grants.mjs";
 import { lockNote, withReportedHeight } from "./lock-time.mjs";
 import { remember } from "./payment-facts.mjs";
 import { askedLead, awaitedRoles, whyAsked } from "./reasons.mjs";
-import { cancelRefused, isRefusedElsewhere, overruling } from "./refusing.mjs";
+import { isRefusedElsewhere, overruling, refuse } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, requestProof, totalRow, warnings } from "./spend.mjs";
 import { budgetLines, needsDevices, stillLines, tripLines } from "./still.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
@@ -87,12 +87,10 @@ export async function approval(app, { id }, isOld) {
   const one = await waiting(app, id, isOld);
   if (!one) return undefined;
   const answers = await answersTo(app, one);
-  const refuse = () => app.ask({ do: "answer", id, yes: false });
-  const cancel = async () => { await refuse(); await follow(app, one); await cancelRefused(app, one); };
   const step = one.number ? "number" : isRefusedElsewhere(one) && "overrule";
-  const look = `${isRefusedElsewhere(one) ? "no" : "yes"} ${one.may_cancel ? "half" : "whole"}`;
+  const look = `${isRefusedElsewhere(one) ? "no" : "yes"} whole`;
   const wrong = async () => {
-    await refuse().catch(() => {}); // the request may have just ended; freeze anyway
+    await app.ask({ do: "answer", id, yes: false }).catch(() => {}); // the request may have just ended; freeze anyway
     await freeze(app, one.wallet);
   };
   return {
@@ -111,8 +109,7 @@ export async function approval(app, { id }, isOld) {
     ],
     acts: [
       step ? button(t("do.approve"), () => app.go(step, { id }, { replace: true }), look) : button(t("do.approve"), () => approve(app, one), `${look} key`),
-      button(t("do.refuse"), async () => { await refuse(); await follow(app, one); }, "no"),
-      one.may_cancel && button(t("refusing.cancel"), cancel, "no"),
+      button(t("do.refuse"), async () => { await refuse(app, one); await follow(app, one); }, "no"),
       button(t("approval.wrong"), wrong, "wrong"),
     ],
   };

@@ -9,7 +9,7 @@ import { carry } from "./carry.mjs";
 import { invoiceLines } from "./lightning.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, lacksIntent, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
-import { cancelRefused } from "./refusing.mjs";
+import { cancelRefused, refuse } from "./refusing.mjs";
 import { speedUp } from "./replace.mjs";
 import { claim, feeRows, invoiceClaims, requestProof } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
@@ -136,7 +136,7 @@ function more(app, one) {
       [t("payment.request"), request && el("code", {}, short(request.id))],
     ]),
     !awaitsAbsent(one) && !mustBeCarried(one) && carrying(app, one),
-    mayRefuse && button(t("payment.refuse"), async () => { await app.ask({ do: "answer", id: request.id, yes: false }); await app.again(); }, "no"),
+    mayRefuse && button(t("payment.refuse"), async () => { await refuse(app, request); await app.again(); }, "no"),
   );
 }
 

@@ -1,8 +1,9 @@
-// The step between a refusal on another device and the passkey, and cancelling a payment that was refused here.
+// The step between a refusal on another device and the passkey, and refusing a request, which can also withdraw its payment.
 import { button, card, el } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { firstDevice } from "../words.mjs";
+import { forgetPayment } from "./payment-facts.mjs";
 import { payees, warnings } from "./spend.mjs";
 
 export const isRefusedElsewhere = (one) => Boolean(one.warning_kinds?.includes("elsewhere"));
@@ -22,14 +23,36 @@ export function overruling(one, send, back) {
   };
 }
 
-// Show the cancellation of a request's payment. The first device decides whether this device may cancel it.
-export async function cancelRefused(app, { wallet, txid }) {
+// Return the draft that cancels a request's payment, if that is a plain one and still waits. The first device decides
+// whether this device may cancel it.
+async function draftCancel(app, { wallet, txid }) {
   const notHere = new Failure(t("refusing.not-here", { first: firstDevice() }));
   const { payments } = await app.phone.act("holdings", { wallet, fresh: true });
-  const found = payments.find((one) => one.status === "awaiting_approval" && one.attempts.some((attempt) => attempt.txid === txid));
-  if (!found) return;
-  const draft = await app.phone.act("draft-cancel", { wallet, payment: found.id }).catch((error) => {
+  const found = payments.find((one) => one.status === "awaiting_approval" && one.attempts.at(-1)?.txid === txid);
+  const isPlain = found && ["pay", "invoice"].includes(found.kind) && !found.key?.startsWith("move-"); // a part of a wallet move can be a payment
+  if (!isPlain) return undefined;
+  return app.phone.act("draft-cancel", { wallet, payment: found.id }).catch((error) => {
     throw error.code === "not-own-payment" ? notHere : error;
   });
-  await app.go("cancel", draft);
+}
+
+export async function cancelRefused(app, request) {
+  const draft = await draftCancel(app, request);
+  if (draft) await app.go("cancel", draft);
+}
+
+// A sole owner's refusal also withdraws the payment, which takes the passkey as every cancellation does. If that fails
+// or is declined, the refusal stands, and the payment's view offers the cancellation.
+export async function refuse(app, request) {
+  await app.ask({ do: "answer", id: request.id, yes: false });
+  if (!request.may_cancel) return;
+  try {
+    const draft = await draftCancel(app, request);
+    if (!draft || draft.on_chain) return;
+    const { payment } = await app.phone.act("pay", { spend: draft.spend, secret: await app.passkey() });
+    forgetPayment(payment);
+    app.chores.reset();
+  } catch {
+    // The next view says that the payment still waits.
+  }
 }

@@ -1,0 +1,81 @@
+"""Withdraws a payment after `assent refuse`, with the proof that `assent cancel` needs."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import suppress
+
+import click
+
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.refused_here import WITHDRAWN_BY_REFUSAL, plan_withdrawal
+from assent._client.records import wallets_of_client
+from assent._client.relayed.connection import OwnerProof, ServiceConnection
+from assent._client.relayed.reading import fetch_payments
+from assent._client.session import ClientSession
+from assent._client.state import open_wallet
+from assent.cli.call import Call
+from assent.cli.channel_wallets import wallet_with_payment
+from assent.cli.client import client_datadir, terminal_keys
+from assent.cli.money.options import is_relayed
+from assent.cli.money.paying import is_started_by_hand
+from assent.cli.owner import owner_signer
+from assent.events import Level, ignore
+from cluster.admin.pending import RequestShown
+from cluster.errors import ClusterError, ConfigError, UsageError
+from cluster.process.party import opened
+from cluster.protocol.requests.phone_requests import expect
+from cluster.protocol.requests.wallet_payloads import Accepted, ConfirmDraft, DraftCancel, Drafted
+
+__all__ = ["withdraw_refused"]
+
+
+def withdraw_refused(call: Call, request: RequestShown) -> str:
+    """Return the id of the payment that was withdrawn, or "". The refusal stands in any case."""
+    try:
+        with suppress(click.Abort, ConfigError, UsageError):  # no passphrase, no client, or not its payment
+            return _at_first_device(call, request) if is_relayed(call) else _here(call, request)
+    except ClusterError as error:
+        call.output.talk(f"the payment was not withdrawn: {error}", Level.WARNING)
+    return ""
+
+
+def _may_read_passphrase(call: Call) -> bool:
+    """Return False for a script without a passphrase, which must meet no prompt."""
+    if not call.passphrase.asks:
+        return True
+    if call.output.as_json or not (sys.stdin.isatty() and is_started_by_hand()):
+        return False
+    call.output.talk("It is refused. Enter the passphrase to withdraw the payment too, or press Ctrl-C.")
+    return True
+
+
+def _here(call: Call, request: RequestShown) -> str:
+    with opened(client_datadir(call), "client") as party:
+        book = wallets_of_client(party)
+        known = wallet_with_payment(party, book, request.wallet or "", None)
+        with open_wallet(ignore, party.datadir, known, party) as wallet:
+            if (planner := plan_withdrawal(wallet, request.id)) is None:
+                return ""
+            party.leave()
+            keys = terminal_keys(party) if call.passphrase.asks else None
+            if keys is None and not _may_read_passphrase(call):
+                return ""
+            session = ClientSession(ignore, party, keys or party.keys(call.unlock(party.datadir)), book)
+            command = PaymentCommand(wallet, lambda: session)
+            return command.settle(command.instruct(planner), until_confirmed=False).payment.id
+
+
+def _at_first_device(call: Call, request: RequestShown) -> str:
+    """Ask the wallet service, which decides whether this device may withdraw the payment."""
+    service = ServiceConnection.open(call.locate(), request.wallet or "")
+    proof = service.terminal_proof() if call.passphrase.asks else None
+    [payment, *_], _ = fetch_payments(service, request.id, 0)
+    is_plain = payment.kind in WITHDRAWN_BY_REFUSAL and payment.status == "awaiting_approval"
+    if not is_plain or payment.txid != request.txid:
+        return ""
+    drafted = service.ask(DraftCancel(payment.id), Drafted)
+    if drafted.psbt or (proof is None and not _may_read_passphrase(call)):
+        return ""
+    proof = proof or OwnerProof(signer=owner_signer(call, service.node))
+    return expect(service.call(ConfirmDraft(drafted.token), proof)[1], Accepted).payment.id
