@@ -60,7 +60,7 @@ def _fields(event: Event) -> dict[str, str]:
         case StatusChanged(payment=payment, status=status):
             message = f"payment {payment} {_MEANINGS[status]}"
             return {"payment": payment, "status": str(status), "message": message}
-        case ServiceTrouble(subject=subject, code=code) if subject.startswith("payment "):
-            return {"payment": subject.removeprefix("payment "), "code": code}
+        case ServiceTrouble(payment=payment, code=code) if payment:
+            return {"payment": payment, "code": code}
         case _:
             return {"code": str(event.code)} if hasattr(event, "code") else {}

@@ -113,13 +113,14 @@ class ServiceTrouble(Event, frozen=True):
     subject: str
     code: str
     reason: str
+    payment: str = ""
 
     @classmethod
-    def of(cls, subject: str, error: Exception) -> ServiceTrouble:
+    def of(cls, subject: str, error: Exception, payment: str = "") -> ServiceTrouble:
         """Describe an exception. The text of an unexpected one may hold a secret, so it is left out."""
         if isinstance(error, ClusterError):
-            return cls(subject, error.code, str(error))
-        return cls(subject, "bug", describe_bug(error))
+            return cls(subject, error.code, str(error), payment)
+        return cls(subject, "bug", describe_bug(error), payment)
 
     def describe(self) -> str:
         """Return what failed and why."""

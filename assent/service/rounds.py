@@ -248,7 +248,7 @@ class Rounds:
     def _postpone(self, step: _Step, error: Exception | None = None) -> None:
         retry = self._retry_of(step)
         if error is not None:
-            trouble = ServiceTrouble.of(f"payment {step.payment.short_id}", error)
+            trouble = ServiceTrouble.of(f"payment {step.payment.short_id}", error, step.payment.short_id)
             is_ordinary = step.action is _Action.BROADCAST or trouble.code == "earlier-attempt-pending"
             if not is_ordinary or retry.tries >= _QUIET_TRIES:
                 retry.report(self._wallet.progress, trouble)

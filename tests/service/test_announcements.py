@@ -19,6 +19,7 @@ from cluster.admin.news_requests import GetNews
 from cluster.errors import ConfigError, StateError
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
+from taproot import Network, address_to_script
 
 LOOSER = COMPANY.partition("\ntests:")[0].replace("sent_up_to: 0.5btc", "sent_up_to: 0.7btc")
 COMMAND = "{command: [/bin/true]}"
@@ -211,7 +212,7 @@ def test_a_payment_that_only_waits_for_a_delay_is_announced(tmp_path):
     )
     world = SupplierWorld(delaying)
     service = Service(world, tmp_path)
-    world.request(world.wallet, payment(world.wallet))
+    world.request(world.wallet, payment(world.wallet, script=address_to_script(ACME, Network.REGTEST)))
     world.settle(8_000)
     assert service.once() == ["payment-delayed"]
 

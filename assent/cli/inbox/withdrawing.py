@@ -70,9 +70,10 @@ def _at_first_device(call: Call, request: RequestShown) -> str:
     """Ask the wallet service, which decides whether this device may withdraw the payment."""
     service = ServiceConnection.open(call.locate(), request.wallet or "")
     proof = service.terminal_proof() if call.passphrase.asks else None
-    [payment, *_], _ = fetch_payments(service, request.id, 0)
-    is_plain = payment.kind in WITHDRAWN_BY_REFUSAL and payment.status == "awaiting_approval"
-    if not is_plain or payment.txid != request.txid:
+    payment = next(iter(fetch_payments(service, request.id, 0)[0]), None)
+    if payment is None or payment.kind not in WITHDRAWN_BY_REFUSAL:
+        return ""
+    if (payment.status, payment.txid) != ("awaiting_approval", request.txid):
         return ""
     drafted = service.ask(DraftCancel(payment.id), Drafted)
     if drafted.psbt or (proof is None and not _may_read_passphrase(call)):
