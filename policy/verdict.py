@@ -74,7 +74,8 @@ class Judgement(Struct, frozen=True):
     `role_wait` is the wait after which fewer roles must sign, if a tier has one. `tallies` counts the approvals
     of the tiers that lack some, and `awaited_people` names the approvers whose own approval is missing.
     `again_ms` is an earlier time at which to judge again, because of the policy's days and hours, and
-    `delay_since_ms` the start that they give the delay.
+    `delay_since_ms` the start that they give the delay. `owner_within_ms` and `people_within_ms` are how long the
+    owner's and the approvers' approvals count, if a tier limits that.
     """
 
     outcome: Outcome
@@ -95,6 +96,8 @@ class Judgement(Struct, frozen=True):
     awaited_people: tuple[str, ...] = ()
     again_ms: int | None = None
     delay_since_ms: int | None = None
+    owner_within_ms: int | None = None
+    people_within_ms: int | None = None
 
     @property
     def codes(self) -> tuple[str, ...]:

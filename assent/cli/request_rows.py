@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from assent._client.signing.awaited_words import (
@@ -17,11 +18,11 @@ from assent.cli.output import foreign
 from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MembersShown
-from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShown
+from cluster.admin.pending import ApprovalEnds, Approvals, Payment, RequesterSays, RequestShown
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
 from policy.judging.tags import HOURS, awaits_chain
-from policy.profile.wording import remaining, sats, share
+from policy.profile.wording import duration, remaining, sats, share
 
 __all__ = [
     "after_rejection",
@@ -148,6 +149,16 @@ def people_in(shown: MembersShown | None) -> frozenset[str]:
     return frozenset(member.name for member in (shown.members if shown else ()) if member.kind == "person")
 
 
+def _end_rows(ends: ApprovalEnds | None) -> Iterator[str]:
+    if ends is None:
+        return
+    for name, end_ms in ends.at_ms.items():
+        yield f"  the approval of {name} counts until {local_date(end_ms)}"
+    lasts_ms, now_ms = ends.next_lasts_ms, time.time_ns() // 1_000_000
+    if lasts_ms is not None and now_ms + lasts_ms < ends.request_ms:
+        yield f"  if you approve now, that counts for {duration(lasts_ms)}, until {local_date(now_ms + lasts_ms)}"
+
+
 def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
     """Return a line for each kind of answer, with the nodes and approvers that gave it.
 
@@ -169,6 +180,7 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
             if names
         ]
         awaited = still_text(still) or "nothing; the nodes are signing"
+        rows += _end_rows(approvals.ends)
         rows.append(f"  {awaited_line(awaited, still_condition(still))}")
         return [*rows, *(f"  {budget_text(used)}" for used in still.budgets)]
     groups |= {
@@ -182,6 +194,7 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
         if nodes or not approvals.unknown
         else f"  it takes the approval of {needed} node{'' if needed == 1 else 's'}",
         *(f"  {title}: {', '.join(names)}" for title, names in groups.items() if names),
+        *_end_rows(approvals.ends),
         *([] if still is None else [f"  still needed: {still_text(still)}"]),
     ]
 

@@ -34,6 +34,7 @@ from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.protocol.inputs.destinations import read_destination
 from cluster.protocol.inputs.sources import linked_source, names_source, read_source
+from cluster.protocol.messages.tails import DRAFT_DAYS
 from cluster.protocol.records.payments import Origin, PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import (
     Accepted,
@@ -56,6 +57,7 @@ __all__ = ["MAX_OPEN", "DeviceInstructions", "DraftRows", "is_cancellation"]
 MAX_OPEN = 20
 """How many unsigned payments one device may have, so that a stolen one cannot use up the client's requests."""
 
+_DAY_MS = 24 * 3_600_000
 _CANCEL_PREFIX = b"stop"
 
 
@@ -271,7 +273,7 @@ def _planner_for(
         invoice = parse_invoice(wish.payees[0].to, network)
         return InvoicePayment(invoice, replace(order, kind=PaymentKind.INVOICE)).planner(wallet)
     places = [(payee, read_destination(payee.to, network, "the address")) for payee in wish.payees]
-    order = order.paying(
+    order = replace(order, usual_life_ms=(DRAFT_DAYS.get(wish) or 0) * _DAY_MS).paying(
         [
             ParsedPayee(
                 to.script, 0 if wish.everything else p.sats, p.name, to.invoice, linked_source(p.to, network)

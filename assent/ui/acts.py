@@ -10,7 +10,15 @@ from msgspec import Meta
 from assent._client.books.export import Period, period_of
 from assent.ui.entries import Direction
 from cluster.errors import UsageError
-from cluster.features.phone.device.wallet_acts import AboutWallet, Count, Long, PageAct, Short, WalletAct
+from cluster.features.phone.device.wallet_acts import (
+    AboutWallet,
+    Count,
+    Days,
+    Long,
+    PageAct,
+    Short,
+    WalletAct,
+)
 from cluster.protocol.requests.wallet_payloads import Blocks
 
 
@@ -139,6 +147,7 @@ class Batch(AboutWallet, frozen=True):
     within: Blocks = 6
     rate: Short = ""
     again: bool = False
+    days: Days | None = None
 
 
 class DraftBatch(Batch, frozen=True, tag="draft-batch"):

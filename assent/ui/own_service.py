@@ -15,6 +15,7 @@ from assent._client.channels.overview import channel_wallet_ids, viewer_has_no_c
 from assent._client.client_device import reject_viewer
 from assent._client.coordinator import require_coordinator
 from assent._client.keeping import NotKept, keep_all, kept_client
+from assent._client.payment_state.model import LONG_LIFE_MS
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.payments.plan import Plan
@@ -56,8 +57,8 @@ from taproot import RECEIVE, WalletPath
 
 __all__ = ["OwnService"]
 
-_DRIVE_S = 24 * 3600
-"""How long a payment is driven here if no wallet service runs, which is as long as it waits for approvals."""
+_DRIVE_S = LONG_LIFE_MS // 1000
+"""How long a payment is driven here if no wallet service runs, which is the longest that it waits for approvals."""
 
 _HOST_S = 60.0
 """How long the wallet service may take to ask a host."""

@@ -21,7 +21,7 @@ from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
 from cluster.admin.draft_needs import DraftWeighed, WeighDraft
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError
-from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts
+from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts, with_days
 from cluster.protocol.inputs.forms import form_rate, form_text
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
@@ -80,7 +80,7 @@ class Paying(Drafts):
             rows.payees(), note, rate_kvb=form_rate(act.rate), within=act.within, again=act.again
         )
         try:
-            shown = await self._fetch(wallet, wish)
+            shown = await self._fetch(wallet, with_days(wish, act.days))
         except AlreadyPaid as error:
             return repeat_facts(error, again=act.again)
         if shown.subject is None:  # an equal batch is on the network

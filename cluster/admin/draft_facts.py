@@ -111,6 +111,7 @@ def needs_of(node: Node, judge: Judge, subject: Subject, now: Now) -> Needs:
         people_beyond_budget=people_if_spent if people_if_spent > _least_people(asks) else 0,
         used_up=None if own == "refuse" else used_up(profile, facts),
         suspended=[entry.name for entry in peers if entry not in others and entry.role in roles],
+        own_lasts_ms=result.owner_within_ms or 0,
     )
 
 

@@ -24,6 +24,7 @@ class Needs(Struct, frozen=True, omit_defaults=True):
             `people_beyond_budget` is how many approvers that tier asks for, if that is more.
         used_up: the budget of this node because of which it demands more than usual.
         suspended: the suspended nodes that the policy requires all the same.
+        own_lasts_ms: how long the owner's approval counts, if the policy limits that.
     """
 
     nodes: int
@@ -42,6 +43,7 @@ class Needs(Struct, frozen=True, omit_defaults=True):
     people_beyond_budget: int = 0
     used_up: UsedUp | None = None
     suspended: list[str] = []
+    own_lasts_ms: int = 0
 
 
 class ForbiddenOutput(Struct, frozen=True):

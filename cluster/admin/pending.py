@@ -64,6 +64,18 @@ class RequesterSays(Struct, frozen=True):
     more_names: int
 
 
+class ApprovalEnds(Struct, frozen=True):
+    """When approvals stop counting, because of a policy's `within`.
+
+    `at_ms` has those that end before the request expires at `request_ms`, by approver or by this node's name.
+    `next_lasts_ms` is how long one would count that is given on this device now, unless it has given one.
+    """
+
+    at_ms: dict[str, int]
+    next_lasts_ms: int | None
+    request_ms: int
+
+
 class Approvals(Struct, frozen=True, omit_defaults=True):
     """The names of a request's nodes and approvers, by their answers.
 
@@ -83,6 +95,7 @@ class Approvals(Struct, frozen=True, omit_defaults=True):
     still: StillNeeded | None = None
     lapsed: list[str] = []
     suspended: list[str] = []
+    ends: ApprovalEnds | None = None
 
 
 def is_blocked(approvals: Approvals | None) -> bool:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.admin.app_views import payments_of
-from cluster.admin.pending import Approvals, BalanceUsed, Payment, RequesterSays
+from cluster.admin.pending import ApprovalEnds, Approvals, BalanceUsed, Payment, RequesterSays
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.messages.kinds import Decision, Verdict
@@ -21,6 +21,7 @@ from cluster.protocol.requests.report_codes import (
     NEEDS_OWNER,
     age_code,
     delay_end_in,
+    lasts_in,
     tallies_in,
     used_up_code,
 )
@@ -123,6 +124,19 @@ def approvals_at_node(
 
     `foreseen` is the judgement that the owner's approval would meet.
     """
+    approvals, own = _answers_at_node(node, ticket, wall_ms, foreseen), ticket.judgement
+    if ticket.state is not State.OPEN:
+        return approvals
+    others = (code for verdict in ticket.votes.verdicts(wall_ms).values() for code in verdict.codes)
+    ends_ms = _ends_ms(approvals, ticket.votes.approved_at_ms(), lasts_in((*own.reports, *others)))
+    if own.owner_ends_ms is not None:
+        ends_ms[node.roster.name_of(node.me)] = own.owner_ends_ms
+    return _with_ends(
+        approvals, ends_ms, own.owner_within_ms if own.asks_owner else None, ticket.expires_at_ms
+    )
+
+
+def _answers_at_node(node: Node, ticket: Ticket, wall_ms: int, foreseen: Judgement | None) -> Approvals:
     # Imported late: only a screen needs it.
     from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
 
@@ -182,6 +196,22 @@ def _without(approvals: Approvals, suspended: Collection[str]) -> Approvals:
 def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
     """Return who has answered a request, as an approver knows it. An older coordinator shows no other approvers."""
     from cluster.devices.client_views import ENDED  # imported late: a node loads this module too
+
+    approvals = _answers_at_approver(person, view)
+    if view.state in ENDED:
+        return approvals
+    lasts_ms = lasts_in(code for seen in view.nodes.values() if seen.verdict for code in seen.verdict.codes)
+    approved_ms = view.votes.approved_at_ms()
+    if view.body is not None:
+        approved_ms[person.name] = view.body.said_at_ms
+    next_lasts_ms = None if person.name in approvals.approved else lasts_ms
+    return _with_ends(
+        approvals, _ends_ms(approvals, approved_ms, lasts_ms), next_lasts_ms, view.expires_at_ms
+    )
+
+
+def _answers_at_approver(person: Person, view: RequestView) -> Approvals:
+    from cluster.devices.client_views import ENDED  # imported late: a node loads this module too
     from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
 
     roster = person.roster
@@ -205,6 +235,21 @@ def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
     if still is not None and view.body is not None and view.body.yes and is_on_its_way:
         return _with_still(approvals, still.after_approval_by(person.name))
     return _with_lapsed(_with_still(approvals, still))
+
+
+def _ends_ms(approvals: Approvals, approved_ms: Mapping[str, int], lasts_ms: int | None) -> dict[str, int]:
+    if lasts_ms is None:
+        return {}
+    return {name: at_ms + lasts_ms for name, at_ms in approved_ms.items() if name in approvals.approved}
+
+
+def _with_ends(
+    approvals: Approvals, ends_ms: Mapping[str, int], next_lasts_ms: int | None, request_ms: int
+) -> Approvals:
+    earlier = {name: end_ms for name, end_ms in ends_ms.items() if end_ms < request_ms}
+    if not earlier and next_lasts_ms is None:
+        return approvals
+    return replace(approvals, ends=ApprovalEnds(earlier, next_lasts_ms, request_ms))
 
 
 def _with_lapsed(approvals: Approvals) -> Approvals:

@@ -35,6 +35,8 @@ class Decided(Struct, frozen=True):
     role_wait: RoleWait | None = None
     tallies: tuple[Tally, ...] = ()
     awaited_people: tuple[str, ...] = ()
+    owner_within_ms: int | None = None
+    people_within_ms: int | None = None
 
 
 def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
@@ -81,6 +83,7 @@ def _decide_allowed(tier: Tier, facts: Facts, demands: Conditions, covered: Cove
         reasons.append(Reason(tags.TIER, tier.line, f"tier `{tier.name}` approves", Outcome.APPROVE))
     open_ = [reason for reason in asked if reason.outcome is Outcome.ASK]
     owner = any(reason.tag in {tags.ASK, tags.ASK_NUMBER} for reason in open_)
+    ask = action.ask
     return Decided(
         tuple(reasons),
         demands,
@@ -94,6 +97,8 @@ def _decide_allowed(tier: Tier, facts: Facts, demands: Conditions, covered: Cove
         wait_until_ms=until_ms,
         awaited_people=refusers,
         tallies=() if action.ask is None else _tallies(action.ask, facts),
+        owner_within_ms=ask.within_ms if ask and ask.owner and not answered else None,
+        people_within_ms=ask.within_ms if ask and (ask.people.groups or ask.distinct) else None,
     )
 
 

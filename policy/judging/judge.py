@@ -122,6 +122,8 @@ def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgemen
         role_wait=None if refused else next_to_end(decided),
         tallies=tuple(dict.fromkeys(tally for result in decided for tally in result.tallies)),
         awaited_people=tuple(dict.fromkeys(name for result in decided for name in result.awaited_people)),
+        owner_within_ms=min(filter(None, (result.owner_within_ms for result in decided)), default=None),
+        people_within_ms=min(filter(None, (result.people_within_ms for result in decided)), default=None),
     )
 
 

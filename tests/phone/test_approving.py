@@ -74,6 +74,16 @@ def test_a_payment_is_approved_only_with_the_passkey(handler, looked):
     assert view.final is not None
 
 
+def test_an_approval_shows_its_own_end_before_and_after_it_is_given(handler, looked):
+    at = handler(SOLO.replace("then: ask\n", "then: {ask: {within: 10min}}\n"))
+    at.asks()
+    at.phone.reads("Your approval counts for 10 minutes, until")
+    looked(at.phone, "approval-with-an-end")
+    at.phone.press("Approve")
+    at.phone.reads("The approval of phone counts until")
+    looked(at.phone, "state-approved-with-an-end")
+
+
 def test_all_that_decides_an_approval_fits_the_smallest_screen(handler, looked):
     at = handler()
     at.worker.goes_on(lambda: restart_without_the_third_device(at))  # this adds the date

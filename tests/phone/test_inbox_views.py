@@ -77,6 +77,7 @@ def test_a_change_is_approved_only_once_each_of_its_payee_files_is_shown(handler
     at, files = handler(listing()), {"staff.csv": [ACME, address(8)], "firms.csv": [address(9)]}
     for name, rows in {
         **files,
+        "firms.csv": [*files["firms.csv"], f"#1 Plumbing,{address(7)}"],
         "other.csv": [ACME],
         "typo.csv": [ACME, ACME[:-1]],
         "big.csv": [ACME] * 30_000,
@@ -100,6 +101,7 @@ def test_a_change_is_approved_only_once_each_of_its_payee_files_is_shown(handler
         at.phone.idle()
         looked(at.phone, f"change-file-{name}")
     assert set(addresses(at.phone)) == {ACME, address(8), address(9)}
+    assert f"line 2 leaves out {address(7)}" in at.phone.text
     assert "not available" not in at.phone.text
     at.phone.press("Approve")
     at.phone.at("home")

@@ -84,10 +84,11 @@ def test_a_treasurer_is_told_what_is_known_and_renews_a_lapsed_approval(tmp_path
     look(ann, "lapsed")
     ann.press("Review")
     ann.reads("Your earlier approval no longer counts")
-    assert "new to this device" not in ann.text
+    assert "new to this device" not in ann.text and "Your approval counts for 24 hours, until" in ann.text
     look(ann, "lapsed-review")
     confirms(ann, "ann")
     ann.reads("The approval of ben no longer counts")
+    ann.reads("The approval of ann counts until")
     look(ann, "renewed")
     devices.run("approve ID", "ben")
     chain.see(r"block \d+: ")

@@ -1,5 +1,6 @@
 """A refusal and a repeated bill, as the ready company sees them in terminals and in Chromium. One story, in order."""
 
+import re
 from contextlib import closing
 
 import pytest
@@ -120,6 +121,37 @@ def test_a_sender_reads_of_the_refusal_before_approving(company):
         page.reads("REFUSED BEFORE: anna refused 250")
         page.reads("this needs the approval of anna")
         look(page, "draft-refused")
+
+
+@pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}")
+def test_both_forms_last_a_weekend_and_a_batch_names_the_address_that_it_leaves_out(company):
+    def check_review(page, name, days):
+        page.reads("Expires")
+        day = page.run(f"new Date(Date.now() + {days} * 864e5).toLocaleString('en', {{day: 'numeric'}})")
+        assert re.search(rf"Expires\s+\D*{day}\b", page.text)
+        look(page, name)
+        page.press("Cancel")
+        page.at("home")
+
+    with (
+        closing(Browser(is_light=True)) as browser,
+        closing(browser.phone(company.desk("office").link(), width=1280, height=800)) as page,
+    ):
+        page.at("home")
+        page.press("Batch")
+        look(page, "batch-form-expiry")
+        chooses(page, company, f"Ada,{address('Ada')},51000,Bo,{address('Bo')},6000")
+        page.reads(f"line 2 leaves out {address('Bo')}")
+        check_review(page, "batch-expiry", 4)
+        page.press("Send")
+        page.type("To", address("Ada"))
+        page.type("Amount", "52000")
+        look(page, "send-form-expiry")
+        assert page.run("document.getElementById('days').value") == "4"
+        page.run("document.getElementById('days').value = '7'")
+        page.press("Continue")
+        page.at("review")
+        check_review(page, "draft-expiry", 7)
 
 
 def test_a_refused_key_names_who_refused_and_the_way_on(company):

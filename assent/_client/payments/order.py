@@ -75,6 +75,8 @@ class Order:
         is_move: the order is a part of a wallet move, whose key counts only in that wallet.
         intent: where its intent comes from, for a policy that demands one.
         life_ms: how long it may wait for its signature, or None for the usual deadline.
+        usual_life_ms: lengthens the usual deadline. Unlike with `life_ms`, a policy's delay still extends it, and
+            an equal payment that already waits keeps its own.
         may_queue: if only waiting payments keep it from its coins, it is queued behind them.
         front_end: `dashboard` or `python`, if that and not a terminal asks on this device.
         source: the offer, Lightning address or LNURL that the order pays, or that its only link also names.
@@ -109,6 +111,7 @@ class Order:
     source: SourceBill | None = None
     is_key_random: bool = False
     ignores_links: bool = False
+    usual_life_ms: int = 0
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".
@@ -118,7 +121,8 @@ class Order:
             raise UsageError(
                 f"a note must be text of at most {MAX_NOTE_CHARS} characters", code="invalid-note"
             )
-        if self.life_ms is not None and not 0 < self.life_ms <= LONG_LIFE_MS:
+        is_life_valid = self.life_ms is None or 0 < self.life_ms <= LONG_LIFE_MS
+        if not is_life_valid or self.usual_life_ms > LONG_LIFE_MS:
             raise UsageError(
                 "a payment can wait for at most 7 days, since no node keeps a request longer; choose a shorter expiry",
                 code="invalid-duration",

@@ -201,7 +201,8 @@ class PaymentPlanner:
             self._rate_kvb = superseded.record.rate_kvb
         elif self._rate_kvb is None:
             self._rate_kvb = choose_rate(self.wallet, order.fee)
-        chosen_ms, deadline_ms = order.life_ms, state.now_ms + (order.life_ms or life_ms(offline=offline))
+        usual_ms = max(order.usual_life_ms, life_ms(offline=offline))
+        chosen_ms, deadline_ms = order.life_ms, state.now_ms + (order.life_ms or usual_ms)
         if (
             superseded is not None
             and superseded.life_ms is not None

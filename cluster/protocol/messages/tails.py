@@ -172,6 +172,9 @@ STOP_CODES: Field[tuple[bool, tuple[tuple[str, int], ...]]] = Field(
 
 PAID_RATE = Field(347, "AttemptShown", "paid_rate_kvb", int)
 
+DRAFT_DAYS = Field(381, "DraftTransfer", "days", int)
+"""For how many days a payment to addresses may wait for its approvals, in place of one."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -211,6 +214,7 @@ FIELDS: tuple[Field[Any], ...] = (
     CHANNEL_PERHAPS_PAID,
     STOP_CODES,
     PAID_RATE,
+    DRAFT_DAYS,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

@@ -7,6 +7,7 @@ node's owner, and `delay-until-1767225600` the Unix time at which a delay ends. 
 request that paid the same, and `refused-…` has the fields of a `PayeeRefused`. In a refusal, `output-3` names an output
 whose payee the node refuses at any amount. `suspended-5f0c1234…` has the first four bytes of each suspended node's or
 approver's key, `used-up-…` the fields of a `UsedUp`, and `once-approved-…` those of a `Remaining`.
+`approval-lasts-86400s` is how long the node counts an approver's approval.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ _AGE = re.compile(r"(waited|reported)-([0-9]{1,10})s-of-([0-9]{1,10})s")
 _TALLY = re.compile(r"people-([0-9]{1,3})-of-([0-9]{1,3})(?:-(.+))?")
 _PERSON = re.compile(r"needs-person-(.+)")
 _DELAY = re.compile(r"delay-until-([0-9]{1,10})")
+_LASTS = re.compile(r"approval-lasts-([0-9]{1,10})s")
 _REPEAT = re.compile(r"repeat-of-([0-9a-f]{8})")
 _REFUSED = re.compile(r"refused-([0-9]{1,4})-([0-9]{1,4})-([0-9]{1,10})-([0-9]{1,16})-([0-9a-f]{16})")
 _OUTPUT = re.compile(r"output-([0-9]{1,4})")
@@ -55,6 +57,7 @@ _REPORTS = (
     _TALLY,
     _PERSON,
     _DELAY,
+    _LASTS,
     re.compile(f"{NEEDS_OWNER}|{CATCHING_UP}|{AS_RESCUE}"),
 )
 
@@ -118,6 +121,16 @@ def people_in(codes: Iterable[str]) -> list[str]:
 def delay_end_in(codes: Iterable[str]) -> int | None:
     """Return the wall time in milliseconds at which the delay that a verdict reports ends, or None."""
     return max((int(match[1]) * 1000 for match in _matches(_DELAY, codes)), default=None)
+
+
+def lasts_code(within_ms: int) -> str:
+    """Return the verdict code that says how long an approver's approval counts."""
+    return f"approval-lasts-{within_ms // 1000}s"
+
+
+def lasts_in(codes: Iterable[str]) -> int | None:
+    """Return the shortest time in milliseconds for which these codes say that an approval counts, or None."""
+    return min((int(match[1]) * 1000 for match in _matches(_LASTS, codes)), default=None)
 
 
 def repeat_code(request_id: bytes) -> str:

@@ -53,6 +53,10 @@ class Votes:
         """Return each approver's reply by name: True for an approval and False for a rejection."""
         return {name: reply.yes for name, reply in sorted(self._replies.items())}
 
+    def approved_at_ms(self) -> dict[str, int]:
+        """Return when each person approved whose last reply is an approval."""
+        return {name: reply.said_at_ms for name, reply in sorted(self._replies.items()) if reply.yes}
+
     def approvers(self) -> list[str]:
         """Return the names of the people whose last reply is an approval, the latest first."""
         latest_first = sorted(self._replies.items(), key=lambda item: -item[1].said_at_ms)

@@ -60,6 +60,8 @@ class Judgement(Struct, frozen=True):
         shadow: the decision of a draft policy run beside the active one, if it differs and is not yet recorded.
         chain: the blockchain facts that were used, if the node has a chain backend.
         role_wait: the wait after which fewer roles must sign (`quorum.or_after`), if the policy has one.
+        owner_within_ms: how long an approval by the owner counts, if the policy limits that.
+        owner_ends_ms: the wall time at which the approval that the owner has given then stops counting.
         reports: further codes of the verdict, which only screens read (`report_codes`).
         used_up: the budget because of which the policy demands more than it otherwise would.
     """
@@ -85,6 +87,8 @@ class Judgement(Struct, frozen=True):
     asked: bool = False
     reports: tuple[str, ...] = ()
     used_up: UsedUp | None = None
+    owner_within_ms: int | None = None
+    owner_ends_ms: int | None = None
 
     @classmethod
     def nothing_yet(cls) -> Judgement:

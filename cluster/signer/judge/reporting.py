@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 
 from cluster.protocol.messages.kinds import MAX_CODES, Decision
-from cluster.protocol.requests.report_codes import AS_RESCUE, need_codes, output_code
+from cluster.protocol.requests.report_codes import AS_RESCUE, lasts_code, need_codes, output_code
 from cluster.signer.judge.judgement import (
     Judgement,
 )
@@ -56,7 +56,9 @@ def judgement_of(
         shadow=shadow,
         chain=facts.chain,
         role_wait=result.role_wait,
-        reports=(*rescue, *_needs(result, lag_ms), *_forbidden(profile, facts, result)),
+        owner_within_ms=result.owner_within_ms,
+        owner_ends_ms=_owner_ends_ms(result, facts, lag_ms),
+        reports=(*rescue, *_needs(result, lag_ms), *_lasts(result), *_forbidden(profile, facts, result)),
         used_up=used_up(profile, facts) if _demands_more(result) else None,
     )
 
@@ -72,6 +74,18 @@ def _needs(result: PolicyJudgement, lag_ms: int) -> Iterable[str]:
     if result.outcome not in (Outcome.ASK, Outcome.WAIT) or awaits_chain(result.codes):
         return ()
     return need_codes(result, None if result.wait_until_ms is None else result.wait_until_ms + lag_ms)
+
+
+def _lasts(result: PolicyJudgement) -> Iterator[str]:
+    if result.people_within_ms and result.outcome is not Outcome.REFUSE and not awaits_chain(result.codes):
+        yield lasts_code(result.people_within_ms)
+
+
+def _owner_ends_ms(result: PolicyJudgement, facts: Facts, lag_ms: int) -> int | None:
+    reply = facts.owner_said
+    if result.owner_within_ms is None or result.asks_owner or reply is None or not reply.yes:
+        return None
+    return reply.at_ms + result.owner_within_ms + lag_ms
 
 
 def _forbidden(profile: Profile, facts: Facts, result: PolicyJudgement) -> Iterator[str]:

@@ -3,6 +3,7 @@ import { fiat, money, price } from "../amounts.mjs";
 import { address, amount, button, card, details, el, facts, field, notice, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
+import { chosenDays, expiry, expiryChoice } from "../views/expiry.mjs";
 import { MAX_FILE_BYTES, inBase64 } from "../views/files.mjs";
 import { notices, redraft, sendButton, speeds, whoApproves } from "../views/review.mjs";
 import { claim, detailRows, feeRows, totalRow, warnings } from "../views/spend.mjs";
@@ -26,7 +27,7 @@ export function batch(app) {
     if (!file) throw new Failure(t("desk.batch.no-file"), { field: "file" });
     if (file.size > MAX_FILE_BYTES) throw new Failure(t("desk.batch.too-large"), { field: "file" });
     try {
-      const order = { wallet: app.wallet, file: await inBase64(file), file_name: file.name, note: typed("note"), rate: typed("rate"), within: 6 };
+      const order = { wallet: app.wallet, file: await inBase64(file), file_name: file.name, note: typed("note"), rate: typed("rate"), within: 6, days: chosenDays() };
       await app.go("batch-review", { ...(await app.phone.act("draft-batch", order)), order });
     } catch (error) {
       if (error.field === "file") input.value = ""; // a browser does not read a file again that was corrected meanwhile
@@ -40,7 +41,8 @@ export function batch(app) {
       card(
         field("file", t("desk.batch.file"), "", { type: "file", accept: ".csv,.tsv,.txt,text/csv" }),
         field("note", t("send.note"), t("send.note.hint"), { maxlength: 200, autocapitalize: "sentences" }),
-        field("rate", t("speed.own"), t("desk.batch.rate.hint"), { inputmode: "decimal", maxlength: 20 })),
+        field("rate", t("speed.own"), t("desk.batch.rate.hint"), { inputmode: "decimal", maxlength: 20 }),
+        expiryChoice()),
       card(el("h2", {}, t("desk.batch.format")), el("p", {}, t("desk.batch.format.text")), el("pre", {}, el("code", {}, t("desk.batch.example")))),
     ],
     acts: [button(t("desk.batch.read"), read)],
@@ -86,6 +88,7 @@ export async function batchReview(app, one) {
       card(
         facts([[t("desk.nav.payees"), grouped(one.rows.length)], [t("desk.batch.sum"), money(one.sent_sats)], ...feeRows(one), totalRow(one)]),
         value && el("small", {}, value),
+        expiry(one),
         !one.earlier && speeds(app, one)),
       whoApproves(one),
       details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),

@@ -12,7 +12,7 @@ import { askedLead, awaitedRoles, whyAsked } from "./reasons.mjs";
 import { isRefusedElsewhere, overruling, refuse } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, requestProof, totalRow, warnings } from "./spend.mjs";
 import { budgetLines, needsDevices, stillLines, tripLines } from "./still.mjs";
-import { answerLines, answersTo } from "./timeline.mjs";
+import { answerLines, answersTo, nextEnd } from "./timeline.mjs";
 import { pendingWith } from "./waiting.mjs";
 
 const follow = (app, { wallet, id }) => app.go("payment", { wallet, request: id }, { replace: true });
@@ -87,6 +87,7 @@ export async function approval(app, { id }, isOld) {
   const one = await waiting(app, id, isOld);
   if (!one) return undefined;
   const answers = await answersTo(app, one);
+  const lasts = nextEnd(answers?.ends?.next_lasts_ms, one.expires_at_ms);
   const step = one.number ? "number" : isRefusedElsewhere(one) && "overrule";
   const look = `${isRefusedElsewhere(one) ? "no" : "yes"} whole`;
   const wrong = async () => {
@@ -102,6 +103,7 @@ export async function approval(app, { id }, isOld) {
       warnings(one),
       await fundingNote(app, one),
       demands(app, one, answers).map((line) => el("small", {}, line)),
+      lasts && el("small", {}, lasts),
       await grantNote(app, one),
       card(payees(one, requesterSays(one)), requestProof(one), facts(feeRows(one)), lockNote(one),
         el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),

@@ -4,6 +4,7 @@ import { button, card, details, el, facts, notice, radios } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
 import { firstDevice, length, moment, names, oneOf, quoted, withoutCommands } from "../words.mjs";
 import { clock } from "./clock.mjs";
+import { expiry } from "./expiry.mjs";
 import { tierTitle } from "./limit-words.mjs";
 import { checkRateIsUsed, ownRate } from "./own-rate.mjs";
 import { forgetPayment } from "./payment-facts.mjs";
@@ -14,6 +15,7 @@ import { stageOfPayment } from "./stages.mjs";
 import { awaitsChain } from "./stages.mjs";
 import { budgetLine } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
+import { nextEnd } from "./timeline.mjs";
 
 const SPEEDS = [2, 6, 144];
 
@@ -44,13 +46,14 @@ export const sendButton = (app, one) =>
 export const notices = (one) => [intentNotice(one), one.notices.map(withoutCommands).filter(Boolean)
   .map((line) => notice("warn", rich("review.notice", { first: firstDevice(), text: el("bdi", {}, line) })))];
 
-export function whoApproves({ needs }) {
+export function whoApproves({ needs, deadline_ms: deadlineMs }) {
   if (!needs) return false;
   if (needs.own === "refuse") return notice("bad", t("review.rules-refuse"), " ", whyRefused(needs.own_codes));
   const count = needs.nodes - 1, others = (count === 1 ? oneOf : names)(needs.others.map(quoted));
   const { required = [], suspended = [], people_named: named = [], used_up: usedUp, or_after_ms: wait } = needs;
   const isChoice = required.length === 0 || required.length < count, line = (key, values) => el("p", {}, t(key, values));
   const people = needs.people.length < needs.people_needed ? "review.people.too-few" : usedUp ? "review.people.own" : "review.people";
+  const lasts = nextEnd(needs.own_lasts_ms, deadlineMs);
   return notice("info",
     needs.tier && el("p", {}, rich("review.tier", { tier: el("b", {}, tierTitle(needs.tier)) })),
     usedUp && el("p", {}, budgetLine({ names: [], why: usedUp })),
@@ -62,6 +65,7 @@ export function whoApproves({ needs }) {
     needs.people_needed > 0 && line(people, { count: needs.people_needed, names: names(needs.people) }),
     named.length > 0 && line("review.people.named", { names: names(named) }),
     needs.people_beyond_budget && line("review.people.beyond-budget"),
+    lasts && el("p", {}, lasts),
     needs.own === "wait" && line(awaitsChain(needs.own_codes) ? "review.chain" : "review.delay"));
 }
 
@@ -121,7 +125,7 @@ export async function review(app, one) {
       notices(one),
       warnings(one),
       card(payees(named, [one.note !== one.invoices[0]?.words && claim("spend.note", one.note), invoiceClaims(one)])),
-      card(isInvoice || one.earlier ? facts(feeRows(one)) : speeds(app, one), facts([one.order.rate && !one.earlier && feeRows(one).at(-1), totalRow(one)]), value && el("small", {}, value)),
+      card(isInvoice || one.earlier ? facts(feeRows(one)) : speeds(app, one), facts([one.order.rate && !one.earlier && feeRows(one).at(-1), totalRow(one)]), value && el("small", {}, value), expiry(one)),
       !doubt && whoApproves(one),
       details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),
     ],

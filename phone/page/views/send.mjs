@@ -7,6 +7,7 @@ import { t } from "../text.mjs";
 import { inBtc, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
 import { hasChannels } from "./channels.mjs";
+import { chosenDays, expiryChoice } from "./expiry.mjs";
 import { withAnyRate } from "./own-rate.mjs";
 
 const input = (id) => document.getElementById(id);
@@ -125,6 +126,7 @@ export async function send(app, form) {
     const texts = Object.fromEntries(["to", "amount", "unit", "name", "note"].map((id) => [id, typed(id)])), everything = isMax();
     const order = { wallet, to: texts.to, amount: everything ? "" : typedAmount(), everything, within: 6, name: texts.name, note: texts.note };
     const kept = { wallet, ...texts, max: everything && typedAmount(), suggested: suggestions() };
+    if (app.state.desk) order.days = kept.days = chosenDays();
     const other = await byChannel(app, order);
     const found = other ?? await withAnyRate((rate) => app.phone.act("draft", Object.assign(order, rate && { rate }))).catch((error) => {
       throw error.code === "insufficient-funds" && isHeld(held) ? new Failure(t("send.held"), { field: "amount" }) : error;
@@ -140,7 +142,8 @@ export async function send(app, form) {
       amountCard(form, held),
       card(
         field("name", t("send.name"), t("send.name.hint"), { value: form.name, "data-suggested": form.suggested?.name, maxlength: 100, autocapitalize: "words" }),
-        field("note", t("send.note"), t("send.note.hint"), { value: form.note, "data-suggested": form.suggested?.note, maxlength: 200, autocapitalize: "sentences" })),
+        field("note", t("send.note"), t("send.note.hint"), { value: form.note, "data-suggested": form.suggested?.note, maxlength: 200, autocapitalize: "sentences" }),
+        app.state.desk && expiryChoice(form.days)),
     ],
     acts: [button(t("do.continue"), draft)],
   };

@@ -1,7 +1,7 @@
 // The steps of a payment: requested, approved, signed, sent, confirmed. A payment that stopped ends where it did.
 import { el, icon } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { moment, names, until } from "../words.mjs";
+import { length, moment, names, until } from "../words.mjs";
 import { followsRefusal } from "./reasons.mjs";
 import { awaitsChain, toneOf } from "./stages.mjs";
 import { deviceLines, peopleActs, peopleLines, stillOf, toldBy } from "./still.mjs";
@@ -36,9 +36,17 @@ export function answersIn(payment) {
 // One line for each kind of answer among the names that `counts`.
 export function answerLines(answers, counts = () => true, isOpen = true) {
   const groups = ["approved", "lapsed", "refused", "following", ...(isOpen ? ["delayed", "missing", "unknown"] : [])];
-  return groups.map((group) => [group, (answers[group] ?? []).filter(counts)])
+  const lines = groups.map((group) => [group, (answers[group] ?? []).filter(counts)])
     .filter(([, all]) => all.length)
     .map(([group, all]) => t(`answers.${group}`, { names: names(all), count: all.length }));
+  const ends = Object.entries(answers.ends?.at_ms ?? {}).filter(([name]) => counts(name));
+  return [...lines, ...ends.map(([name, ms]) => t("answers.ends", { name, time: moment(ms) }))];
+}
+
+// When an approval that is given now would stop counting, if that is before its request expires.
+export function nextEnd(lastsMs, requestMs) {
+  const endMs = Date.now() + lastsMs;
+  return lastsMs > 0 && endMs < requestMs && t("approval.lasts", { length: length(lastsMs), time: moment(endMs) });
 }
 
 const step = (state, title, lines = []) =>

@@ -169,7 +169,7 @@ def test_nodes_and_approvers_see_who_has_answered_and_not_the_requester():
     company.says("eve", yes=False)
     expected = Approvals(["ann"], ["eve"], [], ["node0", "node1", "node2", "bob"], [], 2, True)
     seen = seen_by_node(company)
-    assert seen == seen_by(company, "bob") == replace(expected, still=seen.still)
+    assert seen == replace(seen_by(company, "bob"), ends=None) == replace(expected, still=seen.still)
     assert seen.still.text == "1 of 2 treasurers; bob must approve"
 
 

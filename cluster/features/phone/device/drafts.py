@@ -20,7 +20,7 @@ from cluster.features.phone.device.host import Journal
 from cluster.features.phone.device.own_payments import OwnPayments
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.forms import form_rate, form_text
-from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.messages.tails import DRAFT_DAYS, TAIL_REVISION, named_fields
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
@@ -30,7 +30,7 @@ from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import CHANGE, SpendOutput
 
-__all__ = ["Drafts", "Shown", "bump_unverified", "outline", "repeat_facts"]
+__all__ = ["Drafts", "Shown", "bump_unverified", "outline", "repeat_facts", "with_days"]
 
 SPEEDS = (2, 6, 144)
 """The confirmation targets, in blocks, that the owner can choose from."""
@@ -130,7 +130,7 @@ class Drafts(ABC):
             again=form.again,
         )
         try:
-            shown = await self._fetch_payment(wallet, wish)
+            shown = await self._fetch_payment(wallet, with_days(wish, form.days))
         except AlreadyPaid as error:
             return repeat_facts(error, again=form.again)
         except ClusterError as error:
@@ -237,6 +237,11 @@ class Drafts(ABC):
         return {**facts, "spend": self._offer(replace(shown, refusals=refusals))}
 
 
+def with_days(wish: payloads.DraftTransfer, days: int | None) -> payloads.DraftTransfer:
+    """Return a request for a draft with the expiry that was chosen in a form, if any."""
+    return wish if days is None else DRAFT_DAYS.put(wish, days, [TAIL_REVISION])
+
+
 def bump_unverified() -> Refused:
     """Return the error for a fee bump that this device's own records cannot vouch for."""
     return Refused(
@@ -255,6 +260,7 @@ def outline(shown: Shown) -> Facts:
     earlier = shown.drafted.payment
     return {
         "wallet": shown.wallet.charter.name,
+        "deadline_ms": 1000 * shown.drafted.deadline_s,
         "notices": list(shown.drafted.notices),
         "earlier": None if earlier is None else payment_facts(earlier),
     }

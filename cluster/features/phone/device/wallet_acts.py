@@ -10,6 +10,9 @@ from msgspec import Meta, Struct, ValidationError, convert
 from cluster.errors import UsageError
 from cluster.protocol.requests.wallet_payloads import Blocks, HexText, PaymentId
 
+Days = Annotated[int, Meta(ge=1, le=7)]
+"""How long a payment may wait for its approvals. No node keeps a request longer."""
+
 Short = Annotated[str, Meta(max_length=400)]
 Long = Annotated[str, Meta(max_length=8_192)]
 Count = Annotated[int, Meta(ge=0, lt=2**31)]
@@ -95,6 +98,7 @@ class Form(AboutWallet, frozen=True):
     name: Long = ""
     everything: bool = False
     again: bool = False
+    days: Days | None = None
 
 
 class Draft(Form, frozen=True, tag="draft"):
