@@ -64,7 +64,11 @@ from assent.errors import (
 )
 from assent.events import Event, Level
 from assent.wallet import Wallet
+from cluster.admin.limit_replies import AmountsShown
+from cluster.admin.payee_requests import PayeeFound
 from cluster.admin.pending import (
+    AmountShown,
+    AmountsProposed,
     ChangeShown,
     CopyAwaited,
     DecisionResult,
@@ -72,6 +76,7 @@ from cluster.admin.pending import (
     PayeeAtNode,
     PayeeProposed,
     PolicySet,
+    RemovalProposed,
     RequestShown,
     WalletProposed,
 )
@@ -149,6 +154,11 @@ __all__ = [
     "CopyAwaited",
     "ChangeShown",
     "PayeeProposed",
+    "AmountShown",
+    "AmountsProposed",
+    "AmountsShown",
+    "PayeeFound",
+    "RemovalProposed",
     "PayeeAtNode",
     "DecisionResult",
     "PolicySet",

@@ -13,7 +13,7 @@ from __future__ import annotations
 import os
 import time
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from msgspec import Struct
@@ -29,15 +29,26 @@ from cluster.admin.channel_requests import (
     MemberNeeds,
     UseSettings,
 )
+from cluster.admin.limit_replies import AmountsShown
 from cluster.admin.member_replies import MembersProposal, MembersShown
-from cluster.admin.payee_requests import GetPayeeNames, ListPayees, ProposePayee
+from cluster.admin.payee_requests import (
+    FindPayee,
+    GetPayeeNames,
+    ListPayees,
+    PayeeFound,
+    ProposeAmounts,
+    ProposePayee,
+    RemovePayee,
+)
 from cluster.admin.pending import (
+    AmountsProposed,
     ChangeShown,
     DecisionResult,
     Matter,
     PayeeProposed,
     PolicySet,
     PolicyWeighed,
+    RemovalProposed,
     RequestShown,
 )
 from cluster.admin.request_fields import id_of
@@ -293,7 +304,7 @@ class Node(Process):
         return self._call(requests.ListChanges()).changes
 
     def payees(self) -> list[PayeeProposed]:
-        """Return the proposals of payees that are pending at this node, or wait for its owner."""
+        """Return the proposals to all nodes that are pending at this node, or wait for its owner."""
         return self._call(ListPayees()).payees
 
     def payee_names(self, wallet: str = "") -> dict[str, str]:
@@ -309,6 +320,24 @@ class Node(Process):
     ) -> PayeeProposed:
         """Propose a payee to all nodes and consent to it, or only consent if the same proposal is pending."""
         return self._call_as_owner(ProposePayee(" ".join(addresses), name, wallet), signer)
+
+    def find_payee(self, payee: str, *, wallet: str = "") -> PayeeFound:
+        """Return the addresses of a payee that is given by its name or as for `propose_payee`, to remove them."""
+        return self._call(FindPayee(payee, wallet))
+
+    def remove_payee(self, payee: PayeeFound, signer: Signer, *, wallet: str = "") -> RemovalProposed:
+        """Remove a payee here, and at every node at which this node's owner may cancel changes. Others are asked."""
+        return self._call_as_owner(RemovePayee(" ".join(payee.addresses), payee.name, wallet), signer)
+
+    def amounts(self, typed: Mapping[str, str] | None = None, *, wallet: str = "") -> AmountsShown:
+        """Return the amounts of a wallet's policy by name, and what the `typed` ones would change."""
+        from cluster.admin.limit_verbs import GetAmounts
+
+        return self._call(GetAmounts(wallet, dict(typed or {})))
+
+    def propose_amounts(self, amounts: AmountsShown, signer: Signer, *, wallet: str = "") -> AmountsProposed:
+        """Propose to all nodes exactly the changes that `amounts` has returned, and consent to them."""
+        return self._call_as_owner(ProposeAmounts(amounts.parts, wallet), signer)
 
     def change_texts(self, change_id: str) -> replies.ChangeTexts:
         """Return the old and the new profile of a pending policy change."""

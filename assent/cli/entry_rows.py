@@ -33,16 +33,16 @@ def to_stop(entry_id: str, earliest_ms: int | None) -> str:
 
 
 def payee_text(payee: PayeeProposed) -> str:
-    """Return a proposed payee, without how to answer it."""
-    return "\n".join([f"payee {payee.id}", *(f"  {one_line(line)}" for line in payee.lines)])
+    """Return a proposal to all nodes, without how to answer it."""
+    return "\n".join([f"{payee.kind} {payee.id}", *(f"  {one_line(line)}" for line in payee.lines)])
 
 
 def payee_entry(payee: PayeeProposed) -> str:
-    """Return a proposed payee, with what the reader can do about it."""
+    """Return a proposal to all nodes, with what the reader can do about it."""
     from cluster.admin.late_replies import in_force_at
 
     rows = [payee_text(payee)]
-    if late := in_force_at(payee):
+    if payee.kind != "payee-removal" and (late := in_force_at(payee)):
         rows.append(f"  it is too late to stop it at {', '.join(late)}")
     if payee.is_asked:
         rows.append(to_answer(payee.id, payee.expires_at_ms))

@@ -1,10 +1,12 @@
-"""Say that a reply to a proposed payee comes too late, or that a name's proposal has added no payee."""
+"""Say that a reply to a proposal comes too late, or that a name's proposal has added no payee."""
 
 from __future__ import annotations
 
+import shlex
+
 from cluster.admin.dates import local_date
-from cluster.admin.payee_views import payee_shown
-from cluster.admin.pending import PayeeProposed
+from cluster.admin.payee_views import payee_shown, title_of
+from cluster.admin.pending import AmountsProposed, PayeeProposed, RemovalProposed
 from cluster.errors import StateError
 from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.records.log import NO_WALLET
@@ -19,12 +21,12 @@ _ENDS: dict[str, str] = {
     PayeeState.CANCELLED: "was cancelled",
     PayeeState.EXPIRED: "has expired",
     PayeeState.NOT_TAKEN: "was not taken by the nodes",
-    PayeeState.REMOVED: "was added, and has been removed since",
+    PayeeState.REMOVED: "took effect, and has been undone since",
 }
 
 
 def in_force_at(payee: PayeeProposed) -> list[str]:
-    """Return the nodes that have added a proposed payee."""
+    """Return the nodes at which a proposal is in force."""
     return [it.node for it in payee.nodes if it.state == PayeeState.IN_FORCE]
 
 
@@ -32,27 +34,38 @@ def require_open(payee: PayeeProposed, *, consent: bool) -> None:
     """Raise StateError if a reply could change nothing, because the proposal has ended. Call it before asking."""
     if not consent and "cancel" not in payee.can:
         check_refusal(payee, is_sent=False)
+    if consent and isinstance(payee, RemovalProposed) and "consent" in payee.can:
+        return  # it may be in force at most nodes, and wait for a second party at one
     is_over = not payee.is_asked if consent else payee.state == PayeeState.EXPIRED and not payee.can
     if is_over and payee.state != PayeeState.PENDING:
         raise StateError(
-            f"the payee {payee.id[:16]} {_ENDS.get(payee.state, 'has ended')}, so no reply was sent",
+            f"{title_of(payee)} {_ENDS.get(payee.state, 'has ended')}, so no reply was sent",
             code="reply-too-late",
         )
 
 
 def check_refusal(payee: PayeeProposed, *, is_sent: bool = True) -> None:
-    """Raise StateError if any node has added a payee that was to be stopped."""
+    """Raise StateError if a proposal that was to be stopped is in force at any node."""
     if not (late := in_force_at(payee)):
         return
     rest = [it.node for it in payee.nodes if it.node not in late] if is_sent else []
     where = "every node" if len(late) == len(payee.nodes) else ", ".join(late)
     partly = f", and your refusal can stop it only at {', '.join(rest)}" if rest else ""
+    if isinstance(payee, RemovalProposed):
+        undo = "to add the payee again, run `assent policy allow`"
+    elif isinstance(payee, AmountsProposed):
+        undo = "a node's owner undoes it with `assent policy amounts`; `assent freeze --everywhere` stops payments"
+    else:
+        undo = f"to remove it from every node, run `assent policy disallow {_typed(payee)}`"
     raise StateError(
-        f"too late: the payee {payee.id[:16]} is already in force at {where}{partly}; to remove it, those nodes' "
-        "owners run `assent policy set` without its address (`assent pages allow-a-payee`); to stop all payments "
-        "until then, run `assent freeze --everywhere` on a node or an approver's device",
-        code="reply-too-late",
+        f"too late: {title_of(payee)} is already in force at {where}{partly}; {undo}", code="reply-too-late"
     )
+
+
+def _typed(payee: PayeeProposed) -> str:
+    """Return the argument that names an added payee in a command."""
+    is_one_address = len(payee.addresses) == 1 and payee.addresses[0].isalnum()
+    return payee.addresses[0] if is_one_address else shlex.quote(payee.name) if payee.name else "ADDRESS"
 
 
 def why_unnamed(book: PayeeBook, name: str, charter: Charter, roster: Roster, wall_ms: int) -> str:
@@ -67,6 +80,8 @@ def why_unnamed(book: PayeeBook, name: str, charter: Charter, roster: Roster, wa
         return f"{head} is in force only at {', '.join(added)}, and {charter.t} nodes must have it"
     if payee.state == PayeeState.IN_FORCE:
         return f"{head} is no single address, or its address has another label here; pay to the address"
+    if payee.state == PayeeState.REMOVED:
+        return f"{head} was added, and has been removed since; propose it again with `assent policy allow`"
     if payee.state != PayeeState.PENDING:
         return f"{head} {_ENDS.get(payee.state, 'has ended')}; propose it again with `assent policy allow`"
     waits = [f"the consent of {', and '.join(payee.missing)}"] if payee.missing else []

@@ -1,20 +1,34 @@
-"""The control requests about proposed payees, with their replies. `Decide` answers a proposal."""
+"""The control requests about proposals to all nodes, with their replies. `Decide` answers a proposal."""
 
 from __future__ import annotations
 
-from msgspec import Struct
+from typing import Annotated
 
-from cluster.admin.pending import PayeeProposed
-from cluster.admin.request_fields import Text
+from msgspec import Struct, ValidationError, convert
+
+from cluster.admin.pending import AmountsProposed, PayeeProposed, Proposed, RemovalProposed
+from cluster.admin.request_fields import Json, Text
 from cluster.admin.requests import Request
+from cluster.errors import UsageError
+from cluster.protocol.messages.changed_parts import ChangedPart, ChangedParts
 
-__all__ = ["GetPayeeNames", "ListPayees", "PayeeList", "PayeeNames", "ProposePayee"]
+__all__ = [
+    "GetPayeeNames",
+    "ListPayees",
+    "PayeeList",
+    "PayeeNames",
+    "ProposePayee",
+    "FindPayee",
+    "PayeeFound",
+    "ProposeAmounts",
+    "RemovePayee",
+]
 
 
 class PayeeList(Struct, frozen=True):
-    """The proposals of payees that are pending at a node, or wait for its owner."""
+    """The proposals that are pending at a node, or wait for its owner."""
 
-    payees: list[PayeeProposed]
+    payees: list[Proposed]
 
 
 class PayeeNames(Struct, frozen=True):
@@ -28,7 +42,7 @@ class PayeeNames(Struct, frozen=True):
 
 
 class ListPayees(Request[PayeeList], frozen=True, tag="payees"):
-    """List the open proposals of payees."""
+    """List the open proposals to all nodes."""
 
 
 class GetPayeeNames(Request[PayeeNames], frozen=True, tag="payee-names"):
@@ -44,4 +58,42 @@ class ProposePayee(Request[PayeeProposed], frozen=True, tag="propose-payee"):
     needs_proof = True
     addresses: Text
     name: Text
+    wallet: Text
+
+
+class PayeeFound(Struct, frozen=True):
+    """The addresses that a removal would take away, and the payee's name if it has one."""
+
+    addresses: list[str]
+    name: str
+
+
+class FindPayee(Request[PayeeFound], frozen=True, tag="find-payee"):
+    """Find the payee with this name, address, offer, node key or descriptor, to remove it."""
+
+    payee: Text
+    wallet: Text
+
+
+class RemovePayee(Request[RemovalProposed], frozen=True, tag="remove-payee"):
+    """Remove a payee that `FindPayee` has found from all nodes. `addresses` are separated by spaces."""
+
+    needs_proof = True
+    addresses: Text
+    name: Text
+    wallet: Text
+
+
+def _parts(request: Json, key: str) -> tuple[ChangedPart, ...]:
+    try:
+        return convert(request.get(key), ChangedParts)
+    except ValidationError:
+        raise UsageError(f"{key} must be the parts in a reply to `amounts`", code="invalid-field") from None
+
+
+class ProposeAmounts(Request[AmountsProposed], frozen=True, tag="propose-amounts"):
+    """Propose to all nodes the `parts` that `GetAmounts` has returned for this wallet, and consent to them."""
+
+    needs_proof = True
+    parts: Annotated[tuple[ChangedPart, ...], _parts]
     wallet: Text

@@ -1,4 +1,4 @@
-"""Proposed payees as a feature of a node, with their control verbs."""
+"""Proposals to all nodes as a feature of a node, with their control verbs."""
 
 from __future__ import annotations
 
@@ -6,9 +6,18 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster.admin.facts import called
-from cluster.admin.payee_requests import GetPayeeNames, ListPayees, PayeeList, PayeeNames, ProposePayee
+from cluster.admin.payee_requests import (
+    FindPayee,
+    GetPayeeNames,
+    ListPayees,
+    PayeeFound,
+    PayeeList,
+    PayeeNames,
+    ProposeAmounts,
+    ProposePayee,
+    RemovePayee,
+)
 from cluster.admin.pending import PayeeProposed
-from cluster.admin.policies import wallet_named
 from cluster.admin.verbs import Controlled, Proof, Result, Verb, query
 from cluster.errors import PeerError
 from cluster.protocol.machine.step import Now
@@ -29,9 +38,12 @@ def _load(node: Node) -> PayeeGate:
 def _load_handler(node: Node) -> PayeeHandler:
     with node.parts.guard():
         # Imported late, and all together: whatever shows a proposal is loaded before the node stores one.
-        import cluster.admin.late_replies  # noqa: F401
-        from cluster.io.settings.payees import with_payee
-        from cluster.signer.node.payee_rule import Surroundings
+        import cluster.admin.late_replies
+        import cluster.admin.payee_drafting  # noqa: F401
+        from cluster.io.settings.amount_edits import with_parts
+        from cluster.io.settings.payees import with_payee, without_payee, without_scripts
+        from cluster.signer.node.payee_surroundings import Surroundings
+        from cluster.signer.node.payee_texts import PolicyEditor
         from cluster.signer.node.payees import PayeeHandler
 
     surroundings = Surroundings(
@@ -40,7 +52,7 @@ def _load_handler(node: Node) -> PayeeHandler:
         node.judge,
         node.keygen.wallets,
         node.policies.own,
-        with_payee,
+        PolicyEditor(with_payee, without_payee, without_scripts, with_parts),
         lambda: node.heads.settled,
         node.signing.verdicts.judge_all,
     )
@@ -56,20 +68,34 @@ def payees_shown(node: Node, wall_ms: int, prefix: str | None = None) -> list[Pa
     return shown_at_node(node, wall_ms, prefix)
 
 
-def _propose(node: Node, request: ProposePayee, now: Now, entropy: bytes) -> Result:
+def _opened(node: Node) -> PayeeHandler:
     assert node.policies.payee_gate is not None  # the feature is always loaded
-    handler, wallet_id, made = node.policies.payee_gate.opened(), wallet_named(node, request.wallet), []
-    if not handler.sync.links:
+    return node.policies.payee_gate.opened()
+
+
+def _propose(
+    node: Node, request: ProposePayee | RemovePayee | ProposeAmounts, now: Now, entropy: bytes
+) -> Result:
+    handler, made = _opened(node), []
+    from cluster.admin.payee_drafting import draft_of  # loaded with the handler
+
+    # A removal must work here during an incident. It reaches the others once a coordinator is back.
+    if not handler.sync.links and not isinstance(request, RemovePayee):
+        here = "policy allow ADDRESS --here" if isinstance(request, ProposePayee) else "policy set"
         raise PeerError(
-            "no coordinator has greeted this node; start one, "
-            "or add the payee only to this node with `assent policy allow ADDRESS --here`",
+            f"no coordinator has greeted this node; start one, or change only this node with `assent {here}`",
             code="coordinator-too-old",
         )
-    addresses = request.addresses.split()
-    step = node.visited(
-        lambda turn: made.append(handler.propose(addresses, request.name, wallet_id, turn)), now, entropy
-    )
+    draft = draft_of(node, request)
+    step = node.visited(lambda turn: made.append(handler.propose(draft, turn)), now, entropy)
     return payees_shown(node, now.wall_ms, made[0].id.hex())[0], step
+
+
+def _find(node: Node, request: FindPayee, now: Now) -> PayeeFound:
+    book = _opened(node).sync.book
+    from cluster.admin.payee_drafting import find_at_node  # loaded with the handler
+
+    return find_at_node(node, book, request, now.wall_ms)
 
 
 def _names(node: Node, request: GetPayeeNames, now: Now) -> PayeeNames:
@@ -88,7 +114,10 @@ def _verbs(node: Node) -> list[Verb]:
     return [
         query(ListPayees, lambda request, now: PayeeList(payees_shown(node, now.wall_ms))),
         query(GetPayeeNames, partial(_names, node)),
+        query(FindPayee, partial(_find, node)),
         Verb(ProposePayee, Proof.OWNER, partial(_propose, node)),
+        Verb(RemovePayee, Proof.OWNER, partial(_propose, node)),
+        Verb(ProposeAmounts, Proof.OWNER, partial(_propose, node)),
     ]
 
 

@@ -1,24 +1,43 @@
-"""Summarize proposed payees for a node's owner and for an approver."""
+"""Summarize proposals to all nodes for a node's owner and for an approver."""
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from cluster.admin.dates import local_date
-from cluster.admin.pending import PayeeAtNode, PayeeProposed
+from cluster.admin.pending import AmountShown, AmountsProposed, PayeeAtNode, PayeeProposed, RemovalProposed
 from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.amount_changes import AmountChange
 from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.payee_words import addresses_shown, describe_payee, missing_at
+from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.payee_words import (
+    addresses_shown,
+    amounts_shown,
+    describe_payee,
+    describe_standing,
+    missing_at,
+    title,
+)
 from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 
 if TYPE_CHECKING:
     from cluster.devices.person import Person
     from cluster.signer.node.node import Node
 
-__all__ = ["is_open", "payee_at_approver", "payee_shown", "shown_at_approver", "shown_at_node"]
+__all__ = [
+    "amount_shown",
+    "is_open",
+    "title_of",
+    "payee_at_approver",
+    "payee_shown",
+    "shown_at_approver",
+    "shown_at_node",
+]
 
 MAX_SHOWN = 48
 """The most proposals in a node's reply. Those that wait for its owner come first."""
@@ -27,6 +46,17 @@ MAX_SHOWN = 48
 def is_open(payee: PayeeProposed) -> bool:
     """Return True if a proposal belongs in a list of what waits."""
     return payee.is_asked or payee.state == PayeeState.PENDING
+
+
+def title_of(proposal: PayeeProposed) -> str:
+    """Return how a sentence names a proposal."""
+    kinds = {RemovalProposed: Action.REMOVE, AmountsProposed: Action.AMOUNTS}
+    return title(kinds.get(type(proposal), Action.ADD), proposal.id)
+
+
+def amount_shown(change: AmountChange) -> AmountShown:
+    """Return a changed amount as replies carry it."""
+    return AmountShown(change.name, change.label, change.old, change.new, change.is_raised)
 
 
 def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[PayeeProposed]:
@@ -38,9 +68,10 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
     else:
         asked = [it for it in handler.dossiers.values() if handler.is_asked(it, wall_ms)]
         found = list({it.id: it for it in (*asked, *handler.pending())}.values())
+    wallets = node.keygen.wallets.values()
     return [
         replace(
-            payee_shown(dossier, node.roster, handler.wallet_name(dossier), wall_ms),
+            payee_shown(dossier, node.roster, handler.wallet_name(dossier), wall_ms, wallets),
             state=handler.state_of(dossier),
             can=handler.rights(dossier, wall_ms),
             is_asked=handler.is_asked(dossier, wall_ms),
@@ -62,25 +93,30 @@ def payee_at_approver(person: Person, dossier: Dossier, wall_ms: int) -> PayeePr
     name = dossier.wallet_id.hex()[:16] if wallet is None else wallet.charter.name
     can = person.payees.rights(dossier, roster, wall_ms)
     is_asked = "consent" in can and (not dossier.reports or dossier.awaits(person.payees.me, roster, wall_ms))
-    shown = payee_shown(dossier, roster, None if dossier.wallet_id == NO_WALLET else name, wall_ms)
+    shown = payee_shown(
+        dossier, roster, None if dossier.wallet_id == NO_WALLET else name, wall_ms, person.wallets.values()
+    )
     return replace(shown, can=can, is_asked=is_asked)
 
 
-def payee_shown(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: int) -> PayeeProposed:
+def payee_shown(
+    dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: int, wallets: Collection[Wallet] = ()
+) -> PayeeProposed:
     """Summarize one proposal, without what a device may do about it."""
     nodes = []
     for node in roster.nodes:
         report = dossier.reports.get(node.identity)
         state, due_ms = ("unknown", 0) if report is None else (report.state, report.due_ms)
+        why = "" if report is None or report.why == "none" else report.why
         nodes.append(
-            PayeeAtNode(node.name, state, missing_at(dossier, node.identity, roster), due_ms or None)
+            PayeeAtNode(node.name, state, missing_at(dossier, node.identity, roster), due_ms or None, why)
         )
-    return PayeeProposed(
+    shown = PayeeProposed(
         id=dossier.id.hex(),
         wallet=wallet,
         state=str(dossier.state(wall_ms)),
         proposer=roster.name_of(dossier.proposer),
-        name=dossier.proposal.name,
+        name=dossier.name,
         addresses=addresses_shown(dossier),
         expires_at_ms=dossier.proposal.expires_at_ms,
         consents=sorted(map(roster.name_of, dossier.said(yes=True))),
@@ -89,5 +125,24 @@ def payee_shown(dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: i
         nodes=nodes,
         can=[],
         is_asked=False,
-        lines=describe_payee(dossier, roster, wallet, wall_ms, local_date),
+        lines=describe_payee(dossier, roster, wallet, wall_ms, local_date, wallets),
+        standing=describe_standing(dossier, roster, wall_ms, local_date),
     )
+    if dossier.kind is Action.AMOUNTS:
+        return AmountsProposed(
+            **asdict(shown), amounts=list(map(amount_shown, amounts_shown(dossier, wallets)))
+        )
+    if dossier.kind is Action.REMOVE:
+        unconfirmed = [node.node for node in nodes if node.state != PayeeState.IN_FORCE]
+        return RemovalProposed(
+            **asdict(shown), unconfirmed=unconfirmed, is_enough=_is_enough(dossier, roster, wallets)
+        )
+    return shown
+
+
+def _is_enough(removal: Dossier, roster: Roster, wallets: Collection[Wallet]) -> bool:
+    """Return True if every quorum has a node that no longer lists a removed payee."""
+    lacking = {node.identity for node in roster.nodes}.difference(removal.nodes_in(PayeeState.IN_FORCE))
+    charters = [it.charter for it in wallets if removal.wallet_id in {NO_WALLET, it.wallet_id}]
+    counts = ((sum(member.identity in lacking for member in it.members), it.t) for it in charters)
+    return not lacking or (bool(charters) and all(count < t for count, t in counts))

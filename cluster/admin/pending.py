@@ -243,12 +243,16 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
 
 
 class PayeeAtNode(Struct, frozen=True):
-    """What one node has signed about a proposed payee. Its `state` is `unknown` until it has signed anything."""
+    """What one node has signed about a proposal. Its `state` is `unknown` until it has signed anything.
+
+    `why` is the node's code for a wait or an end, such as `differs` or `unchanged`, or "".
+    """
 
     node: str
     state: str
     missing: list[str]
     takes_effect_at_ms: int | None
+    why: str = ""
 
 
 class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
@@ -257,7 +261,8 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     `state` is `pending` until it ends as `in-force`, `cancelled`, `expired` or `not-taken`. `name` is only the
     proposer's claim. `missing` names whose consent it still needs, and `takes_effect_at_ms` is the earliest date, if
     one is known. `can` holds the replies that this device may give: `consent` and `cancel`. `is_asked` is True if
-    the proposal waits for this device's consent. `lines` says all of this in words, and names no command.
+    the proposal waits for this device's consent. `lines` says all of this in words, and names no command;
+    `standing` is the part of them about the replies and the nodes.
     """
 
     proposer: str
@@ -271,9 +276,37 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     can: list[str]
     is_asked: bool
     lines: list[str]
+    standing: list[str] = []
 
 
-Matter = RequestShown | WalletProposed | CopyAwaited | ChangeShown | PayeeProposed
+class RemovalProposed(PayeeProposed, frozen=True, kw_only=True, tag="payee-removal"):
+    """The removal of a payee from the policies of all nodes. It is `in-force` at a node that no longer lists it.
+
+    `unconfirmed` names the nodes that may still list it, and `is_enough` is True if they cannot sign without another.
+    """
+
+    unconfirmed: list[str]
+    is_enough: bool
+
+
+class AmountShown(Struct, frozen=True):
+    """One amount of a policy before and after a proposal. `name` is what `assent policy amounts` takes."""
+
+    name: str
+    label: str
+    old: str
+    new: str
+    is_raised: bool
+
+
+class AmountsProposed(PayeeProposed, frozen=True, kw_only=True, tag="amounts"):
+    """A proposal to change `amounts`, and nothing else, in the policies of all nodes. It has no name or addresses."""
+
+    amounts: list[AmountShown]
+
+
+Proposed = PayeeProposed | RemovalProposed | AmountsProposed
+Matter = RequestShown | WalletProposed | CopyAwaited | ChangeShown | Proposed
 
 
 class DecisionResult(Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""Keeps proposed payees with their replies and reports, and passes them to every machine that reads them.
+"""Keeps proposals to all nodes with their replies and reports, and passes them to every machine that reads them.
 
 A coordinator decides nothing about them. It stores them, so that a node or client that was off gets them later.
 """
@@ -13,7 +13,9 @@ from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind, PolicyRelay
 from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.records.log import Body
-from cluster.protocol.requests.payee_words import LAST_APPROVAL
+from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.payee_words import ASKS_NOW
 from cluster.protocol.roster.roster import Roster
 
 
@@ -32,7 +34,7 @@ class PayeeForwarder(Part):
         self.sync.book.apply(entry)
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
-        """Return False for a record of a proposal that expired long ago without adding a payee."""
+        """Return False for a record of a proposal that expired long ago without adding or removing a payee."""
         return self.sync.book.needs(entry)
 
     def receive(self, message: Message, turn: Turn) -> None:
@@ -47,7 +49,7 @@ class PayeeForwarder(Part):
 
     def tick(self, turn: Turn) -> int | None:
         """Send each online node what it lacks. Return the next deadline."""
-        self.sync.book.forget(turn.now.wall_ms, lambda dossier: dossier.is_added(self._roster))
+        self.sync.book.forget(turn.now.wall_ms, lambda dossier: dossier.is_lasting(self._roster))
         offered, dues = list(self._dossiers.values()), []
         for node in (entry.identity for entry in self._roster.nodes):
             is_wanted = (offered or node in self.sync.links) and self._presence.reads_payees(node)
@@ -71,12 +73,15 @@ class PayeeForwarder(Part):
         offered = [
             dossier
             for dossier in self._dossiers.values()
-            if dossier.proposal.expires_at_ms > wall_ms
+            if (dossier.proposal.expires_at_ms > wall_ms or self._still_removes(dossier))
             and (dossier.is_open_at(node) or dossier.awaits(node, self._roster, wall_ms))
         ]
         if offered and self._presence.reads_payees(carrier):
             inner = turn.write(Topic(), Kind.PAYEES, node, Link(b"", holds=frozenset()).message(offered))
             turn.send(Kind.POLICY_RELAY, node, PolicyRelay(Kind.PAYEES, inner))
+
+    def _still_removes(self, dossier: Dossier) -> bool:
+        return dossier.kind is Action.REMOVE and dossier.is_lasting(self._roster)
 
     def awaited(self, wall_ms: int) -> dict[bytes, frozenset[bytes]]:
         """Map each pending proposal to the nodes and approvers whose reply it needs."""
@@ -92,7 +97,7 @@ class PayeeForwarder(Part):
             asked = (
                 it
                 for it, report in dossier.reports.items()
-                if report.needs_owner and (is_due or report.why == LAST_APPROVAL)
+                if report.needs_owner and (is_due or report.why in ASKS_NOW)
             )
             awaited[dossier.id + b"again"] = frozenset(asked)
         return awaited

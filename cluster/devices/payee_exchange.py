@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from cluster.devices.greetings import Greetings
 from cluster.protocol.machine.payee_sync import PayeeSync
 from cluster.protocol.machine.turn import Turn
@@ -12,7 +10,9 @@ from cluster.protocol.messages.payees import PayeeReply, PayeeState
 from cluster.protocol.records.payees import PayeeStatement
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.payee_proposals import rule_in
+from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import Action, rule_in
+from cluster.protocol.requests.payee_words import title
 from cluster.protocol.roster.roster import Roster
 
 
@@ -50,7 +50,7 @@ class PayeeExchange(PayeeSync):
 
         if self._is_wanted:
             self.receive(message, roster, turn, take)
-            self.book.forget(turn.now.wall_ms, lambda dossier: dossier.is_added(roster))
+            self.book.forget(turn.now.wall_ms, lambda dossier: dossier.is_lasting(roster))
 
     def send(self, turn: Turn) -> None:
         """Send each coordinator what it lacks, or ask it for what this device lacks."""
@@ -64,6 +64,11 @@ class PayeeExchange(PayeeSync):
         if said is False or has_ended or dossier.proposal.expires_at_ms <= wall_ms:
             return []
         rules = [rule_in(report) for report in dossier.receipts()]
+        if dossier.kind is Action.REMOVE:  # only a node's owner and the proposer can stop one that waits
+            may_remove = not rules or any(may_send(rule, roster, self.me, yes=False) for rule in rules)
+            return ["consent"] * (may_remove and said is None) + ["cancel"] * (
+                self.me == dossier.proposer and bool(rules)
+            )
         may_consent, may_cancel = (
             not rules or any(may_send(rule, roster, self.me, yes) for rule in rules) for yes in (True, False)
         )
@@ -71,11 +76,10 @@ class PayeeExchange(PayeeSync):
         may_cancel = may_cancel or self.me == dossier.proposer
         return ["consent"] * (may_consent and is_open and said is None) + ["cancel"] * may_cancel
 
-    def offer(
-        self, addresses: Sequence[str], name: str, wallet_id: bytes, roster: Roster, turn: Turn
-    ) -> None:
-        """Propose a payee, or consent if the same proposal is pending. Raise UsageError if it cannot be made."""
-        self._is_wanted, self.proposed = True, self.propose(addresses, name, wallet_id, roster, turn)
+    def offer(self, draft: Draft, roster: Roster, turn: Turn) -> None:
+        """Make a proposal, or consent if the same one is pending. Raise UsageError if it cannot be made."""
+        self._is_wanted = True
+        self.proposed = self.propose(draft, roster, turn)
         if "consent" in self.rights(self.proposed, roster, turn.now.wall_ms):
             self.reply(self.proposed, True, roster, turn)
 
@@ -94,7 +98,7 @@ class PayeeExchange(PayeeSync):
                 if state == PayeeState.PENDING
                 else f"is {state.replace('-', ' ')}"
             )
-            raise ValueError(f"the payee {dossier.id.hex()[:16]} {why}, so no reply was sent")
+            raise ValueError(f"{title(dossier.kind, dossier.id.hex())} {why}, so no reply was sent")
         turn.store(PayeeStatement(turn.now.wall_ms, dossier.id, dossier.signed))
         self.say(dossier, PayeeReply(yes), turn)
 

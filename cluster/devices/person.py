@@ -54,6 +54,8 @@ from cluster.protocol.records.journal import ApproverReplyRecord, RequestRecord,
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
 from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.requests.policy_changes import ReadTexts
 from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.roster.roster import RosterError
@@ -174,8 +176,12 @@ class Person(Device):
         self, addresses: Sequence[str], name: str, wallet_id: bytes, now: Now, entropy: bytes
     ) -> Step:
         """Propose a payee to all nodes, as `payees.proposed`. Raise UsageError if that is impossible."""
+        return self.propose_to_all(Draft(Action.ADD, tuple(addresses), name, wallet_id), now, entropy)
+
+    def propose_to_all(self, draft: Draft, now: Now, entropy: bytes) -> Step:
+        """Make a proposal to all nodes, as `payees.proposed`. Raise UsageError if that is impossible."""
         turn = self._turn(now, entropy)
-        self.payees.offer(addresses, name, wallet_id, self.roster, turn)
+        self.payees.offer(draft, self.roster, turn)
         return self._end(turn)
 
     def answer_payee(self, proposal_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:

@@ -9,13 +9,16 @@ from worlds.spends import payment
 
 from cluster.admin.payee_views import payee_at_approver
 from cluster.admin.pending import PayeeProposed
+from cluster.io.settings.named_amounts import typed_parts
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Body, Kind, SignedMessage
-from cluster.protocol.messages.payees import PackedDossier, PayeeProposal, PayeeReply, Payees
+from cluster.protocol.messages.payees import PackedDossier, PayeeProposal, PayeeReply, Payees, Proposal
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import LIFE_MS
+from cluster.protocol.requests.amount_changes import WalletShape
 from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.payee_proposals import proposal_id
+from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import Action, message_kind, proposal_id
 from cluster.signer.node.owner_commands import Answer
 from taproot import Network, address_to_script, script_to_address
 
@@ -51,14 +54,29 @@ class Proposing:
         self, who: str = "ann", to: str = ACME, name: str = "acme", wallet_id: bytes = NO_WALLET
     ) -> bytes:
         """Make an owner or approver propose a payee, and return the id once it has spread."""
+        return self.propose_to_all(who, Draft(Action.ADD, (to,), name, wallet_id))
+
+    def disallow(self, who: str = "ann", *to: str, wallet_id: bytes = NO_WALLET) -> bytes:
+        """Make an owner or approver remove a payee, and return the id once it has spread."""
+        return self.propose_to_all(who, Draft(Action.REMOVE, to or (ACME,), "", wallet_id))
+
+    def parts(self, typed: dict[str, str], node: str = "node0"):
+        kept, charter = self.node(node).policies.profiles.kept[NO_WALLET], self.wallet.charter
+        return typed_parts(kept.text, kept.base, typed, WalletShape(charter.t, charter.n))
+
+    def propose_amounts(self, typed: dict[str, str], node: str = "node0") -> bytes:
+        """Make an owner propose amounts as `assent policy amounts` does."""
+        return self.propose_to_all(node, Draft(Action.AMOUNTS, parts=self.parts(typed, node)))
+
+    def propose_to_all(self, who: str, draft: Draft) -> bytes:
         if who in self.people:
             person = self.fetch(who)
-            self.perform(who, person.propose_payee([to], name, wallet_id, self.now, self.entropy()))
+            self.perform(who, person.propose_to_all(draft, self.now, self.entropy()))
             made = [person.payees.proposed]
         else:
             node, made = self.node(who), []
             handler = node.policies.payee_gate.opened()
-            act = lambda turn: made.append(handler.propose([to], name, wallet_id, turn))  # noqa: E731
+            act = lambda turn: made.append(handler.propose(draft, turn))  # noqa: E731
             self.perform(who, node.visited(act, self.now, self.entropy()))
         self.run(ms=500)
         return made[0].id
@@ -145,10 +163,12 @@ class SupplierWorld(Proposing, MemberWorld):
             "made_at_ms": now_ms,
             "expires_at_ms": now_ms + LIFE_MS,
         }
-        body = PayeeProposal(**{**usual, "nonce": self.entropy(), **fields})
+        return self.packed(author, PayeeProposal(**{**usual, "nonce": self.entropy(), **fields}), *consenting)
+
+    def packed(self, author: str, body: Proposal, *consenting: str) -> tuple[bytes, PackedDossier]:
         payee_id = proposal_id(self.roster.cluster_id, NO_ID, self.key(author), body)
         replies = tuple(self.signed(who, Kind.PAYEE_REPLY, PayeeReply(True), payee_id) for who in consenting)
-        return payee_id, PackedDossier(self.signed(author, Kind.PAYEE_PROPOSAL, body, payee_id), replies)
+        return payee_id, PackedDossier(self.signed(author, message_kind(body), body, payee_id), replies)
 
     def push(self, *dossiers: PackedDossier, to: tuple[str, ...] = ()) -> None:
         """Make the coordinator hand these dossiers to some nodes, or to all."""

@@ -1,4 +1,4 @@
-"""Let an approver propose a payee to all nodes, list the proposals, and consent to or cancel them.
+"""Let an approver add or remove a payee at all nodes, list the proposals, and consent to or cancel them.
 
 The device verifies the proposer's signature and every node's report itself.
 """
@@ -13,14 +13,26 @@ from assent._client.approver.approver import LOOK_S
 from assent._client.approver.shown_ids import check_prefix, store_shown
 from cluster.admin.facts import called
 from cluster.admin.late_replies import check_refusal, require_open
-from cluster.admin.payee_views import payee_at_approver, shown_at_approver
-from cluster.admin.pending import PayeeProposed
+from cluster.admin.payee_finding import find_payee
+from cluster.admin.payee_requests import PayeeFound
+from cluster.admin.payee_views import payee_at_approver, shown_at_approver, title_of
+from cluster.admin.pending import PayeeProposed, RemovalProposed
 from cluster.errors import PeerError, StateError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import Action
 
-__all__ = ["find_payees", "list_payees", "propose_payee", "reply_to_payee", "require_say"]
+__all__ = [
+    "find_payees",
+    "list_payees",
+    "propose_payee",
+    "find_removable",
+    "remove_payee",
+    "reply_to_payee",
+    "require_say",
+]
 
 RECEIPT_S = 10.0
 """Seconds to wait for the first node to confirm a proposal or a reply."""
@@ -56,7 +68,7 @@ def require_say(connection: PersonConnection, payee: PayeeProposed, *, consent: 
     require_open(payee, consent=consent)
     if consent and "consent" not in payee.can and connection.person.name not in payee.consents:
         raise StateError(
-            f"the payee {payee.id[:16]} takes no consent from you, so no reply was sent",
+            f"{title_of(payee)} takes no consent from you, so no reply was sent",
             code="reply-not-allowed",
         )
 
@@ -96,10 +108,33 @@ def propose_payee(
         UsageError: the name or an address is invalid, the name is taken, or too many proposals are open.
         PeerError: no coordinator answers.
     """
-    person = connection.person
     _fetch(connection)
-    wallet_id = called(wallet, person.wallets.values()).wallet_id if wallet else NO_WALLET
-    connection.send(person.propose_payee(addresses, name, wallet_id, now(), os.urandom(32)))
+    return _propose(connection, Draft(Action.ADD, tuple(addresses), name, _wallet_id(connection, wallet)))
+
+
+def find_removable(connection: PersonConnection, typed: str, *, wallet: str = "") -> PayeeFound:
+    """Return the payee with this address, or that a proposal added under this name. Raise UsageError if none."""
+    _fetch(connection)
+    person = connection.person
+    return find_payee(typed, _wallet_id(connection, wallet), person.payees.book, person.roster, now().wall_ms)
+
+
+def remove_payee(connection: PersonConnection, payee: PayeeFound, *, wallet: str = "") -> RemovalProposed:
+    """Remove a payee at every node at which this approver may cancel changes, and wait briefly for their reports."""
+    _fetch(connection)
+    draft = Draft(Action.REMOVE, tuple(payee.addresses), payee.name, _wallet_id(connection, wallet))
+    removal = _propose(connection, draft)
+    assert isinstance(removal, RemovalProposed)
+    return removal
+
+
+def _wallet_id(connection: PersonConnection, wallet: str) -> bytes:
+    return called(wallet, connection.person.wallets.values()).wallet_id if wallet else NO_WALLET
+
+
+def _propose(connection: PersonConnection, draft: Draft) -> PayeeProposed:
+    person = connection.person
+    connection.send(person.propose_to_all(draft, now(), os.urandom(32)))
     dossier = person.payees.proposed
     assert dossier is not None
     store_shown(connection.datadir, [dossier.id])

@@ -1,22 +1,33 @@
-"""Propose a payee to all nodes from a running node, and say what the proposal waits for."""
+"""Make a proposal to all nodes from a running node, and say what the proposal waits for."""
 
 from __future__ import annotations
 
 import time
+from typing import TypeVar
 
 from assent._device.policies.allow_payee import Payee
 from assent._device.policies.policies import policy_for
 from assent.node import Node, Signer
 from cluster.admin.dates import local_date
-from cluster.admin.pending import PayeeProposed
+from cluster.admin.pending import AmountsProposed, PayeeProposed, RemovalProposed
 from cluster.errors import ClusterError, Refused, UsageError, Waiting
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.inputs.proposed_payees import check_name
+from cluster.protocol.requests.payee_words import ASKS_LATER
 from cluster.protocol.requests.policy_changes import rule_of
 
-__all__ = ["check_payee_name", "proposal_waits", "propose_at_node", "takes_proposals"]
+__all__ = [
+    "check_removal",
+    "with_receipts",
+    "check_payee_name",
+    "proposal_waits",
+    "propose_at_node",
+    "takes_proposals",
+]
 
 _RECEIPTS_S, _POLL_S = 3.0, 0.1
+
+P = TypeVar("P", bound=PayeeProposed)
 
 
 def takes_proposals(node: Node, wallet: str, list_name: str) -> bool:
@@ -36,27 +47,50 @@ def check_payee_name(name: str) -> None:
 
 def propose_at_node(node: Node, payee: Payee, wallet: str, signer: Signer) -> PayeeProposed:
     """Propose a payee, or consent if the same proposal is pending, and wait briefly for the other nodes' receipts."""
-    proposal = node.propose_payee([payee.address], payee.note, signer, wallet=wallet)
+    return with_receipts(node, node.propose_payee([payee.address], payee.note, signer, wallet=wallet))
+
+
+def with_receipts(node: Node, proposal: P) -> P:
+    """Return a proposal once every node has reported on it, or after a few seconds."""
     deadline = time.monotonic() + _RECEIPTS_S
     while any(other.state == "unknown" for other in proposal.nodes) and time.monotonic() < deadline:
         time.sleep(_POLL_S)
-        proposal = next((it for it in node.find(proposal.id) if isinstance(it, PayeeProposed)), proposal)
+        proposal = next((it for it in node.find(proposal.id) if isinstance(it, type(proposal))), proposal)
     return proposal
 
 
 def proposal_waits(proposal: PayeeProposed) -> ClusterError:
     """Return the error for a proposal that is not in force: who must do what and by when, or that no node takes it."""
     short_id, states = proposal.id[:16], {node.state for node in proposal.nodes}
-    if "pending" not in states and states != {"unknown"}:
+    is_amounts = isinstance(proposal, AmountsProposed)
+    is_awaited = states == {"unknown"} or (is_amounts and {"in-force", "unknown"} <= states)
+    if "pending" not in states and not is_awaited:
+        change = (
+            "change its amounts with `assent policy set`"
+            if is_amounts
+            else "add the payee there with `assent policy allow ADDRESS --here`"
+        )
         return Refused(
             f"no node that has answered takes the proposal {short_id}, for the reasons above; a node's owner can "
-            "add the payee there with `assent policy allow ADDRESS --here` (on a phone, use Limits)",
+            f"{change} (on a phone, use Limits)",
             code="payee-not-taken",
         )
-    text = f"the payee waits as proposal {short_id}"
+    text = f"the {'change of amounts' if is_amounts else 'payee'} waits as proposal {short_id}"
     if proposal.missing or states == {"unknown"}:
         who = ", and ".join(proposal.missing) or "those whom the nodes' policies name"
         text += f"; {who} must run `assent approve {short_id}` before {local_date(proposal.expires_at_ms)}"
     if proposal.takes_effect_at_ms:
         text += f"; it takes effect on {local_date(proposal.takes_effect_at_ms)} at the earliest"
+    if later := [node.node for node in proposal.nodes if node.why == ASKS_LATER]:
+        text += f"; approve it then on {' and '.join(later)}"
     return Waiting(text, code="policy-change-pending")
+
+
+def check_removal(removal: RemovalProposed) -> None:
+    """Raise Waiting if the nodes that may still list a removed payee can sign without the others."""
+    if not removal.is_enough:
+        raise Waiting(
+            f"{', '.join(removal.unconfirmed)} may still list the payee, for the reasons above, and can sign without "
+            f"the others; run this command again to check, or `assent freeze --everywhere` to stop all payments",
+            code="policy-change-pending",
+        )

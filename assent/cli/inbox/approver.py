@@ -37,6 +37,12 @@ from cluster.protocol.roster.roster import Roster
 
 __all__ = ["answer", "explain", "show"]
 
+_QUESTIONS = {
+    "payee": "Have you checked the address with the payee, and do you approve?",
+    "payee-removal": "Remove this payee?",
+    "amounts": "Do you approve exactly these amounts, at every node?",
+}
+
 
 def show(call: Call, gatherer: str) -> None:
     """Print what waits for the approver. A rescue's `gatherer` has only requests."""
@@ -85,7 +91,7 @@ def answer(call: Call, reply: Reply) -> None:
             case PayeeProposed() as payee:
                 call.output.talk(payee_text(payee))
                 require_say(connection, payee, consent=reply.approves)
-                reply.confirm(call, found, "Have you checked the address with the payee, and do you approve?")
+                reply.confirm(call, found, _QUESTIONS[payee.kind])
                 _print_payee(call, reply_to_payee(connection, payee.id, consent=reply.approves), reply)
             case MemberChange():
                 reply.to_members(call, ApproverVoter(connection))

@@ -19,7 +19,9 @@ from assent._device.policies.setting import set_policy
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import unlock_node
 from assent.cli.policy.allow import policy_allow
+from assent.cli.policy.amounts import policy_amounts
 from assent.cli.policy.changes import CHANGES
+from assent.cli.policy.disallow import policy_disallow
 from assent.cli.policy.explain import OWNER_TOOLS, show_budgets
 from assent.cli.policy.lint import lint
 from assent.cli.policy.new import policy_new
@@ -36,7 +38,19 @@ from policy.comparing.diff import compare
 __all__ = ["policy"]
 
 
-@click.group(commands=[lint, who_can, *OWNER_TOOLS, *CHANGES, policy_allow, policy_new, policy_upgrade])
+@click.group(
+    commands=[
+        lint,
+        who_can,
+        *OWNER_TOOLS,
+        *CHANGES,
+        policy_allow,
+        policy_disallow,
+        policy_amounts,
+        policy_new,
+        policy_upgrade,
+    ]
+)
 def policy() -> None:
     """Show, test and change the rules by which a node signs."""
 

@@ -1,23 +1,34 @@
-"""The part of audit rule N6 that concerns proposed payees: a node adds one only with the consents of its policy."""
+"""The part of audit rule N6 that concerns proposals to all nodes: a payee or amounts need the consents of its policy.
+
+A removal needs none, since it only tightens.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
 from cluster.features.audit.record_logs import Entry
+from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.messages.codec import BadMessage, open_inner
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.payees import PayeeProposal, PayeeReport, PayeeState
+from cluster.protocol.messages.payees import AmountsProposal, PayeeReport, PayeeState, Proposal
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import PayeeStatement
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier, PayeeBook, read_proposal
-from cluster.protocol.requests.payee_proposals import demands_of, needs_owner
+from cluster.protocol.requests.payee_proposals import (
+    PROPOSAL_KINDS,
+    UNCHANGED,
+    Action,
+    demands_of,
+    needs_owner,
+)
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.roster.roster import Roster
+from policy.comparing.diff import Direction, compare
 from policy.profile.change_rule import ChangeRule
 
 
@@ -38,21 +49,28 @@ class AddedPayees:
         if not isinstance(entry.body, PayeeStatement):
             return ""
         try:
-            message = open_inner(entry.body.letter, Kind.PAYEE_PROPOSAL, Kind.PAYEE_REPLY, Kind.PAYEE_REPORT)
-            if isinstance(message.body, PayeeProposal):
+            message = open_inner(entry.body.letter, *PROPOSAL_KINDS, Kind.PAYEE_REPLY, Kind.PAYEE_REPORT)
+            if isinstance(message.body, Proposal):
                 read_proposal(message.signed, roster, entry.body.at_ms)
         except BadMessage as bad:
             return f"stored an invalid statement about a payee: {bad}"
         body, dossier = message.body, self._book.dossiers.get(message.header.request_id)
-        is_added = isinstance(body, PayeeReport) and body.state == PayeeState.IN_FORCE
+        is_applied = (
+            isinstance(body, PayeeReport) and body.state == PayeeState.IN_FORCE and body.why != UNCHANGED
+        )
         fault = ""
-        if is_added and message.header.sender == self._me:
+        if is_applied and message.header.sender == self._me:
             fault = "no proposal" if dossier is None else self._lacks(dossier, roster, suspended)
         self._book.add(message)
-        return fault and f"added a payee to its policy with {fault}"
+        is_amounts = dossier is not None and dossier.kind is Action.AMOUNTS
+        return (
+            fault and f"{'changed amounts of' if is_amounts else 'added a payee to'} its policy with {fault}"
+        )
 
     def _lacks(self, dossier: Dossier, roster: Roster, suspended: Collection[bytes]) -> str:
-        if dossier.proposal.made_at_ms <= self._restored_ms:
+        if dossier.kind is Action.REMOVE:
+            return ""
+        if dossier.kind is Action.ADD and dossier.proposal.made_at_ms <= self._restored_ms:
             return ""  # a restored node only takes back its earlier report
         record = self._policies.get(dossier.wallet_id) or self._policies.get(NO_WALLET)
         try:
@@ -67,7 +85,7 @@ class AddedPayees:
             }
             for yes in (True, False)
         )
-        if not rule.payees:
+        if dossier.kind is Action.ADD and not rule.payees:
             return "no `change.payees`"
         if not dossier.is_open_at(self._me):
             return "a proposal that had already ended"
@@ -75,9 +93,25 @@ class AddedPayees:
             who in {self._me, dossier.proposer} or may_send(rule, roster, who, yes=False) for who in refused
         ):
             return "a proposal that was cancelled"
-        lacks_owner = needs_owner(rule, roster, agreed) and self._me not in agreed
+        if record is not None and dossier.replies.get(self._me) and _only_tightens(dossier, record):
+            return ""
+        is_for_owner = needs_owner(rule, roster, agreed) or (
+            dossier.kind is Action.AMOUNTS and not rule.amounts
+        )
+        lacks_owner = is_for_owner and self._me not in agreed
         return (
             "too few consents"
             if lacks_owner or any(it.lacking for it in demands_of(rule, roster, agreed))
             else ""
         )
+
+
+def _only_tightens(dossier: Dossier, record: PolicyRecord) -> bool:
+    if not isinstance(dossier.proposal, AmountsProposal):
+        return False
+    try:
+        new = profile_of_texts(*with_parts(record.text, record.base, dossier.proposal.parts))
+    except ValueError:
+        return False
+    direction = compare(profile_of_texts(record.text, record.base), new).direction
+    return direction not in {Direction.LOOSER, Direction.BOTH}

@@ -11,23 +11,13 @@ from cluster.io.settings.policy_parts import Part, changed_parts, parts_of
 from cluster.io.settings.policy_text import Section, read_values
 from cluster.io.settings.text_spans import with_values
 from cluster.protocol.messages.changed_parts import ChangedPart
-from cluster.protocol.requests.amount_changes import check_parts
+from cluster.protocol.requests.amount_changes import PartsDiffer, check_parts
 from cluster.protocol.requests.part_amounts import UNLIMITED, unit_at
 
 __all__ = ["PartsDiffer", "parts_between", "with_figures", "with_parts"]
 
 _TESTS = re.compile(r"^(?:\r?\n)*(?:#.*\n)*tests:.*\n?(?:(?:\r?\n|#.*\n)*[ -].*\n?)*", re.MULTILINE)
 _NOT_ONLY_AMOUNTS = "the policies differ in more than amounts; use `assent policy set` on each node"
-
-
-class PartsDiffer(ValueError):
-    """A policy lacks the old parts of a proposal. `is_absent` is True if it has no tier of their names."""
-
-    def __init__(self, *, is_absent: bool) -> None:
-        super().__init__(
-            "this policy has none of these tiers" if is_absent else "this policy has other rules there"
-        )
-        self.is_absent = is_absent
 
 
 def with_parts(text: str, base: str, parts: Sequence[ChangedPart]) -> tuple[str, str]:

@@ -1,6 +1,6 @@
-"""Keeps a machine's proposed payees level with those of its peers, and signs its own statements about them.
+"""Keeps a machine's proposals to all nodes level with those of its peers, and signs its own statements about them.
 
-Nothing is sent while no payee has been proposed. A peer acknowledges each dossier that it has read, also one that it
+Nothing is sent while nothing has been proposed. A peer acknowledges each dossier that it has read, also one that it
 does not keep, so that the exchange always ends.
 """
 
@@ -16,19 +16,18 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message, stored_message
 from cluster.protocol.messages.kinds import NO_ID, Kind
 from cluster.protocol.messages.payees import (
-    MAX_ADDRESSES,
     MAX_LISTED,
     MAX_SENT,
     PackedDossier,
-    PayeeProposal,
     PayeeReply,
     PayeeReport,
     Payees,
     PayeeState,
 )
 from cluster.protocol.records.payees import LIFE_MS, PayeeStatement
-from cluster.protocol.requests.payee_book import Dossier, PayeeBook, digest_of, is_lasting
-from cluster.protocol.requests.payee_proposals import MAX_OPEN, check_proposal, proposal_id
+from cluster.protocol.requests.payee_book import Dossier, PayeeBook, digest_of, is_worth_storing
+from cluster.protocol.requests.payee_drafts import Draft, proposal_of, same_as
+from cluster.protocol.requests.payee_proposals import MAX_OPEN, Action, message_kind, proposal_id
 from cluster.protocol.roster.roster import Roster
 
 RETRY_MS = 4_000
@@ -92,7 +91,7 @@ class Link:
 
 
 class PayeeSync:
-    """A machine's book of proposed payees, and its link to each peer that reads `Payees`."""
+    """A machine's book of proposals, and its link to each peer that reads `Payees`."""
 
     def __init__(self, me: bytes) -> None:
         self.me, self.book = me, PayeeBook()
@@ -123,7 +122,7 @@ class PayeeSync:
     def keep(self, statements: Sequence[Message], turn: Turn) -> None:
         """Add verified statements to the book, and store those that last."""
         for message in statements:
-            if is_lasting(message):
+            if is_worth_storing(message):
                 turn.store(PayeeStatement(turn.now.wall_ms, message.header.request_id, message.signed))
             else:
                 self.book.add(message)
@@ -134,23 +133,16 @@ class PayeeSync:
         message = stored_message(turn.write(Topic(dossier.wallet_id, dossier.id), kind, NO_ID, body))
         self.keep([message] if dossier.is_news(message) else [], turn)
 
-    def propose(
-        self, addresses: Sequence[str], name: str, wallet_id: bytes, roster: Roster, turn: Turn
-    ) -> Dossier:
+    def propose(self, draft: Draft, roster: Roster, turn: Turn) -> Dossier:
         """Sign and keep a proposal, or return the same one if it is pending. Raise UsageError if it cannot be made."""
         wall_ms = turn.now.wall_ms
-        body = PayeeProposal(tuple(addresses), name, turn.random(), wall_ms, wall_ms + LIFE_MS)
-        try:
-            if not 0 < len(addresses) <= MAX_ADDRESSES or max(map(len, addresses)) > 1_000:
-                raise ValueError(f"give 1 to {MAX_ADDRESSES} addresses of at most 1,000 characters each")
-            check_proposal(body, roster.network, wall_ms)
-        except ValueError as error:
-            raise UsageError(str(error), code="invalid-payee") from None
-        if (same := self._same(body, wallet_id, roster)) is not None:
+        body = proposal_of(draft, self.book, roster, turn.random(), wall_ms)
+        if (same := same_as(draft, self.book, roster, self.me, wall_ms)) is not None:
             return same
-        topic = Topic(wallet_id, proposal_id(roster.cluster_id, wallet_id, self.me, body))
-        message = stored_message(turn.write(topic, Kind.PAYEE_PROPOSAL, NO_ID, body, life_ms=LIFE_MS))
-        if self._waiting(wall_ms) >= MAX_OPEN or not self.book.has_room(Dossier.of(message), roster, wall_ms):
+        topic = Topic(draft.wallet_id, proposal_id(roster.cluster_id, draft.wallet_id, self.me, body))
+        message = stored_message(turn.write(topic, message_kind(body), NO_ID, body, life_ms=LIFE_MS))
+        is_crowded = draft.kind is not Action.REMOVE and self._waiting(wall_ms) >= MAX_OPEN
+        if is_crowded or not self.book.has_room(Dossier.of(message), roster, wall_ms):
             raise UsageError(
                 f"{MAX_OPEN} of your proposals wait for consents, or you have made too many within 60 days; "
                 "let some be answered, or propose on another device",
@@ -158,33 +150,6 @@ class PayeeSync:
             )
         self.keep([message], turn)
         return self.book.dossiers[topic.request_id]
-
-    def _same(self, new: PayeeProposal, wallet_id: bytes, roster: Roster) -> Dossier | None:
-        """Return the proposal that makes a new one needless. Raise UsageError if another payee has its name."""
-        for other in self.book.named(new.name):
-            state = other.state(new.made_at_ms)
-            if state in {PayeeState.PENDING, PayeeState.IN_FORCE} and not other.is_same_payee(new.addresses):
-                undo = (
-                    "refuse the proposal " + other.id.hex()[:16]
-                    if state == PayeeState.PENDING
-                    else "remove that payee"
-                )
-                text = f"the name {new.name} is taken by {other.proposal.addresses[0]}; choose another, or {undo} first"
-                raise UsageError(text, code="payee-name-taken")
-        for other in reversed(self.book.dossiers.values()):
-            if other.is_same_payee(new.addresses) and (other.wallet_id, other.proposal.name) == (
-                wallet_id,
-                new.name,
-            ):
-                return other if self._serves(other, roster, new.made_at_ms) else None
-        return None
-
-    def _serves(self, dossier: Dossier, roster: Roster, wall_ms: int) -> bool:
-        """Return True if a proposal is pending, or has reached every node or still can."""
-        if dossier.state(wall_ms) != PayeeState.IN_FORCE:
-            return dossier.state(wall_ms) == PayeeState.PENDING and dossier.replies.get(self.me, True)
-        lacking = {node.identity for node in roster.nodes}.difference(dossier.nodes_in(PayeeState.IN_FORCE))
-        return all(dossier.is_open_at(node) and wall_ms < dossier.proposal.expires_at_ms for node in lacking)
 
     def _waiting(self, wall_ms: int) -> int:
         """Count this machine's proposals that no node reports to have all its consents."""

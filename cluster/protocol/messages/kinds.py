@@ -80,7 +80,14 @@ from cluster.protocol.messages.oracles import (
     CoinsQuery,
     OracleOffer,
 )
-from cluster.protocol.messages.payees import PayeeProposal, PayeeReply, PayeeReport, Payees
+from cluster.protocol.messages.payees import (
+    AmountsProposal,
+    PayeeProposal,
+    PayeeRemoval,
+    PayeeReply,
+    PayeeReport,
+    Payees,
+)
 from cluster.protocol.messages.people import (
     ApproverReply,
     OpenList,
@@ -271,6 +278,8 @@ class Kind(IntEnum):
     PAYEE_REPLY = 141
     PAYEE_REPORT = 142
     PAYEES = 143
+    PAYEE_REMOVAL = 144
+    AMOUNTS_PROPOSAL = 145
     MEMBERS = 200
     ORACLE_OFFER = 210
     COINS_QUERY = 211
@@ -320,7 +329,7 @@ Body = (
     | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown | Rejections
     | PolicyChange | PolicyConsent | PolicyEnded | PolicyReceipt | PolicyRelay | ChangeList
     | PolicyQuery | PolicyAnswer | PolicyQueryRelay
-    | PayeeProposal | PayeeReply | PayeeReport | Payees
+    | PayeeProposal | PayeeReply | PayeeReport | Payees | PayeeRemoval | AmountsProposal
     | ClockAsk | ClockReply | ClockRelay
     | FreezeRequest | FreezeReceipt | FreezeRelay | RunningFreezes
     | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldReply | HeldParts | HeldFinal
@@ -519,6 +528,8 @@ KINDS: dict[Kind, KindRule] = {
         PolicyQueryRelay, 515 * 1024, "coordinator", "nothing", "as the inner message"
     ),
     Kind.PAYEE_PROPOSAL: _rule(PayeeProposal, 2 * 1024, "", "the proposal", "is ignored"),
+    Kind.PAYEE_REMOVAL: _rule(PayeeRemoval, 3 * 1024, "", "the removal", "is ignored"),
+    Kind.AMOUNTS_PROPOSAL: _rule(AmountsProposal, 20 * 1024, "", "the proposal", "is ignored"),
     Kind.PAYEE_REPLY: _rule(PayeeReply, 1024, "", "the reply", "is ignored"),
     Kind.PAYEE_REPORT: _rule(PayeeReport, 8 * 1024, "", "the end of the proposal", "replaces the older one"),
     Kind.PAYEES: _rule(

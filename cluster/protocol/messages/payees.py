@@ -1,4 +1,4 @@
-"""Messages that add a payee to every node's policy with one proposal.
+"""Messages that change every node's policy with one proposal: they add a payee, remove one, or change amounts.
 
 A proposal, a reply and a report are statements: their authors sign them for no addressee, and every machine passes
 them on unchanged inside `Payees`. The header's request id is the proposal's id.
@@ -11,17 +11,24 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.changed_parts import ChangedParts
 from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes16, Bytes32, Code, Count, SignedMessage
 
 MAX_ADDRESSES = 8
 MAX_NAME_CHARS = 60
 
+MAX_ENDED = 16
+"""The most additions that one removal names."""
+
 MAX_WORDS = 24
 """The most roles, and the most tiers, that a report names."""
 
 MAX_PARTIES = 256
 """The most nodes and approvers whose statements one dossier holds."""
+
+SUSPENDED_BYTES = 7
+"""The length of an entry of a receipt's `consents` that names a suspended party. A tail would not be relayed."""
 
 MAX_LISTED = 16_384
 """The most dossiers that one message lists."""
@@ -32,11 +39,17 @@ MAX_SENT = 64
 Date = Annotated[int, Meta(ge=0, le=2**43)]
 Word = Annotated[str, Meta(min_length=1, max_length=64, pattern=r"^[a-z0-9_-]+\Z")]
 Words = Annotated[tuple[Word, ...], Meta(max_length=MAX_WORDS)]
+Addresses = Annotated[
+    tuple[Annotated[str, Meta(max_length=1_000)], ...], Meta(min_length=1, max_length=MAX_ADDRESSES)
+]
 Digests = Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_LISTED)]
 
 
 class PayeeState(StrEnum):
-    """The state of a proposed payee at one node. Only `REMOVED` can follow another end."""
+    """The state of a proposal at one node. Only `REMOVED` can follow another end.
+
+    `REMOVED` says that the policy has lost the proposal's effect: an added payee is gone, or a removed one is back.
+    """
 
     PENDING = "pending"
     IN_FORCE = "in-force"
@@ -52,17 +65,44 @@ class PayeeProposal(Extensible, frozen=True):
     The header names the wallet, or none for the default policies. An address may also be `node:KEY` or a descriptor.
     """
 
-    addresses: Annotated[
-        tuple[Annotated[str, Meta(max_length=1_000)], ...], Meta(min_length=1, max_length=MAX_ADDRESSES)
-    ]
+    addresses: Addresses
     name: Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
     nonce: Bytes32
     made_at_ms: Date
     expires_at_ms: Date
 
 
+class PayeeRemoval(Extensible, frozen=True):
+    """An owner's or approver's removal of a payee. It ends the additions with the ids in `ends`, and all older ones.
+
+    The header names the wallet, or none for all policies. After its expiry it counts only on two nodes' reports.
+    """
+
+    addresses: Addresses
+    name: Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
+    ends: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ENDED)]
+    nonce: Bytes32
+    made_at_ms: Date
+    expires_at_ms: Date
+
+
+class AmountsProposal(Extensible, frozen=True):
+    """An owner's proposal of other amounts, which is also their consent. It must take effect before it expires.
+
+    The header names the wallet, or none for the default policies.
+    """
+
+    parts: ChangedParts
+    nonce: Bytes32
+    made_at_ms: Date
+    expires_at_ms: Date
+
+
+Proposal = PayeeProposal | PayeeRemoval | AmountsProposal
+
+
 class PayeeReply(Extensible, frozen=True):
-    """A consent to a proposed payee, or its cancellation, which is final. It counts at every node."""
+    """A consent to a proposal, or its cancellation, which is final. It counts at every node."""
 
     yes: bool
 
@@ -76,7 +116,7 @@ class Demand(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class PayeeReport(Extensible, frozen=True):
-    """A node's receipt for a proposed payee, or its end there. It can never make another node add the payee.
+    """A node's receipt for a proposal, or its end there. It can never make another node loosen its policy.
 
     `why` is a code for an end or a wait, and `by` is who cancelled. `due_ms` is the end of the cooldown, or 0 if that
     is unknown. `cancel` has further roles that may cancel, and `tiers` those that will pay the payee. `consents` has

@@ -11,7 +11,15 @@ from cluster.protocol.messages.changed_parts import MAX_PARTS, MAX_ROWS, Changed
 from cluster.protocol.requests.part_amounts import UNLIMITED, PartAmount, WalletShape, amounts_in
 from policy.profile.units import COUNT
 
-__all__ = ["AmountChange", "WalletShape", "amount_changes", "amount_warnings", "check_parts", "value_of"]
+__all__ = [
+    "AmountChange",
+    "PartsDiffer",
+    "WalletShape",
+    "amount_changes",
+    "amount_warnings",
+    "check_parts",
+    "value_of",
+]
 
 _CAPS = frozenset({"when.sent_up_to", "limits.sent_up_to", "amount.sent"})
 
@@ -25,6 +33,16 @@ class AmountChange:
     old: str
     new: str
     is_raised: bool
+
+
+class PartsDiffer(ValueError):
+    """A policy lacks the old parts of a proposal. `is_absent` is True if it has no tier of their names."""
+
+    def __init__(self, *, is_absent: bool) -> None:
+        super().__init__(
+            "this policy has none of these tiers" if is_absent else "this policy has other rules there"
+        )
+        self.is_absent = is_absent
 
 
 def check_parts(parts: Sequence[ChangedPart]) -> None:

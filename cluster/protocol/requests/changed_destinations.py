@@ -104,6 +104,16 @@ class ChangedDestinations:
         """Yield the destinations other than `own`, `anyone` and the like."""
         return (destination for destination in self if destination.to not in _KEYWORDS.values())
 
+    def named(self, name: str) -> Iterator[str]:
+        """Yield the addresses and descriptors that have this comment beside them, in any case."""
+        commented = {
+            written for written, comment in self._names.items() if comment.casefold() == name.casefold()
+        }
+        spellings = (
+            item.descriptor or self._text(item.script) for item in (self._items if commented else ())
+        )
+        return (written for written in spellings if written.lower() in commented)
+
     def first(self, max_chars: int) -> list[DestinationShown]:
         """Return as many destinations, from the first on, as fit in about `max_chars` characters."""
         fitting = []

@@ -1,4 +1,4 @@
-"""The proposed payees that one machine knows, each with its replies and the nodes' reports.
+"""The proposals to all nodes that one machine knows, each with its replies and the nodes' reports.
 
 Every statement is verified on arrival. Proposals, replies and ends can be stored, and their number is bounded; a
 node's receipt is replaced too often for that, and is sent again after a restart.
@@ -18,17 +18,29 @@ from cluster.protocol.messages.codec import BadMessage, Message, header_of, open
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.messages.payees import (
     MAX_PARTIES,
+    AmountsProposal,
     Demand,
     PackedDossier,
-    PayeeProposal,
+    PayeeRemoval,
     PayeeReply,
     PayeeReport,
     PayeeState,
+    Proposal,
 )
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.payees import LIFE_MS, PayeeStatement, PayeeTimed
 from cluster.protocol.requests.consenters import may_send, roles_of
-from cluster.protocol.requests.payee_proposals import check_proposal, proposal_id, rule_in
+from cluster.protocol.requests.payee_proposals import (
+    NEEDS_PARTY,
+    PROPOSAL_KINDS,
+    UNCHANGED,
+    Action,
+    action_of,
+    check_proposal,
+    counts_at,
+    proposal_id,
+    rule_in,
+)
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 
@@ -36,17 +48,17 @@ MAX_RECENT = 256
 """The most proposals of one proposer that are kept while they are recent: until `LIFE_MS` after their expiry."""
 
 MAX_OLD = 4_096
-"""The most older proposals, which are kept only for the names of the payees that they added."""
+"""The most older proposals, which are kept only if they have added or removed a payee."""
 
 
 @dataclass(slots=True)
 class Dossier:
-    """A proposed payee with the statement that counts of each party. `letters` holds them by kind and author."""
+    """A proposal with the statement that counts of each party. `letters` holds them by kind and author."""
 
     id: bytes
     wallet_id: bytes
     proposer: bytes
-    proposal: PayeeProposal
+    proposal: Proposal
     signed: SignedMessage
     replies: dict[bytes, bool] = field(default_factory=dict)
     reports: dict[bytes, PayeeReport] = field(default_factory=dict)
@@ -57,12 +69,27 @@ class Dossier:
     def of(cls, message: Message, *statements: Message) -> Dossier:
         """Begin the dossier of a verified proposal, with any verified replies and reports."""
         header = message.header
-        assert isinstance(message.body, PayeeProposal)
+        assert isinstance(message.body, Proposal)
         dossier = cls(header.request_id, header.wallet_id, header.sender, message.body, message.signed)
         dossier.replies[header.sender], dossier.digest = True, digest_of(dossier.packed())
         for statement in statements:
             dossier.add(statement)
         return dossier
+
+    @property
+    def kind(self) -> Action:
+        """What the proposal does."""
+        return action_of(self.proposal)
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """The addresses of the payee that is added or removed."""
+        return () if isinstance(self.proposal, AmountsProposal) else self.proposal.addresses
+
+    @property
+    def name(self) -> str:
+        """The proposer's name for the payee, or ""."""
+        return "" if isinstance(self.proposal, AmountsProposal) else self.proposal.name
 
     def is_news(self, message: Message) -> bool:
         """Return True if a reply or report supersedes its author's earlier one."""
@@ -102,13 +129,23 @@ class Dossier:
         """Return True unless a node has reported an end."""
         return node not in self.reports or self.reports[node].state == PayeeState.PENDING
 
+    def state_at(self, node: bytes) -> str:
+        """Return the state that a node reports. It is pending until the node reports an end."""
+        return PayeeState.PENDING if self.is_open_at(node) else self.reports[node].state
+
     def receipts(self) -> list[PayeeReport]:
         """Return the reports of the nodes at which the proposal is pending."""
         return [self.reports[node] for node in self.nodes_in(PayeeState.PENDING)]
 
     def unheard(self, report: PayeeReport) -> list[bytes]:
         """Return the parties whose consents a node did not have when it signed a receipt."""
-        return [who for who in self.said(yes=True) if who[:8] not in report.consents]
+        return [
+            who for who in self.said(yes=True) if who[:8] not in report.consents and counts_at(report, who)
+        ]
+
+    def cancellers(self, report: PayeeReport) -> list[bytes]:
+        """Return the parties that have cancelled, except those that a receipt's node has suspended."""
+        return [who for who in self.said(yes=False) if counts_at(report, who)]
 
     def expected(self, report: PayeeReport, roster: Roster) -> PayeeReport:
         """Return a receipt as it will be once its node, which may be off, has received all consents."""
@@ -139,23 +176,46 @@ class Dossier:
         """Return True if a node reports that it lacks a consent which this party can give."""
         if who in self.replies or self.proposal.expires_at_ms <= wall_ms or not self.replies[self.proposer]:
             return False
+        receipts = [report for report in self.receipts() if counts_at(report, who)]
+        if self.kind is Action.REMOVE:
+            return any(
+                it.why == NEEDS_PARTY and may_send(rule_in(it), roster, who, yes=False) for it in receipts
+            )
         return any(
             may_send(rule_in(self.expected(report, roster), only_lacking=True), roster, who, yes=True)
-            and not any(may_send(rule_in(report), roster, other, yes=False) for other in self.said(yes=False))
-            for report in self.receipts()
+            and not any(
+                may_send(rule_in(report), roster, other, yes=False) for other in self.cancellers(report)
+            )
+            for report in receipts
         )
 
     def is_recent(self, now_ms: int) -> bool:
         """Return True until `LIFE_MS` after the expiry."""
         return now_ms < self.proposal.expires_at_ms + LIFE_MS
 
-    def is_added(self, roster: Roster) -> bool:
-        """Return True if more than one node has the payee in force, or the only node."""
-        return len(self.nodes_in(PayeeState.IN_FORCE)) >= min(2, len(roster.nodes))
+    def changed_at(self) -> list[bytes]:
+        """Return the nodes that report the proposal in force, except those that had nothing to change."""
+        return [node for node in self.nodes_in(PayeeState.IN_FORCE) if self.reports[node].why != UNCHANGED]
+
+    def is_lasting(self, roster: Roster) -> bool:
+        """Return True if more than one node, or the only node, has added or removed the payee."""
+        return self.kind is not Action.AMOUNTS and len(self.changed_at()) >= min(2, len(roster.nodes))
 
     def is_same_payee(self, addresses: Sequence[str]) -> bool:
         """Return True if the proposal has exactly these addresses."""
-        return set(self.proposal.addresses) == set(addresses)
+        return set(self.addresses) == set(addresses)
+
+    def ends(self, addition: Dossier) -> bool:
+        """Return True if this removal names an addition or is not older, and concerns one of its addresses."""
+        assert isinstance(self.proposal, PayeeRemoval)
+        is_later = (
+            addition.id in self.proposal.ends or addition.proposal.made_at_ms <= self.proposal.made_at_ms
+        )
+        is_for_wallet = self.wallet_id == addition.wallet_id or NO_WALLET in {
+            self.wallet_id,
+            addition.wallet_id,
+        }
+        return is_later and is_for_wallet and not set(self.addresses).isdisjoint(addition.addresses)
 
 
 def _rank(report: PayeeReport) -> tuple[int, int]:
@@ -171,7 +231,7 @@ def digest_of(packed: PackedDossier) -> bytes:
     ]
 
 
-def is_lasting(message: Message) -> bool:
+def is_worth_storing(message: Message) -> bool:
     """Return True for a statement that is worth storing, which is any but a receipt."""
     return not isinstance(message.body, PayeeReport) or message.body.state != PayeeState.PENDING
 
@@ -181,6 +241,7 @@ class PayeeBook:
 
     def __init__(self) -> None:
         self.dossiers: dict[bytes, Dossier] = {}
+        self._by_address: dict[str, list[bytes]] = {}
 
     def apply(self, entry: Body) -> None:
         """Take a new or replayed record."""
@@ -194,29 +255,55 @@ class PayeeBook:
     def add(self, message: Message) -> None:
         """Take a verified statement."""
         dossier = self.dossiers.get(message.header.request_id)
-        if isinstance(message.body, PayeeProposal):
-            self.dossiers[message.header.request_id] = dossier or Dossier.of(message)
-        elif dossier is not None:
-            dossier.add(message)
+        if not isinstance(message.body, Proposal):
+            if dossier is not None:
+                dossier.add(message)
+        elif dossier is None:
+            dossier = self.dossiers[message.header.request_id] = Dossier.of(message)
+            for address in set(dossier.addresses):
+                self._by_address.setdefault(address, []).append(dossier.id)
 
     def forget(self, now_ms: int, is_kept: Callable[[Dossier], bool]) -> None:
         """Drop the dossiers that are neither recent nor kept. Their proposals have expired, so none can serve again."""
         for dossier in [it for it in self.dossiers.values() if not it.is_recent(now_ms) and not is_kept(it)]:
             del self.dossiers[dossier.id]
+            for address in set(dossier.addresses):
+                self._by_address[address].remove(dossier.id)
+                if not self._by_address[address]:
+                    del self._by_address[address]
+
+    def of_kind(self, kind: Action) -> Iterator[Dossier]:
+        """Yield the dossiers of one kind."""
+        return (dossier for dossier in self.dossiers.values() if dossier.kind is kind)
+
+    def about(self, addresses: Iterable[str], kind: Action) -> list[Dossier]:
+        """Return the additions or the removals of any of these addresses, by date."""
+        ids = {key for address in addresses for key in self._by_address.get(address, ())}
+        dossiers = (self.dossiers[key] for key in sorted(ids) if self.dossiers[key].kind is kind)
+        return sorted(dossiers, key=lambda dossier: dossier.proposal.made_at_ms)
 
     def named(self, name: str) -> Iterator[Dossier]:
-        """Yield the dossiers of the payees with this name, in any case. No payee has the empty name."""
+        """Yield the additions of the payees with this name, in any case. No payee has the empty name."""
         wanted = name.casefold()
-        return (it for it in self.dossiers.values() if name and it.proposal.name.casefold() == wanted)
+        return (it for it in self.of_kind(Action.ADD) if name and it.name.casefold() == wanted)
+
+    def removal_of(self, address: str, wallet_id: bytes, roster: Roster) -> Dossier | None:
+        """Return the latest removal that took an address from a node's policy, unless it has been added again."""
+        for removal in reversed(self.about([address], Action.REMOVE)):
+            if removal.wallet_id in {NO_WALLET, wallet_id} and removal.changed_at():
+                later = (it for it in self.about([address], Action.ADD) if not removal.ends(it))
+                is_back = len(removal.nodes_in(PayeeState.REMOVED)) >= max(2, len(removal.changed_at()))
+                return None if is_back or any(it.is_lasting(roster) for it in later) else removal
+        return None
 
     def added_names(self, charter: Charter) -> dict[str, str]:
         """Return the name of each address that t of a wallet's nodes report in force. The first name of each counts."""
         members, names = {member.identity for member in charter.members}, dict[str, str]()
-        for dossier in sorted(self.dossiers.values(), key=lambda it: it.proposal.made_at_ms):
+        for dossier in sorted(self.of_kind(Action.ADD), key=lambda it: it.proposal.made_at_ms):
             is_added = len(members.intersection(dossier.nodes_in(PayeeState.IN_FORCE))) >= charter.t
-            if is_added and dossier.proposal.name and dossier.wallet_id in {NO_WALLET, charter.wallet_id}:
-                on_chain = (it for it in dossier.proposal.addresses if it.isalnum())  # no descriptor or node
-                names = dict.fromkeys(on_chain, dossier.proposal.name) | names
+            if is_added and dossier.name and dossier.wallet_id in {NO_WALLET, charter.wallet_id}:
+                on_chain = (it for it in dossier.addresses if it.isalnum())  # no descriptor or node
+                names = dict.fromkeys(on_chain, dossier.name) | names
         return names
 
     def read(self, packed: PackedDossier, roster: Roster, wall_ms: int) -> list[Message]:
@@ -239,14 +326,14 @@ class PayeeBook:
         others = (
             it for it in self.dossiers.values() if not it.is_recent(wall_ms) or roster.has_left(it.proposer)
         )
-        return new.is_added(roster) and sum(1 for _ in others) < MAX_OLD
+        return new.is_lasting(roster) and sum(1 for _ in others) < MAX_OLD
 
 
 def read_proposal(signed: SignedMessage, roster: Roster, wall_ms: int) -> Message:
     """Verify a proposal of a present or former member. Raise BadMessage if it is invalid."""
-    message = open_inner(signed, Kind.PAYEE_PROPOSAL)
+    message = open_inner(signed, *PROPOSAL_KINDS)
     header, body = message.header, message.body
-    assert isinstance(body, PayeeProposal)
+    assert isinstance(body, Proposal)
     if header.request_id != proposal_id(roster.cluster_id, header.wallet_id, header.sender, body):
         raise BadMessage("payee-id", "the proposal does not match its id, or belongs to another cluster")
     if roster.role_of(header.sender) not in {"node", "person"} and not roster.has_left(header.sender):
@@ -254,7 +341,9 @@ def read_proposal(signed: SignedMessage, roster: Roster, wall_ms: int) -> Messag
     try:
         check_proposal(body, roster.network, wall_ms)
     except ValueError:
-        raise BadMessage("payee-form", "the proposal's name, addresses or dates are invalid") from None
+        raise BadMessage(
+            "payee-form", "the proposal's name, addresses, amounts or dates are invalid"
+        ) from None
     return message
 
 

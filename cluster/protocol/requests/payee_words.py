@@ -1,16 +1,26 @@
-"""Describes a proposed payee from its signed statements. The words are the same on every device."""
+"""Describes a proposal to all nodes from its signed statements. The words are the same on every device."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor
-from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
+from cluster.protocol.messages.payees import AmountsProposal, Demand, PayeeReport, PayeeState
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.amount_changes import AmountChange, WalletShape, amount_changes
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.payee_proposals import rule_in
+from cluster.protocol.requests.payee_proposals import (
+    MAX_REMOVED_A_DAY,
+    NEEDS_PARTY,
+    UNCHANGED,
+    Action,
+    counts_at,
+    rule_in,
+)
 from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.wording import utc_date
 
 OWN_CHANGE = "own-change"
@@ -22,27 +32,80 @@ CUT_OFF = "cut-off"
 ASKS_LATER, LAST_APPROVAL = "asks-later", "last-approval"
 """The codes of a phone or air-gapped signer that will ask its owner after the cooldown, and that does so now."""
 
+AT_ONCE, AFTER_EARLIER = "at-once", "after-earlier"
+"""The codes for amounts that only tighten, so that the owner may apply them now, and that follow earlier ones."""
+
+OWNER_ONLY, LOOSENS = "owner-only", "loosens"
+"""The codes for a removal that waits for the owner: from another list than `change.payees`, or one that loosens."""
+
+DAILY_LIMIT, AWAITS_POLICY = "daily-limit", "awaits-policy"
+"""The codes for a removal whose proposer has removed too many payees lately, and at a node without any policy."""
+
+ASKS_NOW = frozenset({LAST_APPROVAL, AT_ONCE, NEEDS_PARTY, OWNER_ONLY, LOOSENS})
+"""The codes with which a phone or air-gapped signer asks its owner without waiting for a cooldown."""
+
+_TITLES = {Action.ADD: "the payee", Action.REMOVE: "the removal", Action.AMOUNTS: "the change of amounts"}
+
+_REMOVAL_WAITS = {
+    OWNER_ONLY: "its owner must approve that there, since the payee is not in the list of `change.payees`",
+    LOOSENS: "its owner must approve that there, and it then waits as a looser policy, since other rules use the list",
+    AWAITS_POLICY: "it has no policy yet",
+    CATCHING_UP: "it must first learn from a coordinator whether the payee was added again",
+}
+
 REASONS = {
     "no-list": "its policy has no `change.payees`, so its owner must add the payee there",
     "no-policy": "it has no policy for only this wallet",
     "no-channels": "only channels pay offers, and this policy has none; name the channel wallet with --wallet",
     "long-cooldown": "its cooldown would end after the proposal expires",
-    "before-recovery": "it was restored or joined after the proposal; propose the payee again",
+    "before-recovery": "it was restored or joined after the proposal; propose it again",
     "proposer": "the proposer is suspended or no longer a member",
-    "crowded": "too many of the proposer's proposals wait for consents; propose the payee again later",
+    "crowded": "too many of the proposer's proposals wait for consents; propose it again later",
     "name-taken": "another payee has this name",
     "policy-full": (
         "its policy would exceed 200 KiB (about 2,300 named payees), or its list cannot be edited; "
         "its owner can move payees to a file of addresses, and list that as `file:payees.csv`"
     ),
     "tightened": "its owner has tightened its policy since",
+    "differs": "its policy differs there from the proposer's, so its owner must change it with `assent policy set`",
+    "invalid": "its policy would be invalid with these amounts",
+    "overtaken": "a later proposal has changed the same amounts",
+    "became-change": "that loosens its policy; it now waits there as a change of its owner",
+    "cannot-edit": (
+        "a descriptor, a tier itself or the rescue's list names the address; remove the whole descriptor, "
+        "or its owner edits the policy with `assent policy set`"
+    ),
 }
+
+
+def title(kind: Action, proposal_id: str) -> str:
+    """Return how a sentence names a proposal with this hex id."""
+    return f"{_TITLES[kind]} {proposal_id[:16]}"
+
+
+def amounts_shown(dossier: Dossier, wallets: Iterable[Wallet] = ()) -> list[AmountChange]:
+    """Return every difference of a proposal of amounts. Budgets are each node's part if the `wallets` are alike."""
+    if not isinstance(dossier.proposal, AmountsProposal):
+        return []
+    return amount_changes(dossier.proposal.parts, shape_of(dossier.wallet_id, wallets))
+
+
+def shape_of(wallet_id: bytes, wallets: Iterable[Wallet]) -> WalletShape | None:
+    """Return the threshold and size of the wallets that a proposal concerns, or None unless they agree."""
+    charters = (wallet.charter for wallet in wallets if wallet_id in {NO_WALLET, wallet.wallet_id})
+    shapes = {WalletShape(charter.t, len(charter.members)) for charter in charters}
+    return shapes.pop() if len(shapes) == 1 else None
+
+
+def amount_line(change: AmountChange) -> str:
+    """Describe one changed amount."""
+    return f"{change.label}: {'raised' if change.is_raised else 'lowered'} from {change.old} to {change.new}"
 
 
 def addresses_shown(dossier: Dossier) -> list[str]:
     """Return every address in full. A descriptor has its range."""
     span = f" (addresses 0 to {DESCRIPTOR_ADDRESSES - 1})"
-    return [address + span * is_descriptor(address) for address in dossier.proposal.addresses]
+    return [address + span * is_descriptor(address) for address in dossier.addresses]
 
 
 def missing_at(dossier: Dossier, node: bytes, roster: Roster) -> list[str]:
@@ -50,20 +113,29 @@ def missing_at(dossier: Dossier, node: bytes, roster: Roster) -> list[str]:
     report = dossier.reports.get(node)
     if report is None or report.state != PayeeState.PENDING:
         return []
+    if report.why == NEEDS_PARTY:
+        parties = (it for it in (*roster.people, *roster.nodes) if it.identity != node)
+        names = [
+            it.name if roster.person(it.identity) else f"the owner of {it.name}"
+            for it in parties
+            if counts_at(report, it.identity) and may_send(rule_in(report), roster, it.identity, yes=False)
+        ]
+        return [_listed(names, "or") or f"the owner of {roster.name_of(node)}"]
     missing = [
-        _who(demand, dossier, roster) for demand in dossier.expected(report, roster).demands if demand.lacking
+        _who(demand, dossier, report, roster)
+        for demand in dossier.expected(report, roster).demands
+        if demand.lacking
     ]
     needs_owner_now = report.needs_owner and report.why != ASKS_LATER
     return list(dict.fromkeys(missing + [f"the owner of {roster.name_of(node)}"] * needs_owner_now))
 
 
-def _who(demand: Demand, dossier: Dossier, roster: Roster) -> str:
+def _who(demand: Demand, dossier: Dossier, report: PayeeReport, roster: Roster) -> str:
     if demand.of_nodes:
-        names = [node.name for node in roster.nodes if node.role == demand.role]
+        names = [it.name for it in roster.nodes if it.role == demand.role and counts_at(report, it.identity)]
         return f"the owner of {_listed(names, 'or') or 'a node of role ' + demand.role}"
-    names = [
-        it.name for it in roster.people if demand.role in it.roles and it.identity not in dossier.replies
-    ]
+    people = (it for it in roster.people if it.identity not in dossier.replies)
+    names = [it.name for it in people if demand.role in it.roles and counts_at(report, it.identity)]
     if len(names) < demand.lacking:
         return f"{demand.lacking} more of role {demand.role}"
     if demand.lacking in {1, len(names)}:
@@ -74,18 +146,34 @@ def _who(demand: Demand, dossier: Dossier, roster: Roster) -> str:
 def headline(dossier: Dossier, roster: Roster, wallet: str | None) -> str:
     """Say who proposes what. `wallet` is None for the default policies."""
     scope = "" if wallet is None else f" for wallet {wallet}"
-    return (
-        f"{roster.name_of(dossier.proposer)} proposes a payee{scope}: {', '.join(addresses_shown(dossier))}"
-    )
+    proposer = roster.name_of(dossier.proposer)
+    if dossier.kind is Action.AMOUNTS:
+        names = _listed([change.name for change in amounts_shown(dossier)])
+        return f"{proposer} proposes other amounts{scope}: {names}"
+    verb = "removes" if dossier.kind is Action.REMOVE else "proposes"
+    return f"{proposer} {verb} a payee{scope}: {', '.join(addresses_shown(dossier))}"
 
 
 def describe_payee(
-    dossier: Dossier, roster: Roster, wallet: str | None, wall_ms: int, date: Callable[[int], str] = utc_date
+    dossier: Dossier,
+    roster: Roster,
+    wallet: str | None,
+    wall_ms: int,
+    date: Callable[[int], str] = utc_date,
+    wallets: Iterable[Wallet] = (),
 ) -> list[str]:
-    """Describe a proposal: the payee, who has replied, and what each node waits for."""
-    name, proposer = dossier.proposal.name, roster.name_of(dossier.proposer)
-    lines = [headline(dossier, roster, wallet)]
+    """Describe a proposal: the payee or the amounts, who has replied, and what each node waits for."""
+    name, proposer = dossier.name, roster.name_of(dossier.proposer)
+    lines = [headline(dossier, roster, wallet), *map(amount_line, amounts_shown(dossier, wallets))]
     lines += [f"{proposer} calls it {name}; nobody has verified that"] if name else []
+    return lines + describe_standing(dossier, roster, wall_ms, date)
+
+
+def describe_standing(
+    dossier: Dossier, roster: Roster, wall_ms: int, date: Callable[[int], str]
+) -> list[str]:
+    """Describe who has replied to a proposal, and what each node waits for."""
+    lines = []
     if tiers := sorted({tier for report in dossier.receipts() for tier in report.tiers}):
         lines.append(f"it can then be paid under the tier {_listed(tiers)}, like the other listed payees")
     for verb, yes in (("consented", True), ("refused", False)):
@@ -93,7 +181,7 @@ def describe_payee(
             [f"{verb}: {_listed(sorted(map(roster.name_of, who)))}"] if (who := dossier.said(yes=yes)) else []
         )
     lines += _node_lines(dossier, roster, wall_ms, date)
-    if dossier.state(wall_ms) == PayeeState.PENDING:
+    if dossier.state(wall_ms) == PayeeState.PENDING and dossier.kind is not Action.REMOVE:
         lines.append(
             f"it expires on {date(dossier.proposal.expires_at_ms)} wherever it is not in force by then"
         )
@@ -116,27 +204,51 @@ def _node_lines(dossier: Dossier, roster: Roster, wall_ms: int, date: Callable[[
 def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> str:
     report = dossier.reports.get(node)
     if report is not None and report.state != PayeeState.PENDING:
-        return _end(report, roster)
+        return _end(dossier.kind, report, roster)
+    if dossier.kind is Action.REMOVE:
+        return _removal_waiting(dossier, node, roster, date)
     if dossier.proposal.expires_at_ms <= wall_ms:
         return f"expired on {date(dossier.proposal.expires_at_ms)}"
     if report is None and dossier.state(wall_ms) == PayeeState.CANCELLED:
         return "not received"
+    if report is None and dossier.kind is Action.AMOUNTS:
+        return "not received yet; it changes there only if it has these tiers, and release 0.15 or later"
     if report is None:
         return (
             "not received yet; its owner must run it online, or carry a bundle to it if it has 0.14 or later"
         )
     if any(
         who == dossier.proposer or may_send(rule_in(report), roster, who, yes=False)
-        for who in dossier.said(yes=False)
+        for who in dossier.cancellers(report)
     ):
         return "it has not confirmed the cancellation yet, which must reach it online or in a bundle"
     return _waiting(dossier, node, roster, wall_ms, date)
+
+
+def _removal_waiting(dossier: Dossier, node: bytes, roster: Roster, date: Callable[[int], str]) -> str:
+    report = dossier.reports.get(node)
+    if report is None:
+        return (
+            "NOT CONFIRMED; it gets the removal once it is online or reads a bundle, if it has 0.15 or later"
+        )
+    if report.why == DAILY_LIMIT:
+        why = (
+            f"one party removes at most {MAX_REMOVED_A_DAY} payees a day; it follows on {date(report.due_ms)}, "
+            "or as soon as a second one approves it"
+        )
+    elif report.why == NEEDS_PARTY:
+        why = f"the proposer may not cancel changes there, so {missing_at(dossier, node, roster)[0]} must approve it"
+    else:
+        why = _REMOVAL_WAITS.get(report.why, "it waits")
+    return f"NOT REMOVED yet; {why}"
 
 
 def _waiting(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> str:
     report = dossier.reports[node]
     if report.why == LAST_APPROVAL:
         return "the cooldown is over, and its owner must now approve it there"
+    if report.why == AT_ONCE:
+        return "its owner must approve it there; it then takes effect at once, since it only tightens"
     if report.why in {CATCHING_UP, CUT_OFF}:
         alone = (
             f"; it reaches none, so keep it on until {date(report.due_ms)}" if report.why == CUT_OFF else ""
@@ -149,15 +261,26 @@ def _waiting(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: 
     when = soon if 0 < report.due_ms <= wall_ms else when
     act = f"its owner can approve it there {when}" if report.why == ASKS_LATER else f"it takes effect {when}"
     act += ", but not before its owner's own policy change has ended" if report.why == OWN_CHANGE else ""
+    act += ", but only after an earlier proposal for the same tier" if report.why == AFTER_EARLIER else ""
     act += "; it must be online to receive the latest consents" if dossier.unheard(report) else ""
     missing = ", and ".join(missing_at(dossier, node, roster))
     return f"{missing} must consent; then {act}" if missing else act
 
 
-def _end(report: PayeeReport, roster: Roster) -> str:
+def _end(kind: Action, report: PayeeReport, roster: Roster) -> str:
     if report.state == PayeeState.REMOVED:
-        return "removed from its policy since"
+        return "added to its policy again since" if kind is Action.REMOVE else "removed from its policy since"
+    if report.state == PayeeState.IN_FORCE and kind is Action.REMOVE:
+        return "its policy does not list it" if report.why == UNCHANGED else "removed"
+    if report.state == PayeeState.IN_FORCE and report.why == UNCHANGED:
+        return "it already has these amounts"
+    if report.why == "no-tier":
+        return "nothing changes, since its policy has no such tier"
+    if report.why == "disallowed" and report.by is not None:
+        return f"cancelled, because {roster.name_of(report.by)} has removed the payee"
     text = report.state.replace("-", " ") if report.state in tuple(PayeeState) else "ended"
+    if report.state == PayeeState.NOT_TAKEN and kind is Action.REMOVE:
+        text = "NOT REMOVED"
     if report.why in REASONS:
         return f"{text}, because {REASONS[report.why]}"
     return text if report.by is None else f"{text} by {roster.name_of(report.by)}"

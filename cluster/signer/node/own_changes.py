@@ -296,12 +296,12 @@ class Changes:
             )
         self._activate(pending, turn)
 
-    def cancel(self, change_id: bytes, turn: Turn) -> None:
-        """Cancel a pending change for the owner. Raises ValueError if there is none with this id."""
+    def cancel(self, change_id: bytes, turn: Turn, by: bytes | None = None) -> None:
+        """Cancel a pending change for the owner, or else `by`. Raises ValueError if there is none with this id."""
         pending = self.find(change_id)
         if pending is None:
             raise ValueError("this node has no pending change with that id")
-        self._end(pending, ChangeState.CANCELLED, self._me, turn)
+        self._end(pending, ChangeState.CANCELLED, by or self._me, turn)
 
     # Messages from others.
 

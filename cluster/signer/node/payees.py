@@ -1,29 +1,32 @@
-"""A node's handling of payees that one proposal adds to all nodes' policies.
+"""A node's handling of proposals to all nodes, which add a payee, remove one, or change amounts.
 
-The node trusts only signatures, and adds the payee to its own text once `PayeeRule` allows it. Its end of a proposal
-is stored, so an id serves once.
+The node trusts only signatures, and edits its own text once `PayeeRule` or `Removals` allows it.
+Its end of a proposal is stored, so an id serves once.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 
 from msgspec.structs import replace
 
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.payees import PayeeProposal, PayeeReply, PayeeReport, PayeeState
+from cluster.protocol.messages.codec import BadMessage, Message, header_of
+from cluster.protocol.messages.payees import PayeeReply, PayeeReport, Payees, PayeeState, Proposal
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.payees import PayeeTimed
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.payee_proposals import rule_in
-from cluster.protocol.requests.payee_words import LAST_APPROVAL, describe_payee, headline
+from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import UNCHANGED, Action, rule_in, with_uncounted
+from cluster.protocol.requests.payee_words import LAST_APPROVAL, describe_payee, headline, title
 from cluster.signer.judge.profiles import texts_of
-from cluster.signer.node.payee_rule import PayeeRule, Surroundings
-from cluster.signer.node.payee_texts import is_among, with_proposed
+from cluster.signer.node.payee_rule import PayeeRule
+from cluster.signer.node.payee_surroundings import Surroundings
+from cluster.signer.node.payee_texts import is_among
 from cluster.signer.peers.ages import Age, AgeHandler
 from policy.profile.wording import utc_date
 
@@ -34,13 +37,15 @@ _ADDED = frozenset({PayeeState.IN_FORCE, PayeeState.REMOVED})
 
 
 class PayeeHandler(PayeeRule):
-    """Stores proposed payees with their replies, reports on each, and adds those that have met the policy's rule."""
+    """Stores proposals with their replies, reports on each, and applies those that have met the policy's rule."""
 
     def __init__(self, node: Surroundings) -> None:
         super().__init__(node)
         self._is_clock_checked = True
         self._asked: set[bytes] = set()
         self._may_lack_payees = False
+        self._brought: set[bytes] = set()
+        """On an air-gapped signer, the ids of the proposals in the bundle."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
@@ -48,7 +53,7 @@ class PayeeHandler(PayeeRule):
         self._may_lack_payees |= isinstance(entry, PolicyRecord)
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
-        """Return False for a record of a proposal that expired long ago, unless it has added a payee."""
+        """Return False for a record of a proposal that expired long ago, unless it has added or removed a payee."""
         return self.sync.book.needs(entry)
 
     # Queries.
@@ -63,11 +68,7 @@ class PayeeHandler(PayeeRule):
     def is_asked(self, dossier: Dossier, wall_ms: int) -> bool:
         """Return True if this node or another waits for the consent of this node's owner."""
         own = dossier.reports.get(self._me)
-        if (
-            own is not None
-            and own.needs_owner
-            and (own.why == LAST_APPROVAL or not self._node.changes.asks_again)
-        ):
+        if own is not None and self._asks_owner(own):
             return True
         return dossier.awaits(self._me, self._roster, wall_ms)
 
@@ -78,6 +79,12 @@ class PayeeHandler(PayeeRule):
             return []
         rules = [rule_in(report) for report in dossier.receipts()]
         may_consent = self.is_asked(dossier, wall_ms) or (is_pending and said is None)
+        if dossier.kind is Action.REMOVE:  # only a node's owner and the proposer can stop one that waits
+            is_own = self._me == dossier.proposer and bool(rules)
+            may_confirm = said is None and any(
+                dossier.is_open_at(node.identity) for node in self._roster.nodes
+            )
+            return ["consent"] * (may_consent or may_confirm) + ["cancel"] * (is_pending or is_own)
         may_cancel = any(
             self._me == dossier.proposer or may_send(it, self._roster, self._me, False) for it in rules
         )
@@ -94,7 +101,9 @@ class PayeeHandler(PayeeRule):
 
     def lines(self, dossier: Dossier, wall_ms: int, date: Callable[[int], str] = utc_date) -> list[str]:
         """Describe a proposal for the owner."""
-        lines = describe_payee(dossier, self._roster, self.wallet_name(dossier), wall_ms, date)
+        lines = describe_payee(
+            dossier, self._roster, self.wallet_name(dossier), wall_ms, date, self._node.wallets.values()
+        )
         if (own := dossier.reports.get(self._me)) is not None and own.why == LAST_APPROVAL:
             witnesses = " and ".join(map(self._roster.name_of, self.ages.get(dossier.id, Age(0)).witnesses))
             lines.append(
@@ -111,9 +120,9 @@ class PayeeHandler(PayeeRule):
 
     # Owner commands.
 
-    def propose(self, addresses: Sequence[str], name: str, wallet_id: bytes, turn: Turn) -> Dossier:
-        """Propose a payee for the owner, or consent if the same is pending. Raise UsageError if that is impossible."""
-        dossier = self.sync.propose(addresses, name, wallet_id, self._roster, turn)
+    def propose(self, draft: Draft, turn: Turn) -> Dossier:
+        """Make the owner's proposal, or consent if the same is pending. Raise UsageError if that is impossible."""
+        dossier = self.sync.propose(draft, self._roster, turn)
         if "consent" in self.rights(dossier, turn.now.wall_ms):
             self.sync.say(dossier, PayeeReply(True), turn)
         return dossier
@@ -127,12 +136,12 @@ class PayeeHandler(PayeeRule):
         if not is_repeat and ("consent" if yes else "cancel") not in self.rights(dossier, wall_ms):
             state = self.state_of(dossier).replace("-", " ")
             raise ValueError(
-                f"the payee {proposal_id.hex()[:16]} is {state} here, so it can no longer be answered"
+                f"{title(dossier.kind, dossier.id.hex())} is {state} here, so it can no longer be answered"
             )
         was_shown_ripe = (own := dossier.reports.get(self._me)) is not None and own.why == LAST_APPROVAL
         self.sync.say(dossier, PayeeReply(yes), turn)
         if yes and was_shown_ripe and self._assess(dossier, turn).why == LAST_APPROVAL:
-            self._add(dossier, turn)
+            self._apply(dossier, turn)
 
     # Messages and timers.
 
@@ -146,16 +155,20 @@ class PayeeHandler(PayeeRule):
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Store what is new and valid in a coordinator's message."""
+        assert isinstance(message.body, Payees)
+        for packed in message.body.dossiers if self._node.changes.is_offline else ():
+            with suppress(BadMessage):
+                self._brought.add(header_of(packed.proposal.letter).request_id)
         self.sync.receive(message, self._roster, turn, lambda news: self._take(news, turn))
 
     def _take(self, news: list[Message], turn: Turn) -> None:
         header, first = news[0].header, news[0].body
         dossier = self.dossiers.get(header.request_id) or Dossier.of(*news)
-        is_new = isinstance(first, PayeeProposal)
+        is_new = isinstance(first, Proposal)
         is_over = dossier.proposal.expires_at_ms <= self._latest_ms(turn) or self._roster.has_left(
             dossier.proposer
         )
-        if is_new and is_over and not dossier.is_added(self._roster):  # an added one still gives its name
+        if is_new and is_over and not dossier.is_lasting(self._roster):
             return
         self.sync.keep([message for message in news if self._believes(message, dossier)], turn)
         if is_new and not is_over:
@@ -166,59 +179,76 @@ class PayeeHandler(PayeeRule):
         """Return False for this node's own report, since only its log says what it has decided.
 
         A restored node takes back an earlier report that it has the payee, or it could never withdraw that. It adds
-        nothing to its policy for it.
+        nothing to its policy for it. A removal is applied again instead, since a restored policy may have the payee.
         """
         if not isinstance(message.body, PayeeReport) or message.header.sender != self._me:
             return True
         is_forgotten = message.body.state in _ADDED and dossier.proposal.made_at_ms <= self._restored_ms
+        if dossier.kind is Action.REMOVE and message.body.state == PayeeState.IN_FORCE:
+            if is_forgotten and message.body.why != UNCHANGED:
+                self._removals.applied_earlier.add(dossier.id)
+            return False
+        is_forgotten &= dossier.kind is not Action.AMOUNTS
         self._may_lack_payees |= is_forgotten
         return is_forgotten
 
     def tick(self, turn: Turn) -> int | None:
         """Advance each pending proposal, and tell the coordinators. Return the next deadline."""
-        # A removal is kept too, since a coordinator that has missed it would go on giving out the name.
-        self.sync.book.forget(
-            self._judge.budget_time(turn.now),
-            lambda it: self.state_of(it) in _ADDED or it.is_added(self._roster),
-        )
+        self.sync.book.forget(self._judge.budget_time(turn.now), self._is_kept)
         if not self.dossiers and not any(link.holds is not None for link in self.sync.links.values()):
             return None
-        dues = [self._advance(dossier, turn) for dossier in self.pending()]
+        # Removals come first, so that none of their additions takes effect. Amounts follow each other by date.
+        pending = sorted(
+            self.pending(), key=lambda it: (it.kind is not Action.REMOVE, it.proposal.made_at_ms)
+        )
+        dues = [self._advance(dossier, turn) for dossier in pending]
         if self._may_lack_payees:
-            self._note_removals(turn)
+            self._note_undone(turn)
         asked = {question.subject: question for question in self.questions(turn.now)}
         for subject in sorted(asked.keys() - self._asked):
             turn.ask(asked[subject])
         self._asked, offered = set(asked), list(self.dossiers.values())
         if self._node.changes.is_offline:  # its answer may travel as QR codes
-            offered = [dossier for dossier in offered if dossier.proposal.expires_at_ms > turn.now.wall_ms]
+            wall_ms = turn.now.wall_ms
+            offered = [it for it in offered if it.proposal.expires_at_ms > wall_ms or it.id in self._brought]
         dues += [link.send(coordinator, offered, turn) for coordinator, link in self.sync.links.items()]
         return min((due for due in dues if due is not None), default=None)
 
+    def _is_kept(self, dossier: Dossier) -> bool:
+        # An undone one is kept too, since a coordinator that has missed that would go on giving out the name.
+        has_changed = self._me in dossier.changed_at() or self.state_of(dossier) == PayeeState.REMOVED
+        return (has_changed and dossier.kind is not Action.AMOUNTS) or dossier.is_lasting(self._roster)
+
     def _advance(self, dossier: Dossier, turn: Turn) -> int | None:
-        if dossier.id not in self.timed and self._is_clock_checked:
-            since = self._judge.moment(turn.now)
-            turn.store(PayeeTimed(turn.now.wall_ms, dossier.id, since.policy_ms, since.sure))
-        earlier, report = dossier.reports.get(self._me), self._assess(dossier, turn)
+        earlier = dossier.reports.get(self._me)
+        if dossier.kind is Action.REMOVE:
+            report = self._removals.advance(dossier, self._restored_ms, self._latest_ms(turn), turn)
+        else:
+            if dossier.id not in self.timed and self._is_clock_checked:
+                since = self._judge.moment(turn.now)
+                turn.store(PayeeTimed(turn.now.wall_ms, dossier.id, since.policy_ms, since.sure))
+            report = self._assess(dossier, turn)
         if (
             earlier is None
             and report.state == PayeeState.PENDING
             and (why := self._why_unfit(dossier, report))
         ):
             report = PayeeReport(PayeeState.NOT_TAKEN, why)
-        if report.state == PayeeState.IN_FORCE:
-            self._add(dossier, turn)
+        if report.state == PayeeState.PENDING:
+            report = with_uncounted(report, self._judge.suspensions.keys)
+        if report == PayeeReport(PayeeState.IN_FORCE) and dossier.kind is not Action.REMOVE:
+            self._apply(dossier, turn)
         elif earlier is None or not _says_the_same(earlier, report, turn.now.wall_ms):
             serial = max(turn.now.wall_ms, 0 if earlier is None else earlier.serial + 1)
             self.sync.say(dossier, replace(report, serial=serial), turn)
         wait_ms = report.due_ms - turn.now.wall_ms
         return turn.now.monotonic_ms + wait_ms if wait_ms > 0 else None
 
-    def _add(self, dossier: Dossier, turn: Turn) -> None:
+    def _apply(self, dossier: Dossier, turn: Turn) -> None:
         place = self._place(dossier)
         assert place is not None  # `_assess` has checked it
         try:
-            texts = with_proposed(dossier.proposal, place, self._judge.profiles, self._node.with_payee)
+            texts = self._texts_with(dossier, place)
         except ValueError:
             self.sync.say(dossier, PayeeReport(PayeeState.NOT_TAKEN, "policy-full"), turn)
             return
@@ -227,17 +257,25 @@ class PayeeHandler(PayeeRule):
             self._node.changes.adopt(texts, place, turn)
             self._node.judge_again(turn)
 
-    def _note_removals(self, turn: Turn) -> None:
-        """Report the payees that the owner's policy no longer lists, so that no client learns their names."""
-        self._may_lack_payees, listed = False, dict[bytes, frozenset[bytes]]()
+    def _note_undone(self, turn: Turn) -> None:
+        """Report the added payees that the policy no longer lists, and the removed ones that it lists again.
+
+        No client then learns the name of the former, and no restored node removes the latter.
+        """
+        self._may_lack_payees = False
+        listed = dict[bytes, frozenset[bytes]]()
         for dossier in (it for it in self.dossiers.values() if self.state_of(it) == PayeeState.IN_FORCE):
             if (profile := self._judge.profiles.profile_for(dossier.wallet_id)) is None:
                 continue
             if profile.digest not in listed:
                 listed[profile.digest] = profile.listed_scripts
-            if not is_among(dossier.proposal, profile, listed[profile.digest]):
+            if dossier.kind is Action.REMOVE and self._removals.is_undone(dossier):
                 self.sync.say(dossier, PayeeReport(PayeeState.REMOVED), turn)
-                payee = " ".join(filter(None, (*dossier.proposal.addresses, dossier.proposal.name)))
+            elif dossier.kind is Action.ADD and not is_among(
+                dossier.addresses, profile, listed[profile.digest]
+            ):
+                self.sync.say(dossier, PayeeReport(PayeeState.REMOVED), turn)
+                payee = " ".join(filter(None, (*dossier.addresses, dossier.name)))
                 text = f"this node's new policy no longer lists the payee {payee}, which a proposal had added"
                 turn.notify(Notice(dossier.id, self.wallet_name(dossier) or "", text))
 

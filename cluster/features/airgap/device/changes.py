@@ -140,9 +140,12 @@ def tell_if_ended(run: OfflineRun, change_id: bytes, owner: Owner) -> bool:
     """Show how a change of this device's policy has ended. Return False if it is not such a change."""
     payees = run.node.policies.payees
     if payees is not None and change_id in payees.dossiers:
-        state = payees.state_of(payees.dossiers[change_id]).replace("-", " ")
+        from cluster.protocol.requests.payee_words import title  # loaded with the handler
+
+        dossier = payees.dossiers[change_id]
+        state = payees.state_of(dossier).replace("-", " ")
         owner.tell(
-            f"the payee {change_id.hex()[:16]} is {state} on this device; import the answer to tell the others"
+            f"{title(dossier.kind, change_id.hex())} is {state} on this device; import the answer to tell the others"
         )
         return True
     ended = run.node.policies.own.ended.get(change_id)

@@ -7,7 +7,7 @@ from worlds.audited_worlds import audit_of, blamed
 from worlds.channel_members import Nodes
 from worlds.members import MemberWorld
 from worlds.rescuing import RescueWorld, gathered
-from worlds.seeded import SeededNodeWorld, datadir_in, recovered
+from worlds.seeded_company import SeededCompany
 from worlds.spends import RESCUE, STRANGER, payment
 from worlds.suppliers import (
     ACME,
@@ -30,21 +30,6 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Freeze, QuarantineEnded, Thaw
-
-
-class SeededCompany(Proposing, SeededNodeWorld):
-    add = SupplierWorld.add
-
-    def __init__(self) -> None:
-        super().__init__(policy=COMPANY, people=PEOPLE)
-
-    def recover(self, seat: str, root, policy: str) -> None:
-        (root / seat).mkdir(mode=0o700)
-        (file := root / f"{seat}.json").write_bytes(self.backup(seat))
-        recovered(root / seat, "node", seat, file, seat=seat)
-        self.take_disk(seat, datadir_in(root / seat))
-        self.propose_policy(seat, policy)
-        self.settle(11_000)
 
 
 class RescuedCompany(Proposing, RescueWorld, MemberWorld):

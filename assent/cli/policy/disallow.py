@@ -1,0 +1,82 @@
+"""`assent policy disallow`: remove a payee from the policies of all nodes."""
+
+from __future__ import annotations
+
+import click
+
+from assent.cli.call import Call, common, passphrase_options
+from assent.cli.owner import confirm, owner_signer
+from assent.events import Level
+from assent.node import Node
+from cluster.admin.payee_requests import PayeeFound
+from cluster.admin.pending import RemovalProposed
+from cluster.errors import one_line
+from cluster.process.config import read_config
+
+__all__ = ["policy_disallow"]
+
+
+@click.command("disallow", short_help="Remove a payee from every node's policy.")
+@common
+@passphrase_options
+@click.option("--wallet", default="", help="Remove it only from this wallet's policies (default: from all).")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
+@click.argument("payee")
+def policy_disallow(call: Call, *, payee: str, wallet: str, yes: bool) -> None:
+    """Remove a payee from the policies of all nodes, without a cooldown.
+
+    PAYEE is the name under which it was added, or its address, offer, node:KEY or descriptor.
+
+    Run the command once, on an approver's device or a node. Each node at which you may cancel changes removes the
+    payee at once from the list of `change.payees`, and ends proposals that would add it. Any other node asks its owner.
+    A node that is off gets the removal when it returns.
+
+    The command names the nodes that have not confirmed. It exits with 5 if they can sign without the others.
+
+    \b
+    Examples:
+      assent policy disallow acme
+    """
+    from assent._device.policies.propose_payee import check_removal
+
+    datadir = call.locate()
+    is_approver = datadir.config_file.exists() and read_config(datadir).role == "person"
+    removal = (_at_approver if is_approver else _at_node)(call, payee, wallet, skip_prompt=yes)
+    call.output.talk("\n".join(map(one_line, removal.standing)))
+    name = removal.name or ", ".join(removal.addresses)
+    if not removal.is_enough:
+        call.output.give(removal, removal.id)
+    elif removal.unconfirmed:
+        rest = f"not confirmed by {', '.join(removal.unconfirmed)}, which cannot sign without the others"
+        call.output.give(removal, call.output.styled(f"disallowed: {name}; {rest}", Level.WARNING))
+    elif all(node.why == "unchanged" for node in removal.nodes):
+        call.output.give(removal, call.output.styled(f"disallowed: {name}; no node listed it", Level.WARNING))
+    else:
+        call.output.give(removal, call.output.styled(f"disallowed: {name}", Level.APPROVAL))
+    check_removal(removal)
+
+
+def _at_approver(call: Call, typed: str, wallet: str, *, skip_prompt: bool) -> RemovalProposed:
+    from assent._client.approver.payees import find_removable, remove_payee
+    from assent.cli.people import as_person
+
+    with as_person(call) as (connection, _):
+        payee = find_removable(connection, typed, wallet=wallet)
+        _confirm(call, payee, skip_prompt=skip_prompt)
+        return remove_payee(connection, payee, wallet=wallet)
+
+
+def _at_node(call: Call, typed: str, wallet: str, *, skip_prompt: bool) -> RemovalProposed:
+    from assent._device.policies.propose_payee import with_receipts
+
+    node = Node(call.locate())
+    node.require_running()
+    payee = node.find_payee(typed, wallet=wallet)
+    _confirm(call, payee, skip_prompt=skip_prompt)
+    return with_receipts(node, node.remove_payee(payee, owner_signer(call, node), wallet=wallet))
+
+
+def _confirm(call: Call, payee: PayeeFound, *, skip_prompt: bool) -> None:
+    call.output.talk(f"{payee.name or 'the payee'}: {', '.join(payee.addresses)}")
+    question = "Remove it from every node? Adding it again takes the consents and the cooldown."
+    confirm(call, question, "not removed", skip=skip_prompt)

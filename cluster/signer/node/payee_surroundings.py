@@ -1,0 +1,27 @@
+"""What the handler of proposals to all nodes needs of its node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.own_changes import Changes
+from cluster.signer.node.payee_texts import PolicyEditor
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """The node's parts. `is_settled` is False while the log may have been rolled back."""
+
+    roster: Roster
+    me: bytes
+    judge: Judge
+    wallets: Mapping[bytes, Wallet]
+    changes: Changes
+    editor: PolicyEditor
+    is_settled: Callable[[], bool]
+    judge_again: Callable[[Turn], object]

@@ -1,0 +1,351 @@
+"""One party removes a payee from every node at once, and can do nothing else by that."""
+
+from __future__ import annotations
+
+import pytest
+from worlds.audited_worlds import audit_of, blamed
+from worlds.seeded_company import SeededCompany
+from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, OTHER, RULE, SupplierWorld, address
+from worlds.twins import unlike
+
+from cluster.admin.payee_views import shown_at_node
+from cluster.admin.pending import RemovalProposed
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.payees import PayeeRemoval, PayeeReply
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.payees import LIFE_MS
+from cluster.protocol.requests.payee_proposals import MAX_REMOVED_A_DAY
+from cluster.signer.judge.grants import GrantBody, sign_grant
+from cluster.signer.node.owner_commands import Freeze, GrantGiven
+from taproot import Network, WalletPath, address_to_script, descriptor_scripts, script_to_address
+
+REMOVED = {("in-force", "none")}
+MANY = [address(number) for number in range(10, 30)]
+DESCRIPTOR = (
+    "wpkh(tpubD6NzVbkrYhZ4XDic9EBkc8B26k9kAcmxPHWNRpcY1H8UfMZ5UCeW3hwY6pGhqrXHUZz37LBajBmEzNt1VfAoQ8pDJemZPiGc3aJfyprYdnC"
+    "/0/*)#k57ygesv"
+)
+
+
+def listing(*items: str, policy: str = COMPANY) -> str:
+    """Return a policy, without its test cases, whose suppliers are these items."""
+    rules = policy[: policy.index("\ntests:")]
+    return rules.replace("    - own\n", "".join(f"    - {item}\n" for item in ("own", *items)), 1) + "\n"
+
+
+def with_tier(tier: str, policy: str) -> str:
+    return policy.replace("  - name: by-two-treasurers", f"  - {tier}\n  - name: by-two-treasurers")
+
+
+def digests(world) -> list[bytes]:
+    return [world.node(name).policies.profiles.digest_for(NO_WALLET) for name in world.node_names]
+
+
+def listed_count(world, node: str = "node0") -> int:
+    return sum(node in world.listing(to) for to in MANY)
+
+
+def removal_of(world, *addresses: str, age_ms: int = 0) -> PayeeRemoval:
+    made_ms = world.now.wall_ms - age_ms
+    return PayeeRemoval(addresses, "", (), world.entropy(), made_ms, made_ms + LIFE_MS)
+
+
+def test_one_treasurer_removes_a_supplier_everywhere_and_a_node_that_was_off_follows() -> None:
+    world = SupplierWorld(t=3, n=5)
+    world.add()
+    world.stop("node4")
+    removal = world.disallow("cara")
+    assert not world.listing()
+    assert not world.is_paid_unasked()
+    shown = world.seen_by("cara", removal)
+    assert isinstance(shown, RemovalProposed)
+    assert (shown.unconfirmed, shown.is_enough) == (["node4"], True)
+    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {}
+    assert world.disallow("cara") == removal
+    world.wait(3 * DAY_MS)
+    world.restart("node4")
+    world.settle(11_000)
+    assert (world.listing(), world.ends(removal)) == (set(), REMOVED)
+    assert world.seen_by("cara", removal).unconfirmed == []
+    assert not blamed(audit_of(world))
+    assert not unlike(world)
+
+
+def test_a_removal_is_not_enough_while_the_other_nodes_can_sign_alone() -> None:
+    world = SupplierWorld(listing(ACME))
+    world.stop("node1")
+    world.stop("node2")
+    shown = world.seen_by("ann", world.disallow())
+    assert (shown.unconfirmed, shown.is_enough) == (["node1", "node2"], False)
+
+
+def test_a_node_that_was_off_for_months_still_removes_the_payee() -> None:
+    world = SupplierWorld(listing(ACME))
+    world.stop("node2")
+    world.disallow()
+    world.wait(100 * DAY_MS)
+    world.restart("node2")
+    world.settle(11_000)
+    assert not world.listing()
+
+
+def test_a_frozen_wallet_loses_the_payee_too() -> None:
+    world = SupplierWorld(listing(ACME))
+    for name in world.node_names:
+        world.answer(name, Freeze(world.wallet.wallet_id))
+    world.disallow()
+    assert not world.listing()
+
+
+def test_a_removal_ends_its_own_addition_and_other_payees_keep_waiting() -> None:
+    world = SupplierWorld(listing(MANY[0]))
+    acme, other = world.propose_payee("ann"), world.propose_payee("ann", OTHER, "other")
+    for payee_id in (acme, other):
+        world.reply(payee_id, "ben")
+    world.disallow("cara", ACME)
+    world.disallow("cara", MANY[0])
+    world.restart("node1")
+    world.wait(COOLDOWN_MS)
+    assert world.ends(acme) == {("cancelled", "disallowed")}
+    assert (world.listing(), world.listing(OTHER)) == (set(), world.everyone)
+
+
+def test_a_node_that_missed_the_addition_and_the_removal_never_lists_the_payee() -> None:
+    world = SupplierWorld()
+    world.stop("node2")
+    addition = world.add()
+    world.disallow()
+    world.restart("node2")
+    world.wait(COOLDOWN_MS)
+    assert world.ends(addition, "node2") == {("cancelled", "disallowed")}
+
+
+def test_an_addition_that_a_coordinator_withheld_until_after_the_removal_is_cancelled() -> None:
+    world = SupplierWorld()
+    addition, dossier = world.made_up("ann", "ben")
+    world.disallow("cara")
+    world.push(dossier)
+    world.wait(COOLDOWN_MS)
+    assert (world.ends(addition), world.listing()) == ({("cancelled", "disallowed")}, set())
+
+
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_a_waiting_change_of_an_owner_does_not_bring_the_payee_back(is_listed: bool) -> None:
+    world = SupplierWorld(listing(ACME) if is_listed else COMPANY)
+    world.propose_policy("node0", listing(ACME, OTHER))
+    [pending] = world.node("node0").policies.own.pending.values()
+    world.settle()
+    for name in ("ann", "ben"):
+        world.answer_change(name, pending.terms.id, True)
+    world.disallow("cara")
+    world.wait(COOLDOWN_MS)
+    assert not world.listing()
+    assert world.node("node0").policies.own.ended[pending.terms.id].code in {"cancelled", "overtaken"}
+
+
+def test_a_replay_does_not_remove_a_payee_that_was_added_again() -> None:
+    world = SupplierWorld(listing(ACME))
+    first = world.disallow()
+    replay = world.dossier(first).packed()
+    _, withheld = world.packed("cara", removal_of(world, ACME))
+    world.add()
+    assert world.listing() == world.everyone
+    world.restart("node0")
+    world.push(replay, withheld)
+    assert world.listing() == world.everyone
+    assert world.disallow() != first
+    assert not world.listing()
+
+
+def test_a_node_that_was_off_during_a_removal_and_a_new_addition_ends_up_with_the_payee() -> None:
+    world = SupplierWorld(listing(ACME))
+    world.stop("node2")
+    world.disallow()
+    world.add()
+    world.restart("node2")
+    world.settle(11_000)
+    assert "node2" not in world.listing()
+    world.wait(COOLDOWN_MS)
+    assert world.listing() == world.everyone
+
+
+def test_one_party_removes_eight_payees_a_day_until_it_is_suspended() -> None:
+    world = SupplierWorld(listing(*MANY))
+    removals = [world.disallow("ann", to) for to in MANY]
+    assert listed_count(world) == len(MANY) - MAX_REMOVED_A_DAY
+    assert world.ends(removals[-1]) == {("pending", "daily-limit")}
+    assert world.asked("node0") == []
+    world.snapshot("node0")
+    world.restart("node0")
+    world.wait(23 * HOUR_MS)
+    assert listed_count(world) == len(MANY) - MAX_REMOVED_A_DAY
+    world.wait(2 * HOUR_MS)
+    assert listed_count(world) == len(MANY) - 2 * MAX_REMOVED_A_DAY
+    world.suspend("ann", *world.node_names)
+    world.wait(2 * DAY_MS)
+    assert listed_count(world) == len(MANY) - 2 * MAX_REMOVED_A_DAY
+    assert world.ends(removals[-1]) == {("not-taken", "proposer")}
+    assert world.ends(world.disallow("ann", MANY[-1])) == {("not-taken", "proposer")}
+    assert world.ends(world.disallow("ben", MANY[-1])) == REMOVED
+
+
+def test_several_payees_in_one_removal_count_each_and_a_second_party_lifts_the_limit() -> None:
+    world = SupplierWorld(listing(*MANY))
+    world.disallow("ann", *MANY[:7])
+    waiting = world.disallow("ann", *MANY[7:9])
+    assert listed_count(world) == len(MANY) - 7
+    assert world.disallow("ben", *MANY[7:9]) == waiting
+    assert (listed_count(world), world.ends(waiting)) == (len(MANY) - 9, REMOVED)
+
+
+@pytest.mark.parametrize(("who", "removed_at"), [("ivy", set()), ("node0", {"node0"})])
+def test_a_party_that_may_not_cancel_only_asks_those_who_may(who: str, removed_at: set[str]) -> None:
+    world = SupplierWorld(listing(ACME))
+    waiting = world.propose_payee("ann", OTHER, "other")
+    removal = world.disallow(who)
+    world.disallow(who, OTHER)
+    assert world.listing() == world.everyone - removed_at
+    assert world.ends(waiting, "node1") == {("pending", "none")}
+    assert world.asked("node1") == [removal]
+    shown = world.seen_by("ben", removal)
+    assert (shown.is_asked, shown.missing) == (True, ["ann, ben or cara"])
+    world.reply(removal, "ben")
+    assert not world.listing()
+
+
+def test_nobody_takes_a_removal_back_from_a_node_that_was_off() -> None:
+
+    world = SupplierWorld(listing(ACME))
+    removal, dossier = world.packed("ann", removal_of(world, ACME))
+    refusals = [world.signed(who, Kind.PAYEE_REPLY, PayeeReply(False), removal) for who in ("ann", "ben")]
+    world.push(type(dossier)(dossier.proposal, tuple(refusals)))
+    assert not world.listing()
+
+
+def test_a_removal_that_was_withheld_past_its_expiry_does_nothing() -> None:
+    world = SupplierWorld(listing(ACME))
+    _, dossier = world.packed("ann", removal_of(world, ACME))
+    world.wait(31 * DAY_MS)
+    world.push(dossier)
+    assert world.listing() == world.everyone
+
+
+def test_a_policy_without_the_key_waits_for_its_owner() -> None:
+    world = SupplierWorld(
+        listing(ACME, policy=COMPANY.replace(RULE, "change: {people: {treasurer: 2}, cooldown: 48h}"))
+    )
+    removal = world.disallow()
+    world.reply(removal, "ben")
+    world.wait(COOLDOWN_MS)
+    assert (world.listing(), world.ends(removal)) == (world.everyone, {("pending", "owner-only")})
+    world.reply(removal, "node0")
+    world.reply(removal, "node1", yes=False)
+    assert world.listing() == {"node1", "node2"}
+    assert [world.ends(removal, name) for name in ("node1", "node2")] == [
+        {("cancelled", "none")},
+        {("pending", "owner-only")},
+    ]
+
+
+def test_a_removal_never_lifts_a_deny() -> None:
+    policy = listing().replace("lists:\n", f"lists:\n  blocked: [{ACME}]\n")
+    world = SupplierWorld(policy + "deny:\n  - {name: blocked, when: {pays_any: [blocked]}}\n")
+    before = digests(world)
+    for who in ("ann", "node0"):
+        assert world.ends(world.disallow(who)) == {("in-force", "unchanged")}
+    assert digests(world) == before
+
+
+def test_a_removal_that_would_reach_a_looser_tier_waits_for_the_owner_and_then_as_a_change() -> None:
+    strict = listing(ACME).replace("    then: approve\n", "    then: ask\n", 1)
+    world = SupplierWorld(
+        with_tier("{name: petty, when: {pays_only: anyone, sent_up_to: 1btc}, then: approve}", strict)
+    )
+    removal = world.disallow()
+    assert (world.listing(), world.ends(removal)) == (world.everyone, {("pending", "loosens")})
+    world.reply(removal, "node0")
+    world.wait(COOLDOWN_MS)
+    assert (world.listing(), world.ends(removal, "node0")) == (
+        world.everyone,
+        {("not-taken", "became-change")},
+    )
+    assert len(world.node("node0").policies.own.pending) == 1
+
+
+def test_a_removal_never_changes_the_rescue() -> None:
+    policy = listing(ACME).replace("lists:\n", f"lists:\n  vault: [{ACME}]\n")
+    policy = with_tier(
+        "{name: to-vault, when: {pays_only: [vault]}, then: {ask: {people: {treasurer: 2}}}}", policy
+    )
+    world = SupplierWorld(policy + "rescue: {to: vault, fee: 20_000sat}\n")
+    removal = world.disallow()
+    assert world.ends(removal) == {("not-taken", "cannot-edit")}
+    profile = world.node("node0").policies.profiles.profile_for(NO_WALLET)
+    assert profile.rescue.to.scripts == {address_to_script(ACME, Network.REGTEST)}
+    assert not profile.lists["suppliers"].scripts
+
+
+def test_a_removal_of_an_own_address_changes_nothing() -> None:
+
+    world = SupplierWorld()
+    before = digests(world)
+    own = str(script_to_address(world.wallet.public.script(WalletPath(0, 0)), Network.REGTEST))
+    assert (world.ends(world.disallow("ann", own)), digests(world)) == ({("in-force", "unchanged")}, before)
+
+
+def test_a_descriptor_goes_whole_and_one_of_its_addresses_cannot() -> None:
+
+    world = SupplierWorld(listing(f'{{descriptor: "{DESCRIPTOR}", first: 0, last: 149}}'))
+    last = str(
+        script_to_address(descriptor_scripts(DESCRIPTOR, 149, 149, Network.REGTEST)[0], Network.REGTEST)
+    )
+    shown = world.seen_by("ann", world.disallow("ann", last))
+    assert ({node.why for node in shown.nodes}, shown.is_enough) == ({"cannot-edit"}, False)
+    world.disallow("ann", DESCRIPTOR)
+    assert not world.listing(last)
+
+
+def test_a_removal_revokes_the_grants_to_the_payee() -> None:
+    world = SupplierWorld(listing(ACME))
+    now_ms = world.now.wall_ms
+    for to in (ACME, OTHER):
+        script = address_to_script(to, Network.REGTEST)
+        body = GrantBody(
+            world.wallet.wallet_id, script, 10_000, now_ms + DAY_MS, 1, "", now_ms, world.entropy()
+        )
+        world.answer("node0", GrantGiven(*sign_grant(body, world.seats["node0"].identity.sign)))
+    world.disallow()
+    [left] = world.node("node0").judge.grants.all
+    assert left.grant.script == address_to_script(OTHER, Network.REGTEST)
+
+
+def test_a_removal_reaches_a_wallet_s_own_policy_too() -> None:
+    world = SupplierWorld(listing(ACME, OTHER))
+    world.propose_policy("node0", listing(ACME), world.wallet.wallet_id)
+    world.disallow()
+    profiles = world.node("node0").policies.profiles
+    assert [len(profiles.profile_for(place).listed_scripts) for place in profiles.kept] == [1, 0]
+
+
+@pytest.mark.parametrize("later_ms", [HOUR_MS, 100 * DAY_MS])
+def test_a_node_that_is_restored_with_its_saved_policy_removes_the_payee_again(
+    tmp_path, later_ms: int
+) -> None:
+    world = SeededCompany()
+    world.add()
+    saved = world.text("node2")
+    world.disallow()
+    world.wait(later_ms)
+    world.recover("node2", tmp_path, saved)
+    assert not world.listing()
+    assert not [finding for finding in blamed(audit_of(world)) if "payee" in finding[1]]
+    assert shown_at_node(world.node("node2"), world.now.wall_ms) == []
+
+
+def test_a_restored_node_keeps_a_payee_that_was_added_again(tmp_path) -> None:
+    world = SeededCompany()
+    world.add()
+    world.disallow()
+    world.add()
+    world.recover("node2", tmp_path, world.text("node2"))
+    assert world.listing() == set(world.node_names)
