@@ -215,7 +215,9 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
     )
 
 
-def _pending_differences(node: Node, facts: ChangeShown, change_id: bytes) -> list[Difference]:
+def _pending_differences(node: Node, facts: ChangeShown, change_id: bytes) -> list[Difference] | None:
+    if not facts.changes:
+        return facts.changes
     texts = change_texts(node, change_id)
     return with_node_parts(
         node, facts.changes, Texts(texts.old_text, texts.old_base), Texts(texts.text, texts.base)

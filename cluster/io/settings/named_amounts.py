@@ -13,12 +13,12 @@ from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.messages.changed_parts import ChangedPart
 from cluster.protocol.requests.amount_changes import value_of
 from cluster.protocol.requests.part_amounts import (
-    TIERS_BUDGET_FACTOR,
     UNLIMITED,
     PartAmount,
     WalletShape,
     amounts_in,
 )
+from policy.profile.ready_amounts import TIERS_BUDGET_FACTOR
 from policy.profile.tree import nearest
 from policy.profile.units import COUNT, SATS, NotAQuantity
 from policy.profile.wording import shown

@@ -11,7 +11,6 @@ from policy.profile.units import COUNT, RATE, SATS, SHARE, Unit
 
 __all__ = [
     "EVIL_NODES",
-    "TIERS_BUDGET_FACTOR",
     "UNLIMITED",
     "PartAmount",
     "WalletShape",
@@ -23,9 +22,6 @@ UNLIMITED = "unlimited"
 
 EVIL_NODES = "evil_nodes"
 """The row with the policy's key of this name, which sets how much of a limit over time each node signs."""
-
-TIERS_BUDGET_FACTOR = 4
-"""In the three tiers, the wallet's daily sum in `larger`, in that tier's largest payments. Each node allows half."""
 
 _OVER_TIME = {"sum": (SATS, "total"), "fees": (SATS, "fees"), "count": (COUNT, "payments")}
 _IN_TIER = {

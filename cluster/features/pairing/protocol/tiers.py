@@ -7,8 +7,8 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from cluster.protocol.requests.part_amounts import TIERS_BUDGET_FACTOR
 from policy.profile.profile import Profile
+from policy.profile.ready_amounts import TIERS_BUDGET_FACTOR
 
 __all__ = ["DEVICES", "POLICIES", "THRESHOLD", "TIERS", "Tiers", "tiers_in", "with_tiers"]
 
