@@ -55,6 +55,14 @@ def test_the_states_cover_all_that_a_first_device_can_report():
     assert stages == set(InvoiceStage) - early - by_channel
 
 
+@pytest.mark.parametrize("condition", [None, PaymentCondition.RULED_OUT])
+def test_only_the_condition_ends_the_warning_that_a_stopped_payment_can_confirm(at, condition):
+    payment, heading = STATES["rejected"]
+    text = "in other words" if condition else "the backend said: a confirmed transaction has spent its coins"
+    opens(at, with_condition(replace(payment, explanation=text), condition, perhaps_paid=False), heading)
+    assert ("can still be confirmed" in at.phone.text) == (condition is None)
+
+
 @pytest.mark.parametrize("name", STATES)
 def test_each_state_of_a_payment(at, looked, name):
     payment, heading = STATES[name]
@@ -135,14 +143,6 @@ def test_channels_appear_only_with_a_channel_wallet_and_a_peers_text_stays_text(
     at.opens("home")
     phone.reads("coins are at risk")
     phone.reads("may be out of date")
-
-
-@pytest.mark.parametrize("condition", [None, PaymentCondition.RULED_OUT])
-def test_only_the_condition_ends_the_warning_that_a_stopped_payment_can_confirm(at, condition):
-    payment, heading = STATES["rejected"]
-    text = "in other words" if condition else "the backend said: a confirmed transaction has spent its coins"
-    opens(at, with_condition(replace(payment, explanation=text), condition, perhaps_paid=False), heading)
-    assert ("can still be confirmed" in at.phone.text) == (condition is None)
 
 
 def test_a_request_is_called_a_funding_on_its_nodes_word_or_as_the_first_devices_claim(
