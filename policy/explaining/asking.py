@@ -28,7 +28,7 @@ Cause = dict[str, str | int]
 
 It may have `limit_sats`, `window_ms`, and `more_ms`, the time until some of a used budget is free again. `chain` means
 that the node has no fresh view of the chain, and `restored` that a budget counts as used up because the node is new or
-was restored.
+was restored. That may last for `after_date_ms` from when the date is confirmed.
 
 `why` is `grant` if a grant covers the spend, so that only a phone asks, and `grant-clock` if it would with a confirmed
 clock. Both have the `grant`'s name, `left_sats` and `left_payments`. `grant-used` means that the grants of the
@@ -167,14 +167,17 @@ def _cause(clause: Clause, profile: Profile, facts: Facts) -> Cause:
 
 def _budget(rule: Velocity, profile: Profile, facts: Facts) -> Cause:
     """Name the wallet's sum only if that is used up, rather than the count or the fees."""
-    is_restored = restored_budget(rule, facts) is not None
+    restored = restored_budget(rule, facts)
+    is_restored = restored is not None
     cause: Cause = {"why": "restored" if is_restored else "budget"}
     only_sum = replace(rule, count=None, fees_sats=None, recipients=None)
     if rule.sum_sats is not None and not is_restored and velocity.kept(only_sum, profile, facts) is not None:
         cause["limit_sats"] = rule.sum_sats
     if isinstance(rule.window, Rolling):
         cause["window_ms"] = rule.window.length_ms
-    if rule.per is None and facts.clock is not None and facts.book is not None:
+    if restored is not None and restored.after_date_ms:
+        cause["after_date_ms"] = restored.after_date_ms
+    elif rule.per is None and facts.clock is not None and facts.book is not None:
         state = stand(profile, "", rule, MEASURES[0], WALLET, "", facts.wallet, facts.clock, facts.book)
         # Waiting does not help a spend that is larger than the whole budget.
         if state.more_ms is not None and (rule.sum_sats is None or facts.leaving_sats <= state.part):

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import NO_ID, Decision
 from cluster.protocol.records.channel_payments import BookingRecord
-from cluster.protocol.records.clocks import SpendsMoved
+from cluster.protocol.records.clocks import RecoveredRecord, SpendsMoved
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import LinkRecord
@@ -156,8 +156,8 @@ class PolicyJudge(Timekeeper):
         dated.corrections.all = [*self.corrections.all, Correction(before_ms, dated.budget_time(now), False)]
         if dated._pending_move is not None:
             dated._books = self._books.after(dated._pending_move)
-        if (recovered := dated.recovery_entry(now)) is not None:
-            dated._apply_to_clock(recovered)
+        if self.is_undated:  # its windows begin only now, and later still if the owner does not act
+            dated._apply_to_clock(RecoveredRecord(dated.budget_time(now), confirmed=False))
         return dated
 
     # Delays.

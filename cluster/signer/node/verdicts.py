@@ -165,8 +165,7 @@ class Verdicts:
         if (is_dated or used_up) and (later := self.foreseen(ticket, turn.now, is_dated=is_dated)):
             if (remaining := _remaining(judgement, later)) != _remaining(judgement, judgement):
                 codes.append(remaining_code(remaining))
-            # Until the date is confirmed, a restored node's period has no end.
-            used_up = used_up if used_up and used_up.after_date_ms else later.used_up
+            used_up = later.used_up
         if used_up is not None:
             codes.append(used_up_code(used_up))
         return ticket.verdict(turn, tuple(codes))

@@ -16,7 +16,8 @@ export function whyAsked({ asked_because: reasons = [] }) {
 
 // The first reason. If that is a used-up limit, also when it is free again.
 export function askedLead(request) {
-  const [{ why, more_ms: more } = {}] = request.asked_because ?? [];
+  const [{ why, more_ms: more, after_date_ms: afterDate } = {}] = request.asked_because ?? [];
+  if (afterDate) return `${whyAsked(request)[0]} ${t("asked.restored.undated", { length: length(afterDate) })}`;
   return [whyAsked(request)[0], more > 0 && t(why === "restored" ? "asked.restored.more" : "asked.more", { length: length(more) })].filter(Boolean).join(" ");
 }
 

@@ -59,7 +59,8 @@ def test_the_tap_that_first_confirms_the_date_begins_the_day_and_does_not_promis
     view = world.send_draft(world.draft(SMALL))
     shown = world.approval_screen(view, "phone")
     assert shown.awaited_nodes == ["spare"]
-    assert shown.asked_because[0] == {"why": "restored", "window_ms": DAY_MS, "more_ms": DAY_MS}
+    assert shown.asked_because[0] == {"why": "restored", "window_ms": DAY_MS, "after_date_ms": DAY_MS}
+    assert world.draft_screen(world.draft(SMALL), "phone").used_up.until_ms == 0
     world.approve(view, "phone")
     assert not world.is_signed(view)
 
@@ -156,6 +157,20 @@ def test_the_phone_names_the_device_whose_budget_is_used_up_although_its_own_is_
     assert world.draft_screen(psbt, "phone").beyond_budget == ["spare"]
     still = world.approval_screen(world.send_draft(psbt), "phone").approvals.still
     assert still.budgets == (BudgetsUsed(("home",), UsedUp()),)
+
+
+def test_after_a_payment_with_the_signer_the_screens_and_the_budgets_agree_that_a_larger_one_needs_none(
+    world,
+):
+    world.switch_on("spare")
+    assert pays(world, LARGEST, "home", "spare")
+    world.switch_off("spare")
+    view = world.send_draft(world.draft(1_000_000))
+    shown = world.approval_screen(view, "phone")
+    assert (shown.approvals.still.names("connect", "answer"), shown.approvals.still.budgets) == ([], ())
+    world.approve(view, "home")
+    world.approve(view, "phone")
+    assert world.is_signed(view)
 
 
 def test_a_payment_that_is_too_large_for_a_tier_blames_no_budget(world):

@@ -227,6 +227,7 @@ export default {
   "asked.budget-window": "You are asked: the limit for {length} is used up.",
   "asked.more": "Some of that limit is free again in {length}.",
   "asked.restored": "This device is new or restored, so its limits count as used up.",
+  "asked.restored.undated": "That ends {length} after you confirm the time.",
   "asked.restored.more": "That ends in {length}.",
   "asked.fee": "You are asked: the fee is high.",
   "asked.balance": "You are asked: it is a large part of the balance.",
