@@ -27,7 +27,7 @@ from policy.profile.actions import Ask
 from policy.profile.profile import Profile
 from policy.profile.spend_words import Unusual
 from policy.profile.values import Destinations
-from policy.verdict import Judgement, Outcome
+from policy.verdict import Judgement, Outcome, Tally
 from taproot import Spend, SpendOutput, address_to_script, payee_text, script_to_address
 
 __all__ = [
@@ -75,7 +75,7 @@ def spend_facts(
 def needs_of(node: Node, judge: Judge, subject: Subject, now: Now) -> Needs:
     """Return who must approve a draft, as the node will judge it when its owner approves and so confirms the date."""
     # Imported late: only a draft needs it.
-    from policy.explaining.asking import asks_of, tier_of, tiers_beyond_budget
+    from policy.explaining.asking import tier_of, tiers_beyond_budget
 
     roster, wallet_id, me = node.roster, subject.wallet.wallet_id, node.roster.name_of(node.me)
     members = [subject.wallet.charter.members[index].identity for index in sorted(subject.route.nodes)]
@@ -90,25 +90,26 @@ def needs_of(node: Node, judge: Judge, subject: Subject, now: Now) -> Needs:
     facts = facts_once_approved(judge, subject, now, _earlier_replies(node, subject))
     result = judge.with_channels(judge_by(profile, facts), subject)
     own, wait, roles = _own_word(result), result.role_wait, set(result.conditions.roles)
-    asks = asks_of(profile, facts)
-    beyond = tiers_beyond_budget(profile, facts)
+    people_needed = max((tally.need for tally in result.tallies), default=0)
+    has_tier = not is_rescue(profile, subject.spend)
+    beyond = tiers_beyond_budget(profile, facts) if has_tier else []
     roles_if_spent = {role for tier in beyond if tier.quorum for role in tier.quorum.roles} - roles
     people_if_spent = _least_people([tier.then.ask for tier in beyond if tier.then.ask])
     return Needs(
         nodes=max(subject.route.approvals, result.conditions.need_nodes),
         others=names,
         required=[entry.name for entry in others if entry.role in roles],
-        people=_people(asks, roster, judge, subject),
-        people_needed=_least_people(asks),
+        people=_people(result.tallies, roster, judge, subject),
+        people_needed=people_needed,
         own=own,
         own_codes=[] if own == "approve" else list(result.codes),
         me=me,
-        tier="" if is_rescue(profile, subject.spend) else tier_of(profile, facts),
+        tier=tier_of(profile, facts) if has_tier else "",
         asks_owner=asks_owner,
         or_after_ms=wait.delay_ms if wait and roles <= set(wait.roles) else 0,
         people_named=list(result.awaited_people),
         beyond_budget=[entry.name for entry in others if entry.role in roles_if_spent],
-        people_beyond_budget=people_if_spent if people_if_spent > _least_people(asks) else 0,
+        people_beyond_budget=people_if_spent if people_if_spent > people_needed else 0,
         used_up=None if own == "refuse" else used_up(profile, facts),
         suspended=[entry.name for entry in peers if entry not in others and entry.role in roles],
         own_lasts_ms=result.owner_within_ms or 0,
@@ -145,10 +146,10 @@ def _least_people(asks: Sequence[Ask]) -> int:
     return max(counts, default=0)
 
 
-def _people(asks: Sequence[Ask], roster: Roster, judge: Judge, draft: Subject) -> list[str]:
-    """Return the approvers whose approval would count towards what `asks` want."""
-    roles = {role for ask in asks for role, _ in ask.people.groups}
-    is_anyone = any(ask.distinct and not ask.people.groups for ask in asks)
+def _people(tallies: Sequence[Tally], roster: Roster, judge: Judge, draft: Subject) -> list[str]:
+    """Return the approvers whose approval would count towards these tallies."""
+    roles = {tally.role for tally in tallies}
+    is_anyone = roles == {""}
     return [
         person.name
         for person in roster.people

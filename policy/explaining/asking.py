@@ -17,11 +17,11 @@ from policy.judging.granting import covering, left_of
 from policy.judging.judge import judge
 from policy.judging.layer import matching_tiers
 from policy.judging.used_up import restored_budget
-from policy.profile.actions import Action, Ask
+from policy.profile.actions import Action
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.windows import Rolling, Velocity
 
-__all__ = ["Cause", "asked_because", "asks_of", "tier_of", "tiers_beyond_budget"]
+__all__ = ["Cause", "asked_because", "tier_of", "tiers_beyond_budget"]
 
 Cause = dict[str, str | int]
 """`why` is `amount`, `payee`, `budget`, `restored`, `fee`, `balance`, `chain`, `always`, `people` or `other`.
@@ -54,11 +54,6 @@ def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
             causes += _nearest_miss(layer, tier, facts) + _own_causes(layer, tier, facts)
             causes += [{"why": "people"}] if ask.people.groups or ask.distinct else []
     return _distinct(causes) or [{"why": "always"}]
-
-
-def asks_of(profile: Profile, facts: Facts) -> list[Ask]:
-    """Return the approvals that the matching and the undecidable tiers of a profile and its bases ask for."""
-    return [tier.then.ask for _, tier in _matching(profile, facts) if tier.then.ask is not None]
 
 
 def tiers_beyond_budget(profile: Profile, facts: Facts) -> list[Tier]:

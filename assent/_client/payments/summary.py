@@ -31,4 +31,6 @@ def report_plan(wallet: SyncedWallet, plan: Plan, *, with_approvers: bool) -> No
         from assent._client.payments.needs import node_of, report_needs  # imported late: scripts see no draft
 
         assert record is not None  # the subject was read from it
-        report_needs(progress, node_of(party.datadir), party.need_roster(), subject, record.psbt)
+        # A node knows a channel's funding only once the channel is approved.
+        node = None if Payment(plan.payment).is_funding else node_of(party.datadir)
+        report_needs(progress, node, party.need_roster(), subject, record.psbt)

@@ -33,6 +33,7 @@ from policy.judging.facts import ChainFacts, ChainUnknown, Facts, WalletFacts
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait, Seat
+from policy.verdict import Judgement as PolicyJudgement
 from policy.verdict import Reason, UsedUp
 
 if TYPE_CHECKING:
@@ -330,6 +331,9 @@ class Judge(Protocol):
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
         """Return a record that dates this node's restore, once its clock is trusted. Budgets refill from then."""
+
+    def with_channels(self, result: PolicyJudgement, subject: Subject) -> PolicyJudgement:
+        """Add what a channel wallet's channels demand of a spend to the profile's judgement of it."""
 
     def once_dated(self, now: Now) -> Judge:
         """Return a copy that judges as this one will once the owner has confirmed the date. Only read from it."""

@@ -171,6 +171,7 @@ def test_the_terminals_draft_has_the_tier_the_signer_and_its_earlier_refusal(wor
 
 
 def test_no_screen_sends_the_owner_to_the_signer_if_the_tap_confirms_the_date_and_pays(world):
+    world.answer("phone", ClockConfirmed())
     for coin in (1, 2):
         world.approve(view := world.pays(9_000_000, coin=coin), "home", "phone")
         assert world.is_paid(view)

@@ -4,11 +4,13 @@ import pytest
 from worlds.controlled import shown
 from worlds.lived_in import LivedInWorld
 from worlds.members import DAY_MS
+from worlds.started import RESCUE
 
 from assent._client.signing.events import SignersAwaited
 from cluster.admin.policies import changes_shown
 from cluster.protocol.requests.report_codes import reason_codes, suspended_codes, suspended_in
 from cluster.protocol.requests.still_needed import Act
+from taproot import Network, address_to_script
 
 SATS = 50_000_000
 
@@ -33,6 +35,11 @@ def test_a_suspended_treasurer_is_neither_asked_nor_counted(company):
     for approvals in (company.approval_screen(view, "home").approvals, company.approver_screen(view, "tara")):
         assert approvals.suspended == ["theo"]
         assert "theo" not in (*approvals.approved, *approvals.missing, *approvals.lapsed)
+
+
+def test_the_draft_of_a_rescue_names_the_rescues_approvers_and_no_tier(company):
+    needs = company.draft_screen(company.draft(SATS, address_to_script(RESCUE, Network.REGTEST)), "home")
+    assert (needs.tier, needs.people_needed, needs.people) == ("", 1, ["tara", "tess", "theo"])
 
 
 def test_a_treasurer_whom_enough_nodes_count_is_still_asked(company):
