@@ -56,7 +56,9 @@ def _load_handler(node: Node) -> PayeeHandler:
         lambda: node.heads.settled,
         node.signing.verdicts.judge_all,
     )
-    return PayeeHandler(surroundings)
+    handler = PayeeHandler(surroundings)
+    node.signing.tickets.precedents.removed = handler.removed_among
+    return handler
 
 
 def payees_shown(node: Node, wall_ms: int, prefix: str | None = None) -> list[PayeeProposed]:

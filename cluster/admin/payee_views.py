@@ -20,6 +20,7 @@ from cluster.protocol.requests.payee_words import (
     describe_payee,
     describe_standing,
     missing_at,
+    removed_before,
     title,
 )
 from cluster.protocol.roster.roster import Roster
@@ -76,6 +77,7 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
             can=handler.rights(dossier, wall_ms),
             is_asked=handler.is_asked(dossier, wall_ms),
             lines=handler.lines(dossier, wall_ms, local_date),
+            warnings=removed_before(dossier, handler.sync.book, node.roster, local_date),
         )
         for dossier in found[:MAX_SHOWN]
     ]
@@ -96,7 +98,8 @@ def payee_at_approver(person: Person, dossier: Dossier, wall_ms: int) -> PayeePr
     shown = payee_shown(
         dossier, roster, None if dossier.wallet_id == NO_WALLET else name, wall_ms, person.wallets.values()
     )
-    return replace(shown, can=can, is_asked=is_asked)
+    warnings = removed_before(dossier, person.payees.book, roster, local_date)
+    return replace(shown, can=can, is_asked=is_asked, lines=[*shown.lines, *warnings], warnings=warnings)
 
 
 def payee_shown(

@@ -262,7 +262,7 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     proposer's claim. `missing` names whose consent it still needs, and `takes_effect_at_ms` is the earliest date, if
     one is known. `can` holds the replies that this device may give: `consent` and `cancel`. `is_asked` is True if
     the proposal waits for this device's consent. `lines` says all of this in words, and names no command;
-    `standing` is the part of them about the replies and the nodes.
+    `standing` is the part of them about the replies and the nodes, and `warnings` that about an earlier removal.
     """
 
     proposer: str
@@ -277,6 +277,7 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     is_asked: bool
     lines: list[str]
     standing: list[str] = []
+    warnings: list[str] = []
 
 
 class RemovalProposed(PayeeProposed, frozen=True, kw_only=True, tag="payee-removal"):

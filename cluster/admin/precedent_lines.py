@@ -1,4 +1,4 @@
-"""The approval screens' warnings about a request or payee that somebody refused, and about a payment that repeats.
+"""The approval screens' warnings about a request or payee that somebody refused or removed, and about a repeat.
 
 A device reads its own records first, and adds what the nodes' signed verdicts report. No decision depends on it.
 """
@@ -21,6 +21,7 @@ from cluster.protocol.requests.precedents import (
     REPEAT_MS,
     WARNS_MS,
     PayeeRefused,
+    PayeeRemoved,
     Precedent,
     coins_in,
     labelled,
@@ -28,7 +29,13 @@ from cluster.protocol.requests.precedents import (
     paid_outputs,
     payments_in,
 )
-from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, people_in, refusals_in, repeat_in
+from cluster.protocol.requests.report_codes import (
+    MAX_REFUSALS_TOLD,
+    people_in,
+    refusals_in,
+    removal_in,
+    repeat_in,
+)
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge, Replies
@@ -81,6 +88,7 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     others = (entry for entry in node.roster.nodes if entry.name != node.roster.name_of(node.me))
     refusing = [e.name for e in others if e.identity in stored or OWNER_NO in codes.get(e.name, ())]
     return [
+        *screen.removals(known.removed(subject)),
         *(screen.elsewhere(name, "this payment") for name in dict.fromkeys(refusing)),
         *screen.refusals(known.refused.to_show(subject, wall_ms)),
         *screen.repeats(earlier),
@@ -95,14 +103,15 @@ def _screen_at(node: Node, subject: Subject, codes: Mapping[str, Iterable[str]],
 
 
 def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tuple[str, ...]:
-    """Return the warnings about refusals of a draft's payees. No verdict exists yet, so all are from own records."""
+    """Return the warnings about a draft's refused or removed payees. With no verdict yet, all are from own records."""
     refused = node.signing.tickets.precedents.refused
-    if not (known := list(refused.to_show(draft, now.wall_ms))):
+    removal = node.signing.tickets.precedents.removed(draft)
+    if not (known := list(refused.to_show(draft, now.wall_ms))) and removal is None:
         return ()
     reports = judge.judge(draft, Replies(refusals=refused.concerning(draft)), now).reports
     codes = {node.roster.name_of(node.me): reports}
     screen = _screen_at(node, draft, codes, now.wall_ms)
-    return tuple(screen.refusals(known))
+    return (*screen.removals(removal), *screen.refusals(known))
 
 
 def precedents_at_approver(person: Person, view: RequestView, answered: Answered, wall_ms: int) -> list[str]:
@@ -122,7 +131,7 @@ def precedents_at_approver(person: Person, view: RequestView, answered: Answered
     name_of = person.roster.name_of
     codes = {name_of(key): seen.verdict.codes for key, seen in view.nodes.items() if seen.verdict is not None}
     screen = _Screen(spend, person.roster, answered.me, codes, wall_ms)
-    return [*screen.refusals(filter(None, refused)), *screen.repeats(earlier)]
+    return [*screen.removals(), *screen.refusals(filter(None, refused)), *screen.repeats(earlier)]
 
 
 def _open_alike(spend: Spend, waiting: Iterable[Subject], wall_ms: int) -> Iterator[Precedent]:
@@ -162,6 +171,21 @@ class _Screen:
         if self.has_one_owner:
             return labelled("elsewhere", f"you refused {what} on {device}")
         return labelled("elsewhere", f"the owner of {device} refused {what}")
+
+    def removals(self, own: PayeeRemoved | None = None) -> Iterator[str]:
+        tellers: dict[PayeeRemoved, list[str]] = {} if own is None else {own: []}
+        for name, codes in self.codes.items():
+            if (told := removal_in(codes)) is not None and told != own:
+                tellers.setdefault(told, []).append(name)
+        for removal, names in tellers.items():
+            output = next((it for it in paid_outputs(self.spend) if it.index == removal.output), None)
+            parties = (*self.roster.people, *self.roster.nodes, *self.roster.former)
+            party = next((entry for entry in parties if entry.identity.startswith(removal.party)), None)
+            if output is not None and party is not None:
+                more = f", and {removal.more} more of these payees," if removal.more else ""
+                line = f"{party.name} disallowed {self._payee(output)}{more} at {local_date(1000 * removal.at_s)}"
+                line += f" (according to {', '.join(names)})" if names else ""
+                yield labelled("removed", f"{line}; find out why before you pay it")
 
     def refusals(self, own: Iterable[PayeeRefused]) -> Iterator[str]:
         tellers: dict[PayeeRefused, list[str]] = {}

@@ -287,15 +287,6 @@ class PayeeBook:
         wanted = name.casefold()
         return (it for it in self.of_kind(Action.ADD) if name and it.name.casefold() == wanted)
 
-    def removal_of(self, address: str, wallet_id: bytes, roster: Roster) -> Dossier | None:
-        """Return the latest removal that took an address from a node's policy, unless it has been added again."""
-        for removal in reversed(self.about([address], Action.REMOVE)):
-            if removal.wallet_id in {NO_WALLET, wallet_id} and removal.changed_at():
-                later = (it for it in self.about([address], Action.ADD) if not removal.ends(it))
-                is_back = len(removal.nodes_in(PayeeState.REMOVED)) >= max(2, len(removal.changed_at()))
-                return None if is_back or any(it.is_lasting(roster) for it in later) else removal
-        return None
-
     def added_names(self, charter: Charter) -> dict[str, str]:
         """Return the name of each address that t of a wallet's nodes report in force. The first name of each counts."""
         members, names = {member.identity for member in charter.members}, dict[str, str]()

@@ -9,7 +9,7 @@ from cluster.protocol.messages.payees import AmountsProposal, Demand, PayeeRepor
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.amount_changes import AmountChange, WalletShape, amount_changes
 from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_book import Dossier, PayeeBook
 from cluster.protocol.requests.payee_proposals import (
     MAX_REMOVED_A_DAY,
     NEEDS_PARTY,
@@ -18,6 +18,7 @@ from cluster.protocol.requests.payee_proposals import (
     counts_at,
     rule_in,
 )
+from cluster.protocol.requests.precedents import labelled
 from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -186,6 +187,20 @@ def describe_standing(
             f"it expires on {date(dossier.proposal.expires_at_ms)} wherever it is not in force by then"
         )
     return lines
+
+
+def removed_before(
+    dossier: Dossier, book: PayeeBook, roster: Roster, date: Callable[[int], str]
+) -> list[str]:
+    """Warn those who are asked to add a payee that it was removed earlier."""
+    removals = book.about(dossier.addresses, Action.REMOVE) if dossier.kind is Action.ADD else []
+    return [
+        labelled(
+            "removed", f"{roster.name_of(it.proposer)} removed this payee on {date(it.proposal.made_at_ms)}"
+        )
+        for it in removals
+        if not it.ends(dossier)
+    ][-1:]
 
 
 def _node_lines(dossier: Dossier, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> Iterator[str]:

@@ -34,7 +34,12 @@ MAX_CHANGES = 4
 Payments = tuple[tuple[bytes, int], ...]
 """Pairs of a payee and an amount in sats. The payee of an invoice is its node, whether by swap or by channel."""
 
-LABELS = {"elsewhere": "REFUSED ELSEWHERE", "refused": "REFUSED BEFORE", "repeat": "REPEAT"}
+LABELS = {
+    "elsewhere": "REFUSED ELSEWHERE",
+    "refused": "REFUSED BEFORE",
+    "removed": "REMOVED PAYEE",
+    "repeat": "REPEAT",
+}
 """What stands before the colon in each kind of warning about an earlier request."""
 
 
@@ -109,6 +114,15 @@ class PayeeRefused(Struct, frozen=True):
             return None
         more = len({output.payee for output in same}) - 1
         return cls(same[0].index, more, at_ms // 1000, amounts[same[0].payee], party[:8])
+
+
+class PayeeRemoved(Struct, frozen=True):
+    """The removal of the payee of a request's `output`, and of `more` of its other payees, from the policies."""
+
+    output: int
+    more: int
+    at_s: int
+    party: bytes
 
 
 def most_telling(refusals: Iterable[PayeeRefused], count: int) -> list[PayeeRefused]:

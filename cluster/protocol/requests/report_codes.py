@@ -7,7 +7,8 @@ node's owner, and `delay-until-1767225600` the Unix time at which a delay ends. 
 request that paid the same, and `refused-…` has the fields of a `PayeeRefused`. In a refusal, `output-3` names an output
 whose payee the node refuses at any amount. `suspended-5f0c1234…` has the first four bytes of each suspended node's or
 approver's key, `used-up-…` the fields of a `UsedUp`, and `once-approved-…` those of a `Remaining`.
-`approval-lasts-86400s` is how long the node counts an approver's approval.
+`approval-lasts-86400s` is how long the node counts an approver's approval. `payee-removed-…` has the fields of a
+`PayeeRemoved`.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
-from cluster.protocol.requests.precedents import PayeeRefused
+from cluster.protocol.requests.precedents import PayeeRefused, PayeeRemoved
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 from policy.quorum import RoleWait
 from policy.verdict import Judgement, Outcome, Tally, UsedUp
@@ -40,6 +41,7 @@ _DELAY = re.compile(r"delay-until-([0-9]{1,10})")
 _LASTS = re.compile(r"approval-lasts-([0-9]{1,10})s")
 _REPEAT = re.compile(r"repeat-of-([0-9a-f]{8})")
 _REFUSED = re.compile(r"refused-([0-9]{1,4})-([0-9]{1,4})-([0-9]{1,10})-([0-9]{1,16})-([0-9a-f]{16})")
+_REMOVED = re.compile(r"payee-removed-([0-9]{1,4})-([0-9]{1,4})-([0-9]{1,10})-([0-9a-f]{16})")
 _OUTPUT = re.compile(r"output-([0-9]{1,4})")
 _SUSPENDED = re.compile(r"suspended-((?:[0-9a-f]{8}){1,6})")
 _USED_UP = re.compile(r"used-up-([01])-([0-9]{1,10})-([0-9]{1,10})")
@@ -52,6 +54,7 @@ _REPORTS = (
     _REMAINING,
     _REPEAT,
     _REFUSED,
+    _REMOVED,
     _OUTPUT,
     _AGE,
     _TALLY,
@@ -154,6 +157,17 @@ def refusals_in(codes: Iterable[str]) -> list[PayeeRefused]:
         PayeeRefused(int(match[1]), int(match[2]), int(match[3]), int(match[4]), bytes.fromhex(match[5]))
         for match in _matches(_REFUSED, codes)
     ]
+
+
+def removal_code(removal: PayeeRemoved) -> str:
+    """Return the verdict code that says that a payee was removed from the policies."""
+    return f"payee-removed-{removal.output}-{removal.more}-{removal.at_s}-{removal.party.hex()}"
+
+
+def removal_in(codes: Iterable[str]) -> PayeeRemoved | None:
+    """Return the removal of a payee that a verdict's codes report, or None."""
+    match = next(_matches(_REMOVED, codes), None)
+    return match and PayeeRemoved(int(match[1]), int(match[2]), int(match[3]), bytes.fromhex(match[4]))
 
 
 def output_code(index: int) -> str:

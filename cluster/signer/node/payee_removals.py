@@ -7,10 +7,12 @@ payees a day, and if the policy gets provably tighter. Anything else is for the 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from cluster.protocol.inputs.proposed_payees import scripts_of
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.payees import MAX_WORDS, PayeeReport, PayeeState
 from cluster.protocol.records.journal import GrantRevoked
@@ -42,6 +44,7 @@ from cluster.signer.node.payee_texts import (
 from policy.budget.elapsed import Moment
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import Profile
+from taproot import Network
 
 _MAX_CACHED = 1_024
 
@@ -92,6 +95,30 @@ class Removals:
     def is_undone(self, dossier: Dossier) -> bool:
         """Return True if a policy of this node has the payee of an applied removal again."""
         return any(map(self._is_listed, self._targets(dossier, dossier.addresses)))
+
+    def by_script(self) -> dict[bytes, list[Dossier]]:
+        """Map each script to the removals of it, the latest first."""
+        removals = dict[bytes, list[Dossier]]()
+        for dossier in sorted(self._book.of_kind(Action.REMOVE), key=lambda it: -it.proposal.made_at_ms):
+            for address in dossier.addresses:
+                with suppress(ValueError):  # a descriptor with too few addresses
+                    for script in scripts_of(address, Network(self._node.roster.network)):
+                        removals.setdefault(script, []).append(dossier)
+        return removals
+
+    def stands(self, removal: Dossier, wallet_id: bytes) -> bool:
+        """Return True if a removal is a reason to warn of a wallet's payments to its payee."""
+        if removal.wallet_id not in {NO_WALLET, wallet_id} or removal.id not in self._book.dossiers:
+            return False
+        if removal.state_at(self._me) in {PayeeState.REMOVED, PayeeState.CANCELLED}:
+            return False
+        profile = self._judge.profiles.profile_for(wallet_id)
+        rule = ChangeRule() if profile is None else rule_of(profile)
+        parties = self._parties(removal, wallet_id)
+        may_remove = any(
+            who == self._me or may_send(rule, self._node.roster, who, yes=False) for who in parties
+        )
+        return may_remove or self._me in removal.changed_at() or bool(self._witnesses(removal))
 
     # Steps.
 

@@ -17,12 +17,20 @@ from cluster.protocol.messages.codec import BadMessage, Message, header_of
 from cluster.protocol.messages.payees import PayeeReply, PayeeReport, Payees, PayeeState, Proposal
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.records.payees import PayeeTimed
+from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import UNCHANGED, Action, rule_in, with_uncounted
-from cluster.protocol.requests.payee_words import LAST_APPROVAL, describe_payee, headline, title
+from cluster.protocol.requests.payee_words import (
+    LAST_APPROVAL,
+    describe_payee,
+    headline,
+    removed_before,
+    title,
+)
+from cluster.protocol.requests.precedents import PayeeRemoved, paid_outputs
+from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.profiles import texts_of
 from cluster.signer.node.payee_rule import PayeeRule
 from cluster.signer.node.payee_surroundings import Surroundings
@@ -44,6 +52,7 @@ class PayeeHandler(PayeeRule):
         self._is_clock_checked = True
         self._asked: set[bytes] = set()
         self._may_lack_payees = False
+        self._removed_scripts: dict[bytes, list[Dossier]] | None = None
         self._brought: set[bytes] = set()
         """On an air-gapped signer, the ids of the proposals in the bundle."""
 
@@ -51,6 +60,8 @@ class PayeeHandler(PayeeRule):
         """Take a new or replayed record."""
         super().apply(entry, wallet_id)
         self._may_lack_payees |= isinstance(entry, PolicyRecord)
+        if isinstance(entry, PayeeStatement):
+            self._removed_scripts = None
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
         """Return False for a record of a proposal that expired long ago, unless it has added or removed a payee."""
@@ -64,6 +75,21 @@ class PayeeHandler(PayeeRule):
         for dossier in sorted(unexpired, key=lambda it: self.state_of(it) != PayeeState.IN_FORCE):
             if dossier.is_open_at(peer) and (age_ms := self.age_ms(dossier.id, turn)) is not None:
                 yield dossier.id, age_ms
+
+    def removed_among(self, subject: Subject) -> PayeeRemoved | None:
+        """Describe the first payee of a request that was removed, and that this node has not listed again."""
+        if self._removed_scripts is None:
+            self._removed_scripts = self._removals.by_script()
+        hits = [
+            (output, removal)
+            for output in (paid_outputs(subject.spend) if self._removed_scripts else ())
+            for removal in self._removed_scripts.get(output.payee, ())
+            if self._removals.stands(removal, subject.wallet.wallet_id)
+        ]
+        if not hits:
+            return None
+        (first, removal), more = hits[0], len({output.payee for output, _ in hits}) - 1
+        return PayeeRemoved(first.index, more, removal.proposal.made_at_ms // 1000, removal.proposer[:8])
 
     def is_asked(self, dossier: Dossier, wall_ms: int) -> bool:
         """Return True if this node or another waits for the consent of this node's owner."""
@@ -104,6 +130,7 @@ class PayeeHandler(PayeeRule):
         lines = describe_payee(
             dossier, self._roster, self.wallet_name(dossier), wall_ms, date, self._node.wallets.values()
         )
+        lines += removed_before(dossier, self.sync.book, self._roster, date)
         if (own := dossier.reports.get(self._me)) is not None and own.why == LAST_APPROVAL:
             witnesses = " and ".join(map(self._roster.name_of, self.ages.get(dossier.id, Age(0)).witnesses))
             lines.append(
@@ -241,6 +268,8 @@ class PayeeHandler(PayeeRule):
         elif earlier is None or not _says_the_same(earlier, report, turn.now.wall_ms):
             serial = max(turn.now.wall_ms, 0 if earlier is None else earlier.serial + 1)
             self.sync.say(dossier, replace(report, serial=serial), turn)
+            if dossier.kind is Action.REMOVE and report.state != PayeeState.PENDING:
+                self._node.judge_again(turn)  # the verdicts of waiting requests now warn of the payee
         wait_ms = report.due_ms - turn.now.wall_ms
         return turn.now.monotonic_ms + wait_ms if wait_ms > 0 else None
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from itertools import chain, islice
 
 from cluster.protocol.machine.rejection_store import RejectionStore
@@ -20,12 +20,13 @@ from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.precedents import (
     REPEAT_MS,
     EarlierRefusal,
+    PayeeRemoved,
     Precedent,
     coins_in,
     most_telling,
     payments_in,
 )
-from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, refusal_code, repeat_code
+from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, refusal_code, removal_code, repeat_code
 from cluster.protocol.requests.request_store import Trace
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.wallets.wallet import Wallet
@@ -44,6 +45,8 @@ class Precedents:
     def __init__(self, judge: Judge, wallets: Mapping[bytes, Wallet], log: RecordLog) -> None:
         self._judge, self._wallets, self._log = judge, wallets, log
         self.refused = RefusedPayees()
+        self.removed: Callable[[Subject], PayeeRemoved | None] = lambda subject: None
+        """Finds a removed payee of a request. The handler of proposals sets it when it loads."""
         self.rejections = RejectionStore()
         self.unreadable: set[bytes] = set()
         """The topics of the rejections whose request this node cannot parse. They cover every payee."""
@@ -139,10 +142,12 @@ class Precedents:
                 yield earlier
 
     def codes(self, subject: Subject, wall_ms: int) -> tuple[str, ...]:
-        """Return the verdict codes that warn other devices' owners of a repeat, and of refusals of the payees."""
+        """Return the verdict codes that warn other devices' owners of a repeat, and of refused or removed payees."""
         signed = (earlier for earlier in self.repeated(subject, wall_ms) if earlier.how == "signed")
         refusals = most_telling(self.refused.to_show(subject, wall_ms), MAX_REFUSALS_TOLD)
-        return (*(repeat_code(one.request_id) for one in islice(signed, 1)), *map(refusal_code, refusals))
+        repeats = (repeat_code(one.request_id) for one in islice(signed, 1))
+        removals = [] if (removal := self.removed(subject)) is None else [removal_code(removal)]
+        return (*repeats, *removals, *map(refusal_code, refusals))
 
     def _alike(self, subject: Subject, since_ms: int) -> Iterator[_Paying]:
         for payment in dict.fromkeys(payments_in(subject.spend)):

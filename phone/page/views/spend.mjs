@@ -68,7 +68,7 @@ function warningLines(one) {
   ].filter(Boolean);
 }
 
-const PRECEDENTS = ["elsewhere", "refused", "repeat"];
+const PRECEDENTS = ["elsewhere", "refused", "removed", "repeat"];
 
 // The short form of the warnings about earlier requests, for a row or a banner.
 export const precedents = (one) => [...new Set(one.warning_kinds)].filter((kind) => PRECEDENTS.includes(kind)).map((kind) => t(`spend.precedent.${kind}`));

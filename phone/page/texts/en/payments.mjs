@@ -184,6 +184,7 @@ export default {
   "spend.payees": { one: "To {count} payee", other: "To {count} payees" },
   "spend.batch": "{count} payees",
   "spend.precedent.refused": "Refused before",
+  "spend.precedent.removed": "Payee was removed",
   "spend.precedent.repeat": "May be a repeat",
   "spend.nobody": "Nobody is paid",
   "spend.nobody.lead": "Everything but the fee stays in this wallet.",

@@ -5,16 +5,20 @@ from __future__ import annotations
 import pytest
 from worlds.audited_worlds import audit_of, blamed
 from worlds.seeded_company import SeededCompany
+from worlds.spends import payment
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, OTHER, RULE, SupplierWorld, address
 from worlds.twins import unlike
 
+from cluster.admin.answered import Answered
 from cluster.admin.payee_views import shown_at_node
 from cluster.admin.pending import RemovalProposed
+from cluster.admin.precedent_lines import precedents_at_approver, precedents_at_node
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.payees import PayeeRemoval, PayeeReply
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.requests.payee_proposals import MAX_REMOVED_A_DAY
+from cluster.protocol.requests.precedents import warning_kinds
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import Freeze, GrantGiven
 from taproot import Network, WalletPath, address_to_script, descriptor_scripts, script_to_address
@@ -349,3 +353,32 @@ def test_a_restored_node_keeps_a_payee_that_was_added_again(tmp_path) -> None:
     world.add()
     world.recover("node2", tmp_path, world.text("node2"))
     assert world.listing() == set(world.node_names)
+
+
+def warnings_of_payment(world) -> list[list[str]]:
+    """Request a payment to the supplier, and return the kinds of warnings for a node's owner and for a treasurer."""
+    psbt = payment(world.wallet, script=address_to_script(ACME, Network.REGTEST), label=world.entropy().hex())
+    request_id = world.request(world.wallet, psbt).subject.request_id
+    world.settle()
+    node, wall_ms = world.node("node0"), world.now.wall_ms
+    [ticket] = (it for it in node.signing.tickets.live() if it.request_id == request_id)
+    world.look_up("ben")
+    ben = world.person("ben")
+    world.perform("ben", ben.look({request_id}, world.now, world.entropy()))
+    world.settle()
+    at_approver = precedents_at_approver(ben, ben.views[request_id], Answered(world.key("ben")), wall_ms)
+    return [warning_kinds(lines) for lines in (precedents_at_node(node, ticket, wall_ms), at_approver)]
+
+
+def test_later_approvals_show_the_address_as_removed_until_it_is_added_again() -> None:
+    world = SupplierWorld(listing(ACME))
+    world.disallow("ann")
+    world.restart("node0")
+    world.settle(11_000)
+    assert warnings_of_payment(world) == [["removed"], ["removed"]]
+    addition = world.propose_payee("cara")
+    assert warning_kinds(world.seen_by("ben", addition).warnings) == ["removed"]
+    world.reply(addition, "ben")
+    world.wait(COOLDOWN_MS)
+    view = world.request(world.wallet, payment(world.wallet, script=address_to_script(ACME, Network.REGTEST)))
+    assert world.node("node0").policies.payees.removed_among(view.subject) is None
