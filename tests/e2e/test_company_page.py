@@ -70,6 +70,23 @@ def sets_up(page, stack):
     devices.all_the_way(*shlex.split(start[0])[1:])
 
 
+def changes_the_rules_while_the_spare_is_off(page):
+    running, raised = ("home", "office", "branch", "audit"), "sent_up_to: 100_000_000sat"
+    proposed = page.types("policy amounts", WAITS)["home"]
+    page.called["ID"] = re.search(r"assent approve ([0-9a-f]{16})", proposed)[1]
+    assert all("raised from" in screen for screen in page.types("approve ID").values())
+    assert "not confirmed by spare" in page.types("policy disallow")["ben"]
+    assert not any("acme" in page.run("policy show", node) for node in running)
+    page.let_pass(49 * HOUR_S)
+    for node in running:
+        page.until("policy show", node, raised)
+    page.run("run --background", "spare")
+    page.until("pending", "spare", "raised from")
+    assert raised not in page.run("policy show", "spare")
+    page.let_pass(49 * HOUR_S)
+    assert "acme" not in page.until("policy show", "spare", rf"(?s).*{raised}.*")[0]
+
+
 def test_the_ready_company_pays_a_bill_and_then_a_new_supplier_by_name(tmp_path, stack):
     page = PageDevices(tmp_path, commands_under(PAGE, "The ready company"), stack)
     sets_up(page, stack)
@@ -104,6 +121,7 @@ def test_the_ready_company_pays_a_bill_and_then_a_new_supplier_by_name(tmp_path,
     assert "as “acme”: tier `usual`" in treasurer_reads(page, "home", "spare")
     for node in ("home", "branch"):
         assert f"at {node}, as “acme”" in page.run("payees", node)
+    changes_the_rules_while_the_spare_is_off(page)
     page.run("member suspend ann", "home")
     assert page.facts("balance", "ann")["error"]["code"] == "member-suspended"
     assert {"node": "home", "reason": "refused"} in page.facts("policy show", "ann")["missing"]

@@ -101,6 +101,42 @@ def test_an_owner_proposes_and_one_refusal_cancels_it_everywhere(company: LocalC
     assert run(company, "ben", "approve", payee.id[:16], "--yes").code != 0
 
 
+@pytest.mark.parametrize("who", ["ann", "home"])
+@pytest.mark.parametrize(
+    ("typed", "code"), [("nobody", "unknown-payee"), (OTHER[:-1] + "q", "invalid-address")]
+)
+def test_disallow_refuses_what_names_no_payee(company: LocalCluster, who: str, typed: str, code: str) -> None:
+    done = run(company, who, "policy", "disallow", typed, "--yes")
+    assert (done.code, done.facts["error"]["code"]) == (2, code)
+
+
+def test_an_owner_s_removal_waits_for_one_treasurer_and_a_repeat_changes_nothing(
+    company: LocalCluster,
+) -> None:
+    done = run(company, "home", "policy", "disallow", "acme", "--yes")
+    assert done.code == 5, done
+    assert [ACME in company.node(name).policies()[0].text for name in NODES] == [False, True, True]
+    [waiting] = (
+        it for it in run(company, "ben", "pending").need()["pending"] if it["kind"] == "payee-removal"
+    )
+    assert run(company, "ben", "approve", waiting["id"][:16], "--yes").code == 0
+    again = run(company, "cara", "policy", "disallow", "acme", "--yes").need()
+    assert (again["id"], again["unconfirmed"]) == (waiting["id"], [])
+
+
+def test_amounts_are_listed_and_a_wrong_name_proposes_nothing(company: LocalCluster) -> None:
+    listed = company.run("home", "policy", "amounts").need()["amounts"]
+    assert {"usual", "usual.sum", "fee.max"} <= {amount["name"] for amount in listed}
+    for who, pair in (
+        ("home", "usal=1btc"),
+        ("home", "usual=much"),
+        ("home", "usual"),
+        ("ann", "usual=1btc"),
+    ):
+        assert run(company, who, "policy", "amounts", pair, "--yes").code in {2, 3}
+    assert all(it.kind != "amounts" for it in company.node("home").payees())
+
+
 def test_here_changes_only_this_nodes_policy(company: LocalCluster) -> None:
     done = run(company, "home", "policy", "allow", address(8), "--here", "--timeout", "1s")
     assert done.code == 5, done

@@ -46,7 +46,6 @@ class Reader:
         assert line.startswith(start), line
         stick = self.walk.stick.at_home if name == "home" else self.walk.stick.at_signer
         called = {"/media/stick": stick, "ADDRESS": FRIEND, "URL": self.btcd.where}
-        called["tiers.yaml"] = str(self.devices.root / "tiers.yaml")
         return self.runs(
             name, *(called.get(word, word) for word in shlex.split(line)), *more, unlocks=unlocks
         )
@@ -185,9 +184,8 @@ def test_the_page_leads_from_nothing_to_a_payment_in_each_tier(reader, looked):
     assert "tier `larger` does not match" in largest.screen and "approves instead" not in largest.screen
     phone.press("Done")
 
-    assert reader.types("policy new", unlocks=False).end() == 0
-    assert reader.types("policy set").end() == 5
-    phone.reads("looser rules")
+    assert reader.types("policy amounts", "--yes").end() == 5
+    phone.reads("amounts")
     looked(phone, "tiers-loosening")
     assert not reader.left
 
