@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import Struct, ValidationError, convert
+from msgspec import Struct, ValidationError, convert, to_builtins
 
 from cluster.admin.pending import AmountsProposed, PayeeProposed, Proposed, RemovalProposed
 from cluster.admin.request_fields import Json, Text
@@ -97,3 +97,7 @@ class ProposeAmounts(Request[AmountsProposed], frozen=True, tag="propose-amounts
     needs_proof = True
     parts: Annotated[tuple[ChangedPart, ...], _parts]
     wallet: Text
+
+    def to_json(self) -> dict[str, object]:
+        """Return the JSON object to send."""
+        return super().to_json() | {"parts": to_builtins(self.parts)}
