@@ -29,7 +29,7 @@ from assent.cli.money.intents import advising_on_intents, intending_of, intent_o
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import approving_here, paying, read_with_names, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
-from assent.cli.offline.one_passphrase import OnePassphrase
+from assent.cli.one_passphrase import OnePassphrase
 from assent.events import Level
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.io.walletdb.labels import Labels

@@ -11,7 +11,7 @@ from cluster.admin.news_requests import GetNews, News, NewsItem
 from cluster.admin.proposal_news import ended_policy, open_proposals, payee_item, policy_item, wallet_name
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import header_of, stored_message
-from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ChangeProposed
 from cluster.protocol.records.freezes import FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
@@ -19,6 +19,7 @@ from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.members import ProposalSeen, Resumed, Suspended
 from cluster.protocol.records.payees import PayeeStatement
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.payee_proposals import PROPOSAL_KINDS
 from cluster.protocol.requests.policy_changes import Terms, terms_of
 from cluster.signer.node.node import Node
 from policy.judging.tags import awaits_chain
@@ -83,7 +84,7 @@ def _logged(node: Node, record: Record, now: Now) -> NewsItem | None:
         case ChangeEnded():
             return ended_policy(entry, wallet)
         case PayeeStatement(proposal_id=proposal_id, letter=letter):
-            is_proposal = header_of(letter.letter).kind is Kind.PAYEE_PROPOSAL
+            is_proposal = header_of(letter.letter).kind in PROPOSAL_KINDS
             return payee_item(node, proposal_id, entry.at_ms if is_proposal else 0, now)
     kind, text = _restriction(node, entry, wallet)
     when = local_date(entry.at_ms, with_zone=True)

@@ -230,3 +230,16 @@ def test_often_off_names_the_nodes_whose_silence_is_no_news(world, tmp_path):
     assert [body["data"]["node"] for body in service.sent] == ["spare"]
     with pytest.raises(ConfigError):
         parse_service_config("notify: [{command: [/bin/true], often_off: node1}]", "")
+
+
+def test_a_removal_and_a_change_of_amounts_each_send_a_message(world, service):
+    world.add()
+    service.look()
+    removal_id = world.disallow("cara")
+    world.settle()
+    assert service.once() == ["proposal"]
+    assert (service.sent[0]["data"]["id"], service.sent[0]["data"]["state"]) == (removal_id.hex(), "done")
+    assert ACME in service.sent[0]["text"]
+    change_id = world.propose_amounts(node="node1", typed={"usual": "0.7btc"})
+    assert service.once() == ["proposal"]
+    assert (service.sent[0]["data"]["id"], service.sent[0]["data"]["state"]) == (change_id.hex(), "open")

@@ -24,7 +24,7 @@ from assent._client.signing.events import RequestIdentified
 from assent._device.approvals import approve_matter, check_approval
 from assent._device.inbox.lock_times import with_lock_distance
 from assent.cli.call import Call, PassphraseSource
-from assent.cli.offline.one_passphrase import OnePassphrase
+from assent.cli.one_passphrase import OnePassphrase
 from assent.cli.owner import owner_signer, show_date, signer_of
 from assent.cli.request_rows import people_in, request_rows
 from assent.events import Event, Level

@@ -23,7 +23,7 @@ from assent._client.state import KnownWallet, open_wallet
 from assent.cli.call import Call
 from assent.cli.channel_wallets import wallet_with_payment
 from assent.cli.client import client_datadir, terminal_keys
-from assent.cli.offline.one_passphrase import OnePassphrase
+from assent.cli.one_passphrase import OnePassphrase
 from assent.cli.prompts import confirmed_by_user
 from cluster.errors import Refused, UsageError
 from cluster.process.party import Party, opened

@@ -23,8 +23,8 @@ from assent.cli.drive.removable_media import check_folder
 from assent.cli.money.paying import paying
 from assent.cli.money.results import print_payment
 from assent.cli.offline.broadcast import finish_payment
-from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.cli.offline.round_trip import RequestOver, RoundTrip
+from assent.cli.one_passphrase import OnePassphrase
 from assent.node import Node
 from cluster.errors import ChainError, NoQuorum, Refused, UsageError, one_line
 from cluster.process.config import read_config

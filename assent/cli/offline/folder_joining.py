@@ -18,10 +18,10 @@ from assent.cli.drive.folder import Folder
 from assent.cli.drive.step_lines import back_line
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.offline import camera
-from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.cli.offline.participant import answer_inviter
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking
+from assent.cli.one_passphrase import OnePassphrase
 from assent.events import Level
 from cluster.errors import ClusterError, ConfigError, Refused, StateError, UsageError, one_line
 from cluster.features.airgap.device.attend import RunOptions

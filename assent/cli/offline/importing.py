@@ -14,9 +14,9 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.exporting import check_request_wanted, give_bundle
 from assent.cli.offline.from_folder import answers_in, folder_of_bundles
-from assent.cli.offline.one_passphrase import OnePassphrase
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
+from assent.cli.one_passphrase import OnePassphrase
 from assent.cli.output import Facts, Output, report_error
 from cluster.errors import ClusterError, UsageError, one_line
 from cluster.features.airgap.device.envelope import (

@@ -26,7 +26,7 @@ from assent._device.approvals import approve_matter
 from assent._device.inbox.lock_times import with_lock_distance
 from assent.cli.drive.folder import POLL_S, Folder
 from assent.cli.offline.exporting import describe_bundle
-from assent.cli.offline.one_passphrase import OnePassphrase
+from assent.cli.one_passphrase import OnePassphrase
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.request_rows import carry_rows, people_in, request_rows
 from assent.events import Level
