@@ -26,7 +26,7 @@ from cluster.admin.draft_verbs import FindPsbt
 from cluster.admin.limit_replies import PolicyReview
 from cluster.admin.limit_verbs import EditLimits, GetLimits, ReviewPolicy
 from cluster.admin.member_requests import ListMembers
-from cluster.admin.payee_requests import ListPayees
+from cluster.admin.payee_requests import FindPayee, ListPayees, ProposeAmounts, RemovePayee
 from cluster.admin.pending import Approvals, CopyAwaited, RequestShown
 from cluster.admin.policies import texts_in
 from cluster.admin.refusals import ListRefusals, OwnView
@@ -48,6 +48,7 @@ ALLOWED = requests.by_verb(
     requests.DescribePolicy, requests.WeighPolicy, requests.ListChanges, requests.GetChangeTexts, ListMembers,
     requests.Decide, requests.FreezeWallet, requests.ThawWallet, requests.SetPolicy, requests.ConfirmClock,
     requests.EndGrant, requests.EndQuarantine, GetLimits, EditLimits, ReviewPolicy, ListPayees,
+    FindPayee, RemovePayee, ProposeAmounts,
 )  # fmt: skip
 """None of these takes or gives a terminal's token, lends a key or has the node sign what the page wrote."""
 

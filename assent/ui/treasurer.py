@@ -32,12 +32,13 @@ from cluster.admin.facts import called
 from cluster.admin.member_views import members_shown
 from cluster.admin.node_policies import NodePolicies
 from cluster.admin.overruled import own_view
+from cluster.admin.payee_requests import RemovePayee
 from cluster.admin.refusals import OwnView
 from cluster.devices.service_call import ServiceCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, StateError, UsageError
 from cluster.features.pairing.process.carrier import carry
 from cluster.features.phone.device.own_freezes import OwnFreezes
-from cluster.features.phone.device.person_proposals import reply_to_proposal
+from cluster.features.phone.device.person_proposals import propose_removal, reply_to_proposal
 from cluster.features.phone.device.person_views import ApproverViews
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import PersonConnection, now
@@ -232,6 +233,8 @@ class _Link:
             return self._freeze(requests.FreezeWallet.from_json(request))
         self._look()
         match request.get("do"):
+            case "remove-payee":
+                return self._remove_payee(RemovePayee.from_json(request), is_proven=is_proven)
             case "answer":
                 return self._answer(requests.Decide.from_json(request), is_proven=is_proven)
             case "pending":  # a receipt shows an answer from the terminal, or from before a restart
@@ -318,6 +321,13 @@ class _Link:
         if view.fault:
             approver.check_delivered(view, self.person.roster, approve=decision.yes)
         return {"answered": decision.yes, "about": self._views.describe(view)}
+
+    def _remove_payee(self, request: RemovePayee, *, is_proven: bool) -> Facts:
+        if not is_proven:
+            raise AuthenticationError("this needs the device's passphrase", code="passphrase-required")
+        self.connection.send(propose_removal(self.person, request, now(), os.urandom(32)))
+        self._catch_up()
+        return self._views.proposals.proposed()
 
     def _freeze(self, request: requests.FreezeWallet) -> Facts:
         if not 0 < request.everywhere_ms <= MAX_FREEZE_MS:

@@ -104,12 +104,18 @@ class FieldFault(Struct, frozen=True):
 
 
 class EditedPolicy(Struct, frozen=True):
-    """The arguments for `review-policy` and `set-policy`, unless there are `faults`."""
+    """The arguments for `review-policy` and `set-policy`, unless there are `faults`.
+
+    If the edit can be proposed to all nodes, `parts` is the argument for `propose-amounts`, which makes `changes`.
+    """
 
     text: str
     base: str
     wallet: str
     faults: tuple[FieldFault, ...] = ()
+    parts: tuple[ChangedPart, ...] = ()
+    changes: tuple[AmountChange, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 class AmountsShown(Struct, frozen=True):

@@ -25,13 +25,14 @@ from cluster.admin.policies import change_texts, wallet_named, weighed
 from cluster.admin.request_fields import Json, OptionalHex, OptionalIndex, Text
 from cluster.admin.requests import Request, by_verb
 from cluster.errors import StateError, UsageError
+from cluster.io.settings.amount_edits import parts_between
 from cluster.io.settings.limit_fields import Limit, limits_of, with_limits
 from cluster.io.settings.named_amounts import named_amounts, typed_parts
 from cluster.io.settings.policy_parts import changed_parts
 from cluster.protocol.inputs.forms import amount_error, form_sats
 from cluster.protocol.machine.step import Now
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.amount_changes import WalletShape, amount_changes, amount_warnings
+from cluster.protocol.requests.amount_changes import WalletShape, amount_changes, amount_warnings, check_parts
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, destinations_between, rule_of
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -154,7 +155,15 @@ def _edited(judge: PolicyJudge, wallet: Wallet, profile: Profile, request: EditL
         return EditedPolicy("", "", "", tuple(faults))
     place = judge.profiles.place(wallet.wallet_id) or NO_WALLET
     record, name = judge.profiles.kept[place], "" if place == NO_WALLET else wallet.charter.name
-    return EditedPolicy(with_limits(record.text, changed), record.base, name)
+    edited = EditedPolicy(with_limits(record.text, changed), record.base, name)
+    try:
+        parts = parts_between(record.text, record.base, edited.text, edited.base)
+        check_parts(parts)
+    except ValueError:  # nothing differs, or more than a proposal can hold
+        return edited
+    shape = WalletShape(wallet.charter.t, wallet.charter.n)
+    changes, warnings = amount_changes(parts, shape), amount_warnings(parts, shape)
+    return replace(edited, parts=parts, changes=tuple(changes), warnings=tuple(warnings))
 
 
 def _amount(typed: str, unit: str, limit: Limit) -> int | None:

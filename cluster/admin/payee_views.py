@@ -9,10 +9,10 @@ from msgspec.structs import asdict, replace
 
 from cluster.admin.dates import local_date
 from cluster.admin.pending import AmountShown, AmountsProposed, PayeeAtNode, PayeeProposed, RemovalProposed
-from cluster.protocol.messages.payees import PayeeState
+from cluster.protocol.messages.payees import AmountsProposal, PayeeState
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.amount_changes import AmountChange
-from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.amount_changes import AmountChange, amount_warnings
+from cluster.protocol.requests.payee_book import Dossier, PayeeBook
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.requests.payee_words import (
     addresses_shown,
@@ -20,7 +20,10 @@ from cluster.protocol.requests.payee_words import (
     describe_payee,
     describe_standing,
     missing_at,
+    node_lines,
     removed_before,
+    shape_of,
+    tiers_of,
     title,
 )
 from cluster.protocol.roster.roster import Roster
@@ -77,7 +80,8 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
             can=handler.rights(dossier, wall_ms),
             is_asked=handler.is_asked(dossier, wall_ms),
             lines=handler.lines(dossier, wall_ms, local_date),
-            warnings=removed_before(dossier, handler.sync.book, node.roster, local_date),
+            warnings=_warnings(dossier, handler.sync.book, node.roster, wallets),
+            timed_by=handler.timed_by(dossier),
         )
         for dossier in found[:MAX_SHOWN]
     ]
@@ -98,8 +102,14 @@ def payee_at_approver(person: Person, dossier: Dossier, wall_ms: int) -> PayeePr
     shown = payee_shown(
         dossier, roster, None if dossier.wallet_id == NO_WALLET else name, wall_ms, person.wallets.values()
     )
-    warnings = removed_before(dossier, person.payees.book, roster, local_date)
+    warnings = _warnings(dossier, person.payees.book, roster, person.wallets.values())
     return replace(shown, can=can, is_asked=is_asked, lines=[*shown.lines, *warnings], warnings=warnings)
+
+
+def _warnings(dossier: Dossier, book: PayeeBook, roster: Roster, wallets: Collection[Wallet]) -> list[str]:
+    if isinstance(dossier.proposal, AmountsProposal):
+        return amount_warnings(dossier.proposal.parts, shape_of(dossier.wallet_id, wallets))
+    return removed_before(dossier, book, roster, local_date)
 
 
 def payee_shown(
@@ -130,6 +140,10 @@ def payee_shown(
         is_asked=False,
         lines=describe_payee(dossier, roster, wallet, wall_ms, local_date, wallets),
         standing=describe_standing(dossier, roster, wall_ms, local_date),
+        made_at_ms=dossier.proposal.made_at_ms,
+        refusals=sorted(map(roster.name_of, dossier.said(yes=False))),
+        tiers=tiers_of(dossier),
+        at_nodes=list(node_lines(dossier, roster, wall_ms, local_date)),
     )
     if dossier.kind is Action.AMOUNTS:
         return AmountsProposed(

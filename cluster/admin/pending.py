@@ -262,7 +262,9 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     proposer's claim. `missing` names whose consent it still needs, and `takes_effect_at_ms` is the earliest date, if
     one is known. `can` holds the replies that this device may give: `consent` and `cancel`. `is_asked` is True if
     the proposal waits for this device's consent. `lines` says all of this in words, and names no command;
-    `standing` is the part of them about the replies and the nodes, and `warnings` that about an earlier removal.
+    `standing` is the part of them about the replies and the nodes, and `at_nodes` that about the nodes alone.
+    `warnings` name an earlier removal, or amounts that do not fit together. An added payee can be paid under `tiers`.
+    `timed_by` names the other nodes that have timed the cooldown for this one, if it now asks its owner.
     """
 
     proposer: str
@@ -278,6 +280,11 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     lines: list[str]
     standing: list[str] = []
     warnings: list[str] = []
+    made_at_ms: int = 0
+    refusals: list[str] = []
+    tiers: list[str] = []
+    at_nodes: list[str] = []
+    timed_by: list[str] = []
 
 
 class RemovalProposed(PayeeProposed, frozen=True, kw_only=True, tag="payee-removal"):

@@ -6,6 +6,8 @@ from worlds.suppliers import ACME, address
 
 from cluster.io.settings.payee_files import with_payee_lists
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.node.owner_commands import PolicyProposed
 from taproot import Network
 
@@ -35,7 +37,7 @@ def test_a_payee_is_shown_in_full_and_approved(handler, looked):
     payees = node.policies.payee_gate.opened()
 
     def propose():
-        act = lambda turn: payees.propose([ACME], "Acme & Sons", NO_WALLET, turn)  # noqa: E731
+        act = lambda turn: payees.propose(Draft(Action.ADD, (ACME,), "Acme & Sons", NO_WALLET), turn)  # noqa: E731
         world.perform("home", node.visited(act, world.now, world.entropy()))
         world.run(ms=6_000)
 
@@ -126,3 +128,44 @@ def test_an_approver_reads_that_her_cancellation_is_unconfirmed(handler, monkeyp
     at.phone.reads("You stopped the change, but home has not confirmed")
     at.phone.press("home wants looser rules")
     at.phone.sees("You stopped the change")
+
+
+def test_an_owner_removes_a_payee_and_sees_who_has_not_confirmed(handler, looked):
+    at = handler(listing(f"{ACME}  # Acme"))
+    phone = at.phone
+    at.worker.acts["payees"] = lambda **_: {"payees": [{"to": ACME, "name": "", "last_ms": 0}]}
+    at.worker.goes_on(lambda: at.world.stop("offline"))
+    phone.press("Settings")
+    phone.press("Remove a payee")
+    phone.type("Name or address", "Nobody")
+    phone.press("Continue")
+    phone.reads("No payee is known by this name")
+    looked(phone, "remove-payee")
+    phone.press(f"Remove {ACME}")
+    phone.sees("Remove this payee?")
+    assert addresses(phone) == [ACME]
+    looked(phone, "check-removal")
+    phone.press("Remove from all devices")
+    phone.reads("It may still be listed on “offline”. That is too few")
+    looked(phone, "removal-unconfirmed")
+    for name in ("home", "phone"):
+        assert ACME not in at.world.node(name).policies.profiles.kept[NO_WALLET].text
+
+
+def test_the_limits_form_proposes_its_amounts_to_all_devices(handler, looked):
+    at = handler()
+    phone = at.phone
+    for step in ("Settings", "Limits", "Change limits"):
+        phone.press(step)
+    phone.type("Largest payment", "600000")
+    phone.press("Review the change")
+    phone.sees("Propose these amounts?")
+    phone.reads("the total is only")
+    looked(phone, "review-amounts")
+    phone.press("Propose to all devices")
+    phone.sees("phone proposes other amounts")
+    phone.reads("Raised from")
+    looked(phone, "amounts-proposed")
+    [dossier] = at.world.node("home").policies.payees.dossiers.values()
+    [part] = dossier.proposal.parts
+    assert [row.new for row in part.rows if row.new] == ["600000"]

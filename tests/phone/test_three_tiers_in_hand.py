@@ -185,7 +185,9 @@ def test_the_page_leads_from_nothing_to_a_payment_in_each_tier(reader, looked):
     phone.press("Done")
 
     assert reader.types("policy amounts", "--yes").end() == 5
-    phone.reads("amounts")
+    phone.press("home proposes other amounts")
+    phone.reads("This device asks you once, when the wait is over")
+    assert "Raised from" in phone.text and "Approve" not in phone.text
     looked(phone, "tiers-loosening")
     assert not reader.left
 

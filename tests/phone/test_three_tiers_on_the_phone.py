@@ -11,8 +11,13 @@ from worlds.btcd import MINER
 from worlds.phone_app import PhoneApp
 from worlds.waiting import eventually
 
+from cluster.io.settings.named_amounts import named_amounts, typed_parts
 from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note
+from cluster.protocol.requests.amount_changes import WalletShape
+from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import Action
 
 pytestmark = pytest.mark.slow
 
@@ -241,3 +246,69 @@ def test_a_payment_that_asks_again_after_five_minutes_says_why(tiers, looked):
     looked(phone, "tiers-locked")
     phone.press("Review it")
     phone.reads("Approve again")
+
+
+def larger_amounts(worker):
+    """Return the largest payment of the tier `larger` on the computer and on the phone."""
+
+    def read():
+        home = worker.app.world.node("node0").policies.profiles.kept[NO_WALLET]
+        [own] = worker.app.asks("policy")["policies"]
+        named = (named_amounts(text, "", WalletShape(2, 3)) for text in (home.text, own["text"]))
+        return [amount.value for amounts in named for amount in amounts if amount.name == "larger"]
+
+    return worker.does(read)
+
+
+def computer_proposes(worker, larger):
+    def propose():
+        world = worker.app.world
+        node = world.node("node0")
+        kept, handler = node.policies.profiles.kept[NO_WALLET], node.policies.payee_gate.opened()
+        parts = typed_parts(kept.text, kept.base, {"larger": larger}, WalletShape(2, 3))
+        act = lambda turn: handler.propose(Draft(Action.AMOUNTS, parts=parts), turn)  # noqa: E731
+        world.perform("node0", node.visited(act, world.now, world.entropy()))
+        worker.app.serve(10)
+
+    worker.does(propose)
+
+
+def buttons(phone):
+    return phone.run("[...document.querySelectorAll('main .acts button')].map((one) => one.textContent)")
+
+
+def test_higher_amounts_take_one_approval_on_the_phone_after_three_days(tiers, looked):
+    phone, worker = tiers
+    before = larger_amounts(worker)
+    computer_proposes(worker, "0.5btc")
+    phone.press("node0 proposes other amounts")
+    phone.reads("This device asks you once, when the wait is over")
+    assert buttons(phone) == ["Stop this change", "Done"]
+    looked(phone, "amounts-waiting")
+    phone.press("Done")
+
+    reopen(phone, worker, hours=73)
+    worker.does(lambda: worker.app.serve(70))
+    phone.reads("Check the amounts")
+    looked(phone, "amounts-banner")
+    phone.press("node0 proposes other amounts")
+    phone.reads("The wait is over")
+    assert larger_amounts(worker)[1] == before[1]
+    looked(phone, "amounts-last-approval")
+    phone.press("Approve")
+    phone.reads("The new amounts are in force")
+    home, own = larger_amounts(worker)
+    assert home == own != before[1]
+    looked(phone, "amounts-in-force")
+
+
+def test_lower_amounts_are_approved_on_the_phone_at_once(tiers):
+    phone, worker = tiers
+    before = larger_amounts(worker)
+    computer_proposes(worker, "0.05btc")
+    phone.press("node0 proposes other amounts")
+    phone.reads("as soon as you approve")
+    phone.press("Approve")
+    phone.reads("The new amounts are in force")
+    home, own = larger_amounts(worker)
+    assert home == own != before[1]

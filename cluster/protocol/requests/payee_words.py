@@ -175,18 +175,23 @@ def describe_standing(
 ) -> list[str]:
     """Describe who has replied to a proposal, and what each node waits for."""
     lines = []
-    if tiers := sorted({tier for report in dossier.receipts() for tier in report.tiers}):
+    if tiers := tiers_of(dossier):
         lines.append(f"it can then be paid under the tier {_listed(tiers)}, like the other listed payees")
     for verb, yes in (("consented", True), ("refused", False)):
         lines += (
             [f"{verb}: {_listed(sorted(map(roster.name_of, who)))}"] if (who := dossier.said(yes=yes)) else []
         )
-    lines += _node_lines(dossier, roster, wall_ms, date)
+    lines += node_lines(dossier, roster, wall_ms, date)
     if dossier.state(wall_ms) == PayeeState.PENDING and dossier.kind is not Action.REMOVE:
         lines.append(
             f"it expires on {date(dossier.proposal.expires_at_ms)} wherever it is not in force by then"
         )
     return lines
+
+
+def tiers_of(dossier: Dossier) -> list[str]:
+    """Return the tiers under which the nodes would pay a proposed payee."""
+    return sorted({tier for report in dossier.receipts() for tier in report.tiers})
 
 
 def removed_before(
@@ -203,7 +208,7 @@ def removed_before(
     ][-1:]
 
 
-def _node_lines(dossier: Dossier, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> Iterator[str]:
+def node_lines(dossier: Dossier, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> Iterator[str]:
     """Yield a line for each group of nodes that stand alike. It has the latest of their dates."""
     groups: dict[str, list[bytes]] = {}
     for node in roster.nodes:

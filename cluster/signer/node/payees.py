@@ -132,12 +132,16 @@ class PayeeHandler(PayeeRule):
         )
         lines += removed_before(dossier, self.sync.book, self._roster, date)
         if (own := dossier.reports.get(self._me)) is not None and own.why == LAST_APPROVAL:
-            witnesses = " and ".join(map(self._roster.name_of, self.ages.get(dossier.id, Age(0)).witnesses))
+            witnesses = " and ".join(self.timed_by(dossier))
             lines.append(
                 f"{witnesses or 'this device'} timed the cooldown, and the proposal is dated "
                 f"{date(dossier.proposal.made_at_ms)}; approve it only if that fits your own calendar"
             )
         return lines
+
+    def timed_by(self, dossier: Dossier) -> list[str]:
+        """Return the names of the other nodes that have timed a proposal's cooldown for this one."""
+        return list(map(self._roster.name_of, self.ages.get(dossier.id, Age(0)).witnesses))
 
     def wallet_name(self, dossier: Dossier) -> str | None:
         """Return the name of a proposal's wallet, or None for the default policies."""

@@ -134,7 +134,10 @@ class DeskApp extends App {
 }
 
 // The other settings are about a phone's own share, or need the dialogues of the terminal.
-const SHARED = ["backup", "change", "devices", "edit-limits", "frozen", "limits", "membership", "policy", "proposal", "review-rules", "safety", "signed"];
+const SHARED = [
+  "backup", "change", "check-removal", "devices", "edit-limits", "frozen", "limits", "membership", "policy", "proposal", "remove-payee",
+  "review-amounts", "review-rules", "safety", "signed",
+];
 
 const app = new DeskApp({
   phone: new Link(),

@@ -2,8 +2,8 @@
 import { address, button, card, el, facts, field, notice, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { standing } from "../views/payee-proposal.mjs";
-import { names, sentence, visible } from "../words.mjs";
+import { atNodes, standing, warningList } from "../views/payee-proposal.mjs";
+import { names, visible } from "../words.mjs";
 
 const toPayees = (app) => () => app.go("payees", {}, { replace: true });
 
@@ -46,16 +46,13 @@ export function checkPayee(app, payee) {
 }
 checkPayee.dated = true;
 
-// The devices' own words say why one has not received a proposal, or has not taken it.
-const byDevice = ({ lines }) => el("ul", { class: "prose" }, lines.filter((line) => line.startsWith("at ")).map((line) =>
-  el("li", {}, el("bdi", {}, sentence(line)))));
-
 export const payeeProposed = (app, proposal) => ({
   title: t(proposal.state === "pending" ? "desk.proposal.title" : "desk.proposal.title.over"),
   lead: standing(proposal).join(" "),
   body: [
+    warningList(proposal.warnings),
     card(el("h2", {}, el("bdi", {}, visible(proposal.name))), proposal.addresses.map(address), facts([[t("payee.consents"), names(proposal.consents.map(visible))]])),
-    proposal.nodes.some((node) => node.state !== "pending") && byDevice(proposal),
+    proposal.nodes.some((node) => node.state !== "pending") && atNodes(proposal),
     proposal.state === "pending" && el("small", {}, t("desk.proposal.how")),
   ],
   acts: [button(t("do.done"), toPayees(app))],

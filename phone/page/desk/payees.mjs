@@ -2,7 +2,8 @@
 import { address, button, card, command, el, field, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { matchesQuery, nodePolicies } from "../views/node-rules.mjs";
-import { standing } from "../views/payee-proposal.mjs";
+import { proposalTitle, standing } from "../views/payee-proposal.mjs";
+import { removeButton } from "../views/remove-payee.mjs";
 import { firstDevice, grouped, moment, quoted, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
 import { policyPayeesCard } from "./policy-payees.mjs";
@@ -35,7 +36,7 @@ function listing(app, all) {
   return table(columns.filter(Boolean), all.map((one) => [
     [one.name ? el("bdi", {}, visible(one.name)) : el("span", { class: "soft" }, t("desk.payees.unnamed")), el("small", {}, origin(app, one))],
     address(one.to),
-    ...(hasRules ? [pill(TONES[one.rules], t(`desk.payees.rules.${one.rules || "none"}`))] : []),
+    ...(hasRules ? [[pill(TONES[one.rules], t(`desk.payees.rules.${one.rules || "none"}`)), one.rules === "listed" && removeButton(app, one.to, one.name)]] : []),
     one.rules !== "blocked" && payButton(app, one),
   ]));
 }
@@ -52,7 +53,7 @@ function proposals(app) {
 const proposalsCard = (app, open) => open.length > 0 && card(
   el("h2", {}, t("desk.payees.proposed")),
   table([["name", "desk.column.payee"], ["long", "desk.entry.address"], ["long", "desk.column.status"], ["act", "desk.payees.column.act"]], open.map((one) => [
-    [el("bdi", {}, quoted(one.name)), el("small", {}, t("desk.request.by", { name: visible(one.proposer) }))],
+    [el("bdi", {}, quoted(one.name)), el("small", {}, one.kind === "payee" ? t("desk.request.by", { name: visible(one.proposer) }) : proposalTitle(one))],
     one.addresses.map(address),
     standing(one).map((line) => el("p", { class: "soft" }, line)),
     button(t(one.is_asked ? "desk.request.review" : "desk.request.show"), () => app.go("proposal", { id: one.id }), one.is_asked ? "small" : "quiet small"),
@@ -80,15 +81,15 @@ export async function payees(app) {
     title: t("desk.nav.payees"),
     body: [
       fault && notice("warn", found.is_known && [t("desk.payees.old", { first: firstDevice() }), " "], fault),
-      proposalsCard(app, open.proposals),
+      proposalsCard(app, open.proposals.filter((one) => one.kind !== "amounts")),
       (found.payees.length > 8 || policies.found?.payees?.length > 8 || query) && el("div", { role: "search" }, field("payee-query", t("desk.history.search"), "", { type: "search", value: query, oninput: search, onkeydown: (event) => event.stopPropagation() })),
       card(el("h2", {}, t("desk.payees.known")), shown.length ? listing(app, shown) : el("p", { class: "empty" }, t(empty))),
       found.left_out > 0 && el("small", {}, t("desk.payees.left-out", { number: grouped(found.left_out), first: firstDevice() })),
-      policies && policyPayeesCard(policies, query),
+      policies && policyPayeesCard(app, policies, query),
       whoAdds(app, open),
       whoSends(app),
     ],
-    acts: [open.can_propose && button(t("desk.propose"), () => app.go("new-payee"))],
+    acts: [open.can_propose && button(t("desk.propose"), () => app.go("new-payee")), app.state.role !== "viewer" && button(t("removal.title"), () => app.go("remove-payee"), "no")],
   };
 }
 payees.live = true;

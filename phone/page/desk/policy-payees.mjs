@@ -1,13 +1,13 @@
 // For an approver: the payees in the nodes' rules, as a table.
 import { card, el } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { gaps, payeeListing, useLine, waiting } from "../views/node-rules.mjs";
+import { gaps, payeeListing, removeListed, useLine, waiting } from "../views/node-rules.mjs";
 import { visible } from "../words.mjs";
 import { table } from "./table.mjs";
 
-const payeeTable = (payees) => table(
+const payeeTable = (app) => (payees) => table(
   [["long", "desk.entry.address"], ["long", "node-rules.payees.column"]],
-  payees.map((payee) => [el("code", {}, visible(payee.to)), payee.uses.map(useLine)]));
+  payees.map((payee) => [el("code", {}, visible(payee.to)), [payee.uses.map(useLine), removeListed(app, payee)]]));
 
-export const policyPayeesCard = (read, query) =>
-  card(el("h2", {}, t("node-rules.payees")), gaps(read), read.found ? payeeListing(read.found.payees, query, payeeTable) : waiting(read.fault));
+export const policyPayeesCard = (app, read, query) =>
+  card(el("h2", {}, t("node-rules.payees")), gaps(read), read.found ? payeeListing(read.found.payees, query, payeeTable(app)) : waiting(read.fault));

@@ -4,8 +4,10 @@ import { t } from "../text.mjs";
 import { grouped, names, plain, visible } from "../words.mjs";
 import { claim } from "./spend.mjs";
 
+export const isAddress = (to) => /^(node:|offer:|script:)?[a-z0-9]{20,}$/i.test(to);
+
 // A descriptor or a keyword has spaces or punctuation, and does not read well in groups of four.
-export const destination = (to) => (/^(node:|offer:|script:)?[a-z0-9]{20,}$/i.test(to) ? address(to) : el("code", { class: "place" }, visible(to)));
+export const destination = (to) => (isAddress(to) ? address(to) : el("code", { class: "place" }, visible(to)));
 
 const uses = (key, rules) => rules.length > 0 && el("p", { class: "soft" }, t(key, { rules: names(rules.map((rule) => visible(plain(rule).replaceAll("_", " ")))) }));
 

@@ -3,11 +3,12 @@ import { unit } from "../amounts.mjs";
 import { button, card, el, facts, field, folded, notice, row, rows, showFailure, typed } from "../dom.mjs";
 import { failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { asker, firstDevice, grouped, inBtc, length } from "../words.mjs";
+import { asker, grouped, inBtc, length } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { grantList } from "./grants.mjs";
 import { actionWords, figureLabel, figureOf, labelOf, quantity, tierTitle } from "./limit-words.mjs";
-import { waitingChanges } from "./proposal.mjs";
+import { amountList, warningList } from "./payee-proposal.mjs";
+import { proposalBanner, waitingChanges } from "./proposal.mjs";
 import { bullets, technical } from "./technical.mjs";
 
 function usage(limit, { whose, left, exhausted, more_in_ms: more }) {
@@ -84,6 +85,7 @@ export async function limits(app, { wallet }) {
   }
   const found = await app.ask({ do: "limits", wallet }), all = found.tiers.flatMap((tier) => tier.limits);
   const { upgrades } = app.state.desk ? { upgrades: [] } : await app.phone.act("upgrades", { wallet });
+  const { payees: proposed = [] } = await app.ask({ do: "payees" });
   const own = grants.filter((one) => one.wallet === wallet), tiers = found.tiers.filter(isSet);
   return {
     title: t("limits.title"),
@@ -92,6 +94,7 @@ export async function limits(app, { wallet }) {
     body: [
       await clock(app, t(status.budgets_await_date ? "clock.budgets" : "limits.clock")),
       waitingChanges(app, status.policy_changes, wallet),
+      proposed.filter((one) => one.kind === "amounts" && [wallet, null].includes(one.wallet)).map((one) => proposalBanner(app, one)),
       upgrades.length > 0 && upgrade(app, wallet, upgrades),
       !found.receive_only && all.some((limit) => limit.field) && button(t("limits.edit"), () => app.go("edit-limits", { wallet }), "no"),
       tiers.length > 1 && el("p", { class: "soft" }, t("limits.order")),
@@ -120,17 +123,36 @@ export async function editLimits(app, { wallet }) {
   const review = async () => {
     const amounts = Object.fromEntries(tiers.flatMap(editable).map(({ field: id }) => [id, typed(id)]));
     const request = { wallet, digest, unit: unit(), amounts };
-    const { faults, ...edited } = await app.ask({ do: "edit-limits", ...request });
+    const { faults, parts, changes, warnings, ...edited } = await app.ask({ do: "edit-limits", ...request });
     for (const fault of faults.toReversed()) showFailure(failure(fault));
     if (faults.length) return;
     draft = request;
-    await app.go("review-rules", { ...edited, steps: 2 });
+    await (parts?.length ? app.go("review-amounts", { wallet, parts, changes, warnings, edited }) : app.go("review-rules", { ...edited, steps: 2 }));
   };
   return {
     title: t("limits.edit"),
-    lead: t(app.state.desk ? "limits.form.lead" : "limits.form.lead.phone", { first: firstDevice() }),
+    lead: t("limits.form.lead"),
     back: app.back,
     body: tiers.filter((tier) => editable(tier).length).map((tier) => card(heading(tier), editable(tier).map(input))),
     acts: [button(t("limits.form.review"), review)],
   };
 }
+
+export function reviewAmounts(app, { wallet, parts, changes, warnings, edited }) {
+  const propose = async () => {
+    const { id } = await app.proven({ do: "propose-amounts", wallet, parts });
+    draft = {};
+    await app.go("proposal", { id }, { replace: true });
+  };
+  return {
+    title: t("amounts.review"),
+    lead: t("amounts.review.lead"),
+    back: app.back,
+    body: [warningList(warnings), card(amountList(changes)), notice("info", t("amounts.review.effect"))],
+    acts: [
+      button(t("amounts.propose"), propose, "yes key"),
+      button(t("amounts.only-here"), () => app.go("review-rules", { ...edited, steps: 2 }, { replace: true }), "quiet"),
+    ],
+  };
+}
+reviewAmounts.dated = true;

@@ -1,9 +1,10 @@
 // For an approver: the rules that each node has signed as its own, and the payees in them.
-import { card, el, field, notice } from "../dom.mjs";
+import { button, card, el, field, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { firstDevice, grouped, names, quoted, short, visible } from "../words.mjs";
-import { destination } from "./destinations.mjs";
+import { destination, isAddress } from "./destinations.mjs";
 import { ruleParts } from "./policy.mjs";
+import { removeButton } from "./remove-payee.mjs";
 import { technical } from "./technical.mjs";
 
 const FEW_PAYEES = 8, MOST_PAYEES = 200;
@@ -63,7 +64,11 @@ export function payeeListing(payees, query, draw) {
   ];
 }
 
-const payeeList = (payees) => el("ul", { class: "list places ruled" }, payees.map(({ to, uses }) => el("li", {}, destination(to), uses.map(useLine))));
+// A keyword or a descriptor with its range is nothing that `find-payee` reads.
+export const removeListed = (app, { to, uses }) => isAddress(to) && removeButton(app, to, uses.find((use) => use.name)?.name);
+
+const payeeList = (app) => (payees) => el("ul", { class: "list places ruled" }, payees.map((payee) =>
+  el("li", {}, destination(payee.to), payee.uses.map(useLine), removeListed(app, payee))));
 
 let typedQuery = "";
 
@@ -73,7 +78,7 @@ function payeesCard(app, payees) {
     el("h2", {}, t("node-rules.payees.title")),
     (payees.length > FEW_PAYEES || Boolean(typedQuery)) &&
       el("div", { role: "search" }, field("payee-query", t("node-rules.payees.search"), "", { type: "search", value: typedQuery, oninput: search })),
-    payeeListing(payees, typedQuery, payeeList));
+    payeeListing(payees, typedQuery, payeeList(app)));
 }
 
 // A phone has no view of payees, so they follow the rules.
@@ -81,6 +86,7 @@ export async function rulesAndPayees(app, { wallet }) {
   await app.ask({ do: "status" }); // this fails on a locked phone, which must not show the last answer
   const read = nodePolicies(app, wallet), view = rulesView(read);
   const isAnyRead = read.found && read.found.groups.some(({ digest }) => digest);
-  return { ...view, back: app.back, body: [...view.body, isAnyRead && payeesCard(app, read.found.payees)] };
+  const remove = button(t("removal.title"), () => app.go("remove-payee"), "no");
+  return { ...view, back: app.back, body: [...view.body, isAnyRead && payeesCard(app, read.found.payees), remove] };
 }
 rulesAndPayees.live = true;

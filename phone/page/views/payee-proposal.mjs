@@ -1,17 +1,32 @@
-// A payee that somebody has proposed to all devices: its whole addresses, who must still consent, and by when.
+// A proposal to all devices, to add a payee, remove one or change amounts: all of it, who must still consent, and by when.
 import { button, card, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment, names, plain, quoted, visible } from "../words.mjs";
 import { destination } from "./destinations.mjs";
+import { tierTitle } from "./limit-words.mjs";
 import { claim } from "./spend.mjs";
-import { bullets } from "./technical.mjs";
+import { bullets, technical } from "./technical.mjs";
+
+export const isToAll = ({ kind }) => ["payee", "payee-removal", "amounts"].includes(kind);
+
+export const proposalTitle = ({ kind, proposer }) => t(`proposed.${kind}.title`, { name: visible(proposer) });
+
+const nodesIn = ({ nodes }, ...states) => nodes.filter((one) => states.includes(one.state)).map((one) => quoted(one.node));
+
+function removalStanding(matter) {
+  if (!matter.unconfirmed.length) return [t("removal.everywhere")];
+  const left = names(matter.unconfirmed.map(quoted));
+  return [t("removal.unconfirmed", { names: left }), t(matter.is_enough ? "removal.enough" : "removal.not-enough")];
+}
 
 // Who must still act on a proposal, and by when.
-export function standing({ state, missing, nodes, is_asked: isAsked, expires_at_ms: expiresMs, takes_effect_at_ms: dueMs }) {
+export function standing(matter) {
+  const { kind, state, missing, nodes, is_asked: isAsked, expires_at_ms: expiresMs, takes_effect_at_ms: dueMs } = matter;
+  if (kind === "payee-removal") return removalStanding(matter);
   if (state !== "pending" && !isAsked) {
     // An owner's refusal may bind only their own device.
-    const others = nodes.filter((one) => ["pending", "in-force"].includes(one.state)).map((one) => quoted(one.node));
-    return [state === "in-force" ? t("payee.in-force") : others.length ? t("payee.elsewhere", { names: names(others) }) : t("payee.ended")];
+    const others = nodesIn(matter, "pending", "in-force");
+    return [t(`proposed.${kind}.${state === "in-force" ? "in-force" : others.length ? "elsewhere" : "ended"}`, { names: names(others) })];
   }
   if (nodes.every((node) => node.state === "unknown")) return [t("payee.unheard", { time: moment(expiresMs) })];
   return [
@@ -20,37 +35,75 @@ export function standing({ state, missing, nodes, is_asked: isAsked, expires_at_
   ].filter(Boolean);
 }
 
-// Where a refusal can no longer stop a payee, and what to do instead.
-export function tooLate({ nodes }) {
-  const added = nodes.filter((one) => one.state === "in-force").map((one) => quoted(one.node));
-  return added.length > 0 && t("payee.too-late", { names: names(added) });
+// The devices' own words on how each of them stands.
+export const atNodes = (matter) => bullets((matter.at_nodes ?? []).map((line) => el("bdi", {}, technical(line))));
+
+export const addressList = (addresses) => el("ul", { class: "list places" }, addresses.map((to) => el("li", {}, destination(to))));
+
+export const amountList = (amounts) => el("ul", { class: "list" }, amounts.map((one) => el("li", {},
+  el("h2", {}, el("bdi", {}, technical(visible(one.label)))),
+  el("p", { class: "from-to" }, t(one.is_raised ? "amounts.raised" : "amounts.lowered", { from: plain(one.old), to: plain(one.new) })))));
+
+export const warningList = (warnings = []) => warnings.map((warning) => notice("warn", el("bdi", {}, technical(visible(warning)))));
+
+function nodeState(kind, { state, why, takes_effect_at_ms: dueMs }) {
+  if (kind === "payee-removal") return t(`removal.node.${["in-force", "unknown", "pending"].includes(state) ? state : "listed"}`);
+  if (state !== "pending") return t(`amounts.node.${["in-force", "unknown"].includes(state) ? state : "ended"}`);
+  if (["last-approval", "at-once"].includes(why)) return t("amounts.node.asks");
+  if (!(dueMs > Date.now())) return t("amounts.node.waits");
+  return t(why === "asks-later" ? "amounts.node.asks-later" : "amounts.node.due", { time: moment(dueMs) });
 }
 
-// The device's own words on what the payee may be paid, and on how each device stands. The first are about address and name.
-const report = ({ lines, name }) => bullets(lines.slice(name ? 2 : 1).filter((line) => !/^(consented: |refused: |it expires on )/.test(line))
-  .map((line) => el("bdi", {}, plain(line.replace(/^(at|it) /, (word) => word[0].toUpperCase() + word.slice(1))))));
+function devices(app, matter) {
+  if (matter.kind !== "payee") {
+    return card(el("h2", {}, t("proposed.devices")), facts(matter.nodes.map((one) => [visible(one.node), nodeState(matter.kind, one)])), details(atNodes(matter)));
+  }
+  const report = [matter.tiers?.length > 0 && el("p", {}, t("payee.tiers", { names: names(matter.tiers.map((tier) => quoted(tierTitle(tier)))) })), atNodes(matter)];
+  const isPlain = matter.nodes.every((node) => node.state === "pending") && (app.state.desk || app.state.role !== "node");
+  return isPlain ? details(report) : card(report);
+}
+
+// When a phone asks its owner. After the cooldown they must read who has timed it.
+function ownTurn(matter, own) {
+  if (own?.state !== "pending") return false;
+  if (own.why === "at-once") return notice("good", t("proposed.at-once"));
+  if (own.why === "asks-later") return notice("wait", t("proposed.asks-later"));
+  const timers = matter.timed_by?.length ? names(matter.timed_by.map(quoted)) : t("proposed.this-device");
+  return own.why === "last-approval" && notice("warn", t("proposed.last-approval", { names: timers, time: moment(matter.made_at_ms) }));
+}
+
+// A descriptor is shown with its range, so its payee is found by name.
+const removal = (app, { addresses, name }) => () =>
+  (addresses.length === 1 && !addresses[0].includes(" ") ? app.go("check-removal", { payee: addresses[0] }) : app.go("remove-payee", { payee: name }));
 
 export function payeeProposal(app, matter, answer) {
-  const { can, nodes, proposer } = matter, mayConsent = can.includes("consent") && (matter.is_asked || matter.state === "pending");
-  const refusal = matter.lines.find((line) => line.startsWith("refused: "));
-  const late = tooLate(matter);
-  // A phone's owner approves after the cooldown, and must then read who has timed it.
-  const isPlain = nodes.every((node) => node.state === "pending") && (app.state.desk || app.state.role !== "node");
+  const { kind, can, refusals = [] } = matter, isRemoval = kind === "payee-removal";
+  const own = app.state.role === "node" ? matter.nodes.find((one) => one.node === app.state.name) : undefined;
+  // A consent during the cooldown would not replace the one after it.
+  const isEarly = own?.why === "asks-later" && !matter.is_asked;
+  const mayConsent = can.includes("consent") && !isEarly && (matter.is_asked || matter.state === "pending" || (isRemoval && matter.missing.length > 0));
+  const inForce = nodesIn(matter, "in-force"), isLate = inForce.length > 0 && (kind === "payee" || (kind === "amounts" && refusals.length > 0));
+  const mayCancel = can.includes("cancel") && (!isRemoval || matter.nodes.some((one) => one.state === "pending"));
   return {
-    title: t("payee.title", { name: visible(proposer) }),
+    title: proposalTitle(matter),
     lead: standing(matter).join(" "),
+    polls: matter.nodes.some((one) => one.state === "unknown" || (isRemoval && one.state === "pending")),
     body: [
-      late && notice(refusal ? "bad" : "warn", late),
-      refusal && notice("bad", t("answers.refused", { names: refusal.replace("refused: ", "") })),
-      card(el("ul", { class: "list places" }, matter.addresses.map((to) => el("li", {}, destination(to)))), claim("places.claim", matter.name),
+      isLate && notice(refusals.length ? "bad" : "warn", t(kind === "payee" ? "payee.too-late" : "amounts.too-late", { names: names(inForce) })),
+      refusals.length > 0 && notice("bad", t("answers.refused", { names: names(refusals.map(visible)) })),
+      warningList(matter.warnings),
+      card(kind === "amounts" ? amountList(matter.amounts) : [addressList(matter.addresses), claim("places.claim", matter.name)],
         facts([[t("spend.wallet"), matter.wallet], [t("payee.consents"), names(matter.consents.map(visible))]])),
-      mayConsent && notice("warn", t("payee.verify")),
-      isPlain ? details(report(matter)) : card(report(matter)),
+      mayConsent && kind === "payee" && notice("warn", t("payee.verify")),
+      ownTurn(matter, own),
+      devices(app, matter),
     ],
     acts: [
       mayConsent && button(t("do.approve"), answer(true), "yes key"),
-      can.includes("cancel") && button(t("do.refuse"), answer(false), "no"),
+      mayCancel && button(t(isEarly ? "proposal.stop" : "do.refuse"), answer(false), "no"),
       !matter.is_asked && button(t("do.done"), app.home, mayConsent ? "quiet" : ""),
+      isLate && kind === "payee" && button(t("removal.this"), removal(app, matter), "quiet"),
+      isRemoval && !matter.is_enough && button(t("proposal.freeze"), () => app.go("safety"), "quiet"),
     ],
   };
 }

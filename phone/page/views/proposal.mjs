@@ -1,4 +1,4 @@
-// What waits besides payments and members: a payee, looser rules, a new wallet, or a backup to save.
+// What waits besides payments and members: a proposal to all devices, looser rules, a new wallet, or a backup to save.
 import { banner, button, card, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { grouped, length, moment, names, quoted, visible } from "../words.mjs";
@@ -7,7 +7,7 @@ import { wholeReview } from "./destinations.mjs";
 import { consenters, differences } from "./differences.mjs";
 import { ending } from "./ending.mjs";
 import { fileChooser, reviewedFiles } from "./payee-files.mjs";
-import { payeeProposal, standing } from "./payee-proposal.mjs";
+import { isToAll, payeeProposal, proposalTitle, standing } from "./payee-proposal.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
 const isOpen = (one) => one.can?.length || one.is_undelivered || one.is_announced;
@@ -22,8 +22,8 @@ export async function openProposals(app, status, pending) {
 }
 
 function payeeBanner(app, matter) {
-  const text = matter.is_asked ? t("payee.banner.asked", { time: moment(matter.expires_at_ms) }) : standing(matter).join(" ");
-  return banner(matter.is_asked ? "asks" : "wait", t("payee.title", { name: visible(matter.proposer) }),
+  const text = matter.is_asked ? t(`proposed.${matter.kind}.asked`, { time: moment(matter.expires_at_ms) }) : standing(matter).join(" ");
+  return banner(matter.is_asked ? "asks" : "wait", proposalTitle(matter),
     matter.is_undelivered ? t("proposal.undelivered") : [matter.name && [el("bdi", {}, quoted(matter.name)), ". "], text], () => app.go("proposal", { id: matter.id }));
 }
 
@@ -38,7 +38,7 @@ function changeStanding({ node: name, state, can = [], end, cancellers, is_annou
 
 // The home view's banner for a payee, a new wallet, a backup to save, or a change of rules.
 export function proposalBanner(app, matter) {
-  if (matter.kind === "payee") return payeeBanner(app, matter);
+  if (isToAll(matter)) return payeeBanner(app, matter);
   const { kind, own, can = [] } = matter, isAsked = kind !== "policy-change" || can.includes("consent");
   const key = kind === "policy-change" ? `proposal.banner.${own ? "own" : "other"}` : `proposal.banner.${kind}`;
   const text = kind === "policy-change" ? changeStanding(matter) : t(`${key}.text`, { wallet: matter.wallet });
@@ -150,7 +150,7 @@ async function looserRules(app, matter, answer) {
 }
 
 function hasEnded({ kind, state, direction, is_undelivered: isUndelivered, is_announced: isAnnounced }) {
-  if (kind === "payee" || isUndelivered || isAnnounced) return false;
+  if (isToAll({ kind }) || isUndelivered || isAnnounced) return false;
   return ["declined", "failed", "cancelled", "closed"].includes(state) || (kind === "policy-change" && (!direction || !["pending", "consented", "unreadable"].includes(state)));
 }
 
@@ -159,7 +159,7 @@ function stoppedChange(app, matter) {
   return { title: t("proposal.stopped"), lead: doubt || t("proposal.stopped.lead"), polls: Boolean(doubt), acts: [button(t("do.done"), app.home)] };
 }
 
-const VIEWS = { copy, payee: payeeProposal, "policy-change": looserRules, wallet: (_, matter, answer) => newWallet(matter, answer) };
+const VIEWS = { copy, "policy-change": looserRules, wallet: (_, matter, answer) => newWallet(matter, answer) };
 
 export async function proposal(app, { id, isStopped }) {
   const { pending } = await app.ask({ do: "pending", most: 0 });
@@ -170,10 +170,10 @@ export async function proposal(app, { id, isStopped }) {
   const answer = (yes, more) => async () => {
     await (yes ? app.proven : app.ask)({ do: "answer", id, yes, ...more });
     if (matter.kind === "policy-change" && !yes) await app.go("proposal", { id, isStopped: true }, { replace: true });
-    else await (matter.kind === "payee" ? app.again() : app.home());
+    else await (isToAll(matter) ? app.again() : app.home());
   };
-  const view = await VIEWS[matter.kind](app, matter, answer);
-  return { back: app.back, ...view, polls: matter.is_undelivered, body: [matter.is_undelivered && notice("wait", t("proposal.undelivered")), ...view.body] };
+  const view = await (isToAll(matter) ? payeeProposal : VIEWS[matter.kind])(app, matter, answer);
+  return { back: app.back, ...view, polls: view.polls || matter.is_undelivered, body: [matter.is_undelivered && notice("wait", t("proposal.undelivered")), ...view.body] };
 }
 proposal.live = true;
 proposal.dated = true;

@@ -8,6 +8,9 @@ from dataclasses import dataclass
 from msgspec import to_builtins
 
 from cluster.admin.approver_changes import change_at_approver
+from cluster.admin.facts import called
+from cluster.admin.payee_finding import find_payee
+from cluster.admin.payee_requests import FindPayee, RemovePayee
 from cluster.admin.payee_views import is_open, payee_at_approver
 from cluster.admin.policies import lists_in
 from cluster.admin.request_fields import Json, id_of
@@ -16,9 +19,12 @@ from cluster.devices.person import Person
 from cluster.devices.person_changes import ChangeView
 from cluster.errors import StateError
 from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import Action
 
-__all__ = ["ApproverProposals", "proposals_stamp", "reply_to_proposal"]
+__all__ = ["ApproverProposals", "proposals_stamp", "propose_removal", "reply_to_proposal"]
 
 Facts = dict[str, object]
 
@@ -55,6 +61,18 @@ class ApproverProposals:
         dossiers = (it for it in self._dossiers() if it.id.hex().startswith(prefix))
         return [*map(self._payee, dossiers), *map(self._change, views)]
 
+    def removable(self, request: FindPayee) -> Facts:
+        """Return the payee with this address, or that a proposal added under this name. Raise UsageError if none."""
+        person, wallet_id = self.person, _wallet_id(self.person, request.wallet)
+        return dict(
+            to_builtins(find_payee(request.payee, wallet_id, person.payees.book, person.roster, self.now_ms))
+        )
+
+    def proposed(self) -> Facts:
+        """Return the proposal that this approver has just made."""
+        assert self.person.payees.proposed is not None
+        return self._payee(self.person.payees.proposed)
+
     def review_files(self, request: Json) -> Facts:
         """List the destinations of a change with those in the payee files that the approver has chosen."""
         from cluster.features.phone.device.chosen_files import review_files
@@ -89,6 +107,18 @@ def proposals_stamp(person: Person) -> object:
     """Return a value that changes whenever a payee or a policy change would be shown differently."""
     changes = [(key, view.state, view.kept) for key, view in person.changes.views.items()]
     return changes, [dossier.digest for dossier in person.payees.book.dossiers.values()]
+
+
+def propose_removal(person: Person, request: RemovePayee, now: Now, entropy: bytes) -> Step:
+    """Ask all nodes to remove a payee. Raise UsageError if an address or the name is invalid."""
+    draft = Draft(
+        Action.REMOVE, tuple(request.addresses.split()), request.name, _wallet_id(person, request.wallet)
+    )
+    return person.propose_to_all(draft, now, entropy)
+
+
+def _wallet_id(person: Person, name: str) -> bytes:
+    return called(name, person.wallets.values()).wallet_id if name else NO_WALLET
 
 
 def reply_to_proposal(person: Person, decision: Decide, now: Now, entropy: bytes) -> Step:

@@ -9,6 +9,7 @@ from msgspec import to_builtins
 
 from cluster.admin.answered import Answered
 from cluster.admin.app_views import channel_payment_of, invoices_of
+from cluster.admin.payee_requests import FindPayee
 from cluster.admin.precedent_lines import precedents_at_approver
 from cluster.admin.request_details import (
     approvals_at_approver,
@@ -64,6 +65,8 @@ class ApproverViews:
                 return self.pending(request, self.unanswered())
             case "payees":
                 return {"payees": self.proposals.payees()}
+            case "find-payee":
+                return self.proposals.removable(FindPayee.from_json(request))
             case "review-files":
                 return self.proposals.review_files(request)
             case "open":

@@ -158,3 +158,20 @@ def test_a_consent_to_a_payee_file_needs_that_very_file(seated, tmp_path, name):
     phone.asks("answer", id=change, yes=True, payees=shown["payees"], proven=True)
     world.run(ms=6_000)
     assert world.key(name) in pending.agreed
+
+
+@pytest.mark.parametrize("seat", ["ben", "node1"])
+def test_a_phone_removes_a_payee_from_all_nodes_only_with_the_passkey(seated, seat):
+    world, phone = seated(seat, listing(ACME))
+    world.run(ms=6_000)
+    with raises_code(UsageError, "unknown-payee"):
+        phone.asks("find-payee", payee="Nobody", wallet="")
+    assert phone.asks("find-payee", payee=ACME, wallet="") == {"addresses": [ACME], "name": ""}
+    with pytest.raises(AuthenticationError):
+        phone.asks("remove-payee", addresses=ACME, name="", wallet="")
+    removal = phone.asks("remove-payee", addresses=ACME, name="", wallet="", proven=True)
+    assert (removal["kind"], removal["is_enough"]) == ("payee-removal", False)
+    world.run(ms=12_000)
+    [removal] = phone.asks("find", prefix=removal["id"])["found"]
+    assert (removal["unconfirmed"], removal["is_enough"]) == ([], True)
+    assert world.listing() == set()
