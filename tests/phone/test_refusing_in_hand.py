@@ -61,6 +61,7 @@ def test_refuse_and_cancel_frees_the_coin_and_a_refusal_elsewhere_takes_more_tha
     phone.press("Do not send")
     phone.at("approval")
     phone.press("Refuse")  # two refusals end it, so there may be nothing left to cancel
+    phone.at("payment", STARTS_S)
     assert paying.end() != 0
 
     phone.run("void dispatchEvent(new PopStateEvent('popstate', { state: { name: 'home', args: {} } }))")
