@@ -194,6 +194,7 @@ class _BatchReader:
     _subtotal_from: int = 0
     _named_columns: _Columns | None = None
     _has_foreign_amounts: bool = False
+    _blamed: Row | None = None
 
     def __post_init__(self) -> None:
         if self.table.header is not None:
@@ -215,17 +216,18 @@ class _BatchReader:
 
     def is_bad(self, row: Row) -> bool:
         """Read a row below a bad one. A total, or a fault of the header, is not its own fault."""
+        self._blamed = row
         try:
             self.read(row)
         except UsageError as error:
-            is_own = str(error).startswith((f"{self._where(row)}:", f"{self._where(row)} "))
-            return is_own and error.code != "total-differs"
+            return self._blamed is row and error.code != "total-differs"
         return False
 
     def _where(self, row: Row) -> str:
         return f"{self.path}, line {row.line}"
 
     def _error(self, row: Row, problem: str) -> UsageError:
+        self._blamed = row
         return UsageError(f"{self._where(row)}: {problem}", code="invalid-batch")
 
     def _payable_columns(self, row: Row, columns: _Columns) -> _Columns:

@@ -9,9 +9,7 @@ from cluster.errors import ClusterError
 
 __all__ = ["hint_at_fee_option", "with_hint"]
 
-_SETS_FEE = "RATE sets the fee rate"
-
-_FEE = f"--fee {_SETS_FEE}"
+_FEE = "--fee RATE sets the fee rate"
 
 _SWAP = "--provider URL pays by a swap instead"
 
@@ -53,12 +51,14 @@ def with_hint(error: ClusterError) -> str:
     hint = _QUEUE if error.facts.get("can_queue") else _HINTS.get(error.code)
     if hint == _SWAP and error.facts.keys() & {"is_blinded", "is_loop_out", "loop_out"}:
         hint = None
+    if hint == _FEE:
+        hint = _FEE.replace("--fee", str(error.facts.get("fee_option", "--fee")))
     if (stopped := error.facts.get("retry_replaces")) and "--replaces" not in str(error):
         hint = f"its key keeps this result, so to ask again give a new --key and --replaces {stopped}"
-    return f"{error}; {hint}" if hint and not str(error).endswith(_SETS_FEE) else str(error)
+    return f"{error}; {hint}" if hint else str(error)
 
 
 def hint_at_fee_option(error: ClusterError, option: str) -> None:
-    """Add the hint about the fee, if the error has one, for a command in which `option` stands for --fee."""
+    """Let the hint about the fee, if the error has one, name `option` in place of --fee."""
     if _HINTS.get(error.code) == _FEE:
-        error.args = (f"{error}; {option} {_SETS_FEE}",)
+        error.facts = {**error.facts, "fee_option": option}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import time
+from collections import deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from assent._client.signing.awaited_words import (
@@ -34,8 +35,6 @@ __all__ = [
     "spend_rows_of",
     "status_rows",
 ]
-
-_PAYS = re.compile(r"pay [0-9_]+sat to ")
 
 _ENDED = {
     "may-be-signed": "this node has signed",
@@ -85,11 +84,12 @@ def spend_rows(
     own_wallets: Mapping[str, str] | None = None,
 ) -> list[str]:
     """Return the `lines` that describe a transaction, with each payee's name below its address, and the note."""
-    payees = iter(payments)
+    payees = deque(payments)
     rows = []
     for line in lines:
         rows.append(f"  {one_line(line)}")
-        if _PAYS.match(line) and (payee := next(payees, None)):
+        if payees and _is_about(line, payees[0]):
+            payee = payees.popleft()
             if wallet := (own_wallets or {}).get(payee.to):
                 rows.append(
                     f"    this node has verified that the address belongs to its wallet {one_line(wallet)}"
@@ -97,6 +97,11 @@ def spend_rows(
             elif payee.unverified_name:
                 rows.append(f"    {_claim('payee', payee.unverified_name)}")
     return [*rows, *_note_rows(says)]
+
+
+def _is_about(line: str, payee: Payment) -> bool:
+    # An indented line can quote an invoice's words. Of a script, a line has only the first 24 bytes.
+    return not line.startswith(" ") and payee.to.removeprefix("script:")[:48] in line
 
 
 def spend_rows_of(request: RequestShown) -> list[str]:

@@ -9,6 +9,7 @@ from cluster.admin.resharing_advice import for_distrusted, too_few_dealers
 from cluster.admin.resharing_replies import NewcomerShown, NodeChange, Risk, WalletLeftOut
 from cluster.errors import Refused
 from cluster.protocol.members.board import Board
+from cluster.protocol.members.describing import overtaken_wallets
 from cluster.protocol.members.effective import current_charter
 from cluster.protocol.members.holders import LIMIT, key_holders, targets_of
 from cluster.protocol.members.nodes import Exit
@@ -70,6 +71,7 @@ def node_change(
         LIMIT,
         UNREVIEWED if needs_acknowledgement(board, edits) else "",
         tuple(risk for risk, _ in warnings),
+        bool(overtaken_wallets(edits, board)),
     )
 
 

@@ -30,6 +30,7 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.log import Record
+from cluster.protocol.wallets.charter_summary import participant_names
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
 from cluster.signer.node.ticket import State, Ticket, TicketTrace
@@ -235,10 +236,14 @@ class NodeQueries:
         return matches[:MAX_FOUND]
 
     def _plan(self, plan: WalletProposal, wall_ms: int, lines: tuple[str, ...] = ()) -> Matter:
-        reply_type = CopyAwaited if plan.stage == Stage.MADE else WalletProposed
-        question = list(lines or self._node.keygen.question(plan, wall_ms).lines)
-        return reply_type(
-            plan.digest.hex(), plan.charter.name, plan.stage, plan.expires_at_ms, question, plan.exact.hex()
+        charter, prompt = plan.charter, self._node.keygen.question(plan, wall_ms)
+        shown = (plan.digest.hex(), charter.name, plan.stage, plan.expires_at_ms, list(lines or prompt.lines))
+        if plan.stage == Stage.MADE:
+            return CopyAwaited(*shown, plan.exact.hex())
+        names = participant_names(charter, self._node.roster)
+        holders = [names[index] for index in charter.cosigners]
+        return WalletProposed(
+            *shown, plan.exact.hex(), t=charter.t, holders=holders, warnings=list(prompt.warnings)
         )
 
     def _ticket(

@@ -177,6 +177,9 @@ class WalletProposed(_Matter, frozen=True, tag="wallet"):
     lines: list[str]
     charter: str
     words: list[str] | None = None
+    t: int | None = None
+    holders: list[str] | None = None
+    warnings: list[str] | None = None  # those of the `lines` that warn
 
 
 class CopyAwaited(_Matter, frozen=True, tag="copy"):

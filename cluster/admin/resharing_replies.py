@@ -59,6 +59,7 @@ class NodeChange(Struct, frozen=True):
         limit: the statement that old shares keep their worth.
         unreviewed: what the owner must explicitly acknowledge (`accept_unreviewed`), or "" if this is not mainnet.
         risks: the `warnings` as codes, in the same order.
+        is_overtaken: a later change has chosen other holders than `keys`.
     """
 
     keys: tuple[KeyHolders, ...]
@@ -68,6 +69,7 @@ class NodeChange(Struct, frozen=True):
     limit: str
     unreviewed: str
     risks: tuple[Risk, ...] = ()
+    is_overtaken: bool = False
 
     def notes(self) -> Iterator[str]:
         """Yield all that the lines of the change do not say, except `unreviewed`. The limit comes last."""
@@ -101,6 +103,7 @@ class ResharingShown(Struct, frozen=True):
             `declined` and `liars`, it is empty on a client, which does not learn these steps.
         hold: why this node has not done its own part (a `cluster.signer.node.dealing.Hold`), or "".
         next_steps: what to do, most urgent first.
+        own_steps: those of them that unlock this node or give it a new seed phrase.
         was_stolen: True if a share of this key was stolen, once the new shares count.
     """
 
@@ -119,3 +122,4 @@ class ResharingShown(Struct, frozen=True):
     liars: tuple[LieShown, ...] = ()
     next_steps: tuple[str, ...] = ()
     was_stolen: bool = False
+    own_steps: tuple[str, ...] = ()

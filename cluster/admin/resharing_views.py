@@ -111,8 +111,11 @@ def _unfinished(attempt: Attempt, board: Board, own: OwnPart, older: Collection[
         declined=tuple(DeclineShown(names[key], body.reason) for key, _, body in attempt.of_kind(Declined)),
         liars=tuple(LieShown(names[lie.liar], lie.what) for lie in lies),
     )
-    steps = _next_steps(shown, attempt, board, own, older)
-    return replace(shown, summary=_summary(shown), next_steps=tuple(dict.fromkeys(steps)))
+    steps = tuple(dict.fromkeys(_next_steps(shown, attempt, board, own, older)))
+    me, wallet = board.roster.name_of(board.me), shown.holders.wallet
+    of_holds = {step for hold in ("locked", "forgot") for step in advice.for_hold(hold, wallet, me)}
+    own_steps = tuple(step for step in steps if step in of_holds)
+    return replace(shown, summary=_summary(shown), next_steps=steps, own_steps=own_steps)
 
 
 def _summary(shown: ResharingShown) -> str:

@@ -87,7 +87,8 @@ class Rescue:
 class Survey:
     """The report on a wallet's policies: who can sign what, and worst-case losses.
 
-    `notes` lists skipped cases, and `unchecked` the keys that the losses assume not to stop a thief.
+    `notes` lists the `skipped` cases and assumptions, and `unchecked` the keys that the losses assume not to stop
+    a thief.
     """
 
     t: int
@@ -99,6 +100,7 @@ class Survey:
     notes: tuple[str, ...]
     unchecked: tuple[str, ...] = ()
     routing: RoutingRisk = field(default_factory=RoutingRisk)
+    skipped: tuple[str, ...] = ()
 
     def worst(self, window: str = "24h", place: str = "") -> Loss | None:
         """Return the worst theft within `window` to the kind of destination `place` ("" for any); None if not
@@ -159,11 +161,14 @@ def survey(
     notes += (
         [] if thefts.complete else ["too many rules depend on earlier spends; some cases were not checked"]
     )
+    skipped = tuple(notes)
     notes += [ORACLES_ASSUMED] if any(profile.oracles for profile in every) else []
     notes += [CHANNELS_ASSUMED] if any(profile.channel_rules for profile in every) else []
     notes += dict.fromkeys(text for each in every for text in part_sentences(each, (threshold, len(roles))))
     rescue, risk = _rescue(on_chain, kept), routing_risk(profiles, wallet)
-    return Survey(threshold, roles, bands, kept, rescue, losses, tuple(notes), unchecked(every), risk)
+    return Survey(
+        threshold, roles, bands, kept, rescue, losses, tuple(notes), unchecked(every), risk, skipped
+    )
 
 
 def daily_losses(profiles: Mapping[Role, Profile], *, threshold: int, now_ms: int) -> tuple[Loss, ...]:

@@ -21,9 +21,7 @@ def lint_set(profiles: Mapping[Role, Profile], found: Survey) -> tuple[Remark, .
     ]  # fmt: skip
     remarks += routing_together(profiles, found)
     remarks += [
-        Remark.note(
-            0, "set", note, "check fewer rules at a time" if note.endswith("not checked") else "nothing"
-        )
+        Remark.note(0, "set", note, "check fewer rules at a time" if note in found.skipped else "nothing")
         for note in found.notes
         if note != ORACLES_ASSUMED
     ]

@@ -238,3 +238,9 @@ def test_the_first_bad_row_says_how_many_further_rows_are_bad(saved):
         with pytest.raises(UsageError) as raised:
             read(saved(alone))
         assert "further" not in str(raised.value)
+
+
+def test_further_bad_rows_are_counted_however_their_errors_start(saved, monkeypatch):
+    monkeypatch.setattr("assent._client.batch.UsageError.__str__", lambda error: f"oh: {error.args[0]}")
+    with pytest.raises(UsageError, match="1 further row is bad, on line 3"):
+        read(saved("address,amount\n@A,lots\n@B,more\n"))

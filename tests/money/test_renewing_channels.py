@@ -31,6 +31,8 @@ from lightning.dealing import Book, deal
 from lightning.log.state import State
 from lightning.log.tags import Tag
 from lightning.wire import messages as wire
+from policy.judging.channel_tags import DEALER
+from policy.judging.channels import Violation
 
 pytestmark = pytest.mark.slow
 
@@ -208,6 +210,9 @@ def test_what_rules_a_successor_out_is_said_before_any_dealing(ours, monkeypatch
     assert "ID and then" in ours.channel("renew", "0.02", "BTC", fails=UsageError.exit_code)["error"]["text"]
     with monkeypatch.context() as patch:
         patch.setattr("policy.judging.channels.total_cap", lambda *_: 1_500_000)
+        assert "counts beside its successor" in ours.renew(fails=Refused.exit_code)["text"]
+    with monkeypatch.context() as patch:
+        patch.setattr("policy.judging.channels._dealer", lambda *_: [Violation(DEALER, "reworded")])
         assert "counts beside its successor" in ours.renew(fails=Refused.exit_code)["text"]
     assert ours.phases() == ["open"]
 

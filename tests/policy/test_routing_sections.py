@@ -1,6 +1,7 @@
 """`channels.forward` and `channels.loop_out`: how they are read, compared, linted and explained, and what they risk."""
 
 import json
+from dataclasses import replace
 
 import pytest
 from profiles.shipped import CONFIGS, NAMES, shipped, texts
@@ -209,6 +210,15 @@ def test_a_list_that_only_the_rescue_names_is_used():
 
 def test_lint_knows_the_smallest_forward_of_the_log():
     assert LEAST_FORWARD_SATS == SMALL_HTLC_SATS
+
+
+def test_lint_advises_on_skipped_cases_whatever_their_words():
+    profiles = members(edited(), edited(), edited())
+    found = survey(profiles, threshold=2, now_ms=NOW_MS)
+    assert found.notes and not found.skipped
+    found = replace(found, notes=("left out", "assumed, not checked"), skipped=("left out",))
+    mends = {remark.text: remark.mend for remark in lint_set(profiles, found)}
+    assert (mends["left out"], mends["assumed, not checked"]) == ("check fewer rules at a time", "nothing")
 
 
 def test_lint_names_members_that_disagree_and_counts_loop_outs_as_a_loss():

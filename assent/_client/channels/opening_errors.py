@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from assent._client.channels.host_link import refusal_error
 from cluster.errors import ClusterError
 from cluster.features.channels.protocol.orders import Refused as HostRefusal
+from cluster.protocol.requests.older_texts import why_and_advice
 from lightning.log.tags import Tag
 
 __all__ = ["opening_error"]
@@ -33,6 +34,6 @@ def opening_error(refused: HostRefusal, lead: str) -> ClusterError:
     """Return the error for a failed trial or opening, with a next step."""
     if refused.tag == "peer-error" and _TOO_MANY_PENDING in refused.reason:
         refused = replace(refused, reason=f"{refused.reason}; {_PENDING_ADVICE}")
-    elif refused.tag in _NEXT_STEPS and "; " not in refused.reason:
+    elif refused.tag in _NEXT_STEPS and not why_and_advice(refused.reason)[1]:
         refused = replace(refused, reason=f"{refused.reason}; {_NEXT_STEPS[refused.tag]}")
     return refusal_error(refused, lead)

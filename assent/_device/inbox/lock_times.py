@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from cluster.admin.pending import Matter, RequestShown
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from policy.profile.lock_words import HEIGHT_WARNING, blocks_ahead, height_line
+from policy.profile.lock_words import blocks_ahead, height_line
 
 __all__ = ["with_lock_distance"]
 
@@ -30,10 +30,10 @@ def with_lock_distance(node: DataDir, matter: M) -> M | RequestShown:
         return matter
     height, network = matter.locked["height"] or 0, wallet.public.network
     ahead = blocks_ahead(height, network, present_at(node.beside("client"), wallet, height))
+    unchecked = height_line(height, network, None)
     new = height_line(height, network, ahead)
     lines, warnings = (
-        [new if line.startswith(HEIGHT_WARNING) else line for line in old]
-        for old in (matter.lines, matter.warnings or ())
+        [new if line == unchecked else line for line in old] for old in (matter.lines, matter.warnings or ())
     )
     warnings = [line for line in warnings if line != new or ahead != 0]
     return replace(matter, lines=lines, warnings=warnings, lock_blocks_ahead=ahead)

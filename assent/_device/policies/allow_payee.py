@@ -84,9 +84,10 @@ class AwaitingConsents(Event, frozen=True):
 
     def describe(self) -> str:
         """Return who must consent, and the command that they run."""
-        owners = f"; a node's owner who wants the payee too runs: assent policy allow {self.payee}"
-        text = f"waiting for {', '.join(self.missing)}; they run: assent approve {self.change_id[:16]}"
-        return text + owners * any(name.startswith("the owner of") for name in self.missing)
+        return (
+            f"waiting for {', '.join(self.missing)}; they run: assent approve {self.change_id[:16]}; "
+            f"a node's owner who wants the payee too runs: assent policy allow {self.payee}"
+        )
 
 
 @dataclass(frozen=True, slots=True)

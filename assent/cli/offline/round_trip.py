@@ -244,7 +244,7 @@ class RoundTrip:
         try:
             result = import_answer(self.relay, content.answer, self.call.output.report)
         except (NonceError, Waiting) as error:
-            cause = one_line(str(error)).rpartition("; ")[0]
+            cause = error.facts.get("cause", error)
             self.call.output.talk(f"{cause}; a new bundle follows", Level.WARNING)
             return error
         return result.signed if isinstance(result, ImportedAnswer) else None

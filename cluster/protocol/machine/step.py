@@ -43,6 +43,7 @@ class ApprovalPrompt(Struct, frozen=True):
     lines: tuple[str, ...]
     expires_at_ms: int
     can_approve: bool = True
+    warnings: tuple[str, ...] = ()  # those of the `lines` that warn
 
 
 class Notice(Struct, frozen=True):

@@ -61,12 +61,24 @@ def lines(edits: Edits, board: Board) -> Iterator[str]:
         yield f"do not wait for {spares} as a spare, unless it must sign or was on lately{later}"
 
 
+def overtaken_wallets(edits: Edits, board: Board) -> dict[str, int]:
+    """Return, with the threshold that these edits chose, each wallet to which a later change gave other holders."""
+    targets = ((chosen_by(board, edits, last), last) for _, last in targets_of(board, edits))
+    return {
+        key.wallet: own.t
+        for key, (own, last) in zip(key_holders(board, edits), targets, strict=True)
+        if (own.t, own.holders) != (last.t, last.holders)
+    }
+
+
 def _key_lines(edits: Edits, board: Board) -> Iterator[str]:
-    for key, (_, last) in zip(key_holders(board, edits), targets_of(board, edits), strict=True):
-        own = chosen_by(board, edits, last)
-        chose = f"for wallet {key.wallet} this change chose any {own.t} of {', '.join(key.after)}"
-        is_last = (own.t, own.holders) == (last.t, last.holders)
-        yield str(key) if is_last else f"{chose}; a later change has replaced that"
+    overtaken = overtaken_wallets(edits, board)
+    for key in key_holders(board, edits):
+        if key.wallet in overtaken:
+            chose = f"this change chose any {overtaken[key.wallet]} of {', '.join(key.after)}"
+            yield f"for wallet {key.wallet} {chose}; a later change has replaced that"
+        else:
+            yield str(key)
 
 
 def _node_lines(edits: Edits, board: Board) -> Iterator[str]:

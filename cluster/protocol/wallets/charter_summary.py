@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from types import MappingProxyType
 
@@ -43,14 +43,16 @@ def charter_lines(
         lines += channel_lines(charter, spec, roster)
     if charter.is_tree:
         lines.append(f"signs by the key path: {', '.join(names[i] for i in charter.favourite)}")
-    warned = ((leaf, leaf_warning(charter, leaf, position, thresholds)) for leaf in charter.leaves)
-    return (
-        *lines,
-        *(
-            leaf_line(leaf, names, position) + (f" (WARNING: {text})" if text else "")
-            for leaf, text in warned
-        ),
-    )
+    return (*lines, *(line for line, _ in leaf_lines(charter, names, position, thresholds)))
+
+
+def leaf_lines(
+    charter: Charter, names: tuple[str, ...], position: ChainPosition, thresholds: Mapping[bytes, int]
+) -> Iterator[tuple[str, bool]]:
+    """Yield each leaf's line, and whether it has a warning."""
+    for leaf in charter.leaves:
+        warning = leaf_warning(charter, leaf, position, thresholds)
+        yield leaf_line(leaf, names, position) + (f" (WARNING: {warning})" if warning else ""), bool(warning)
 
 
 def leaf_warning(

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from cluster.protocol.machine.step import ApprovalPrompt
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
-from cluster.protocol.wallets.charter_summary import charter_lines, participant_names
+from cluster.protocol.wallets.charter_summary import charter_lines, leaf_lines, participant_names
 from cluster.protocol.wallets.leaf_locks import ChainPosition
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.wallet_proposals import Stage, WalletProposal
@@ -26,24 +26,29 @@ def prompt_for(
     `policy` describes the policy that approval would apply to the wallet, if that is not the node's own.
     """
     charter = plan.charter
+    thresholds = {wallet_id: wallet.charter.t for wallet_id, wallet in wallets.items()}
     lines = (
         _backup_lines(charter)
         if plan.stage is Stage.MADE
-        else _approval_lines(charter, roster, wallets, position, policy)
+        else _approval_lines(charter, roster, thresholds, position, policy)
     )
-    warnings = (
+    suspensions = tuple(
         f"WARNING: {roster.name_of(member.identity)} is suspended here, and would hold a key; if it was stolen, reject"
         " this wallet"
         for member in charter.members
         if member.identity in suspended
     )
-    return ApprovalPrompt(plan.digest, charter.name, (*lines, *warnings), plan.expires_at_ms)
+    leaves = leaf_lines(charter, participant_names(charter, roster), position, thresholds)
+    warnings = (*(line for line, is_warning in leaves if is_warning), *suspensions)
+    return ApprovalPrompt(
+        plan.digest, charter.name, (*lines, *suspensions), plan.expires_at_ms, warnings=warnings
+    )
 
 
 def _approval_lines(
     charter: Charter,
     roster: Roster,
-    wallets: Mapping[bytes, Wallet],
+    thresholds: Mapping[bytes, int],
     position: ChainPosition,
     policy: tuple[str, ...],
 ) -> tuple[str, ...]:
@@ -52,9 +57,7 @@ def _approval_lines(
     return (
         f"make wallet {charter.name}: {charter.t} of {len(charter.cosigners)} ({members}), {charter.scheme}, "
         f"{charter.network}",
-        *charter_lines(
-            charter, roster, position, {wallet_id: w.charter.t for wallet_id, w in wallets.items()}
-        ),
+        *charter_lines(charter, roster, position, thresholds),
         *policy,
         "compare its fingerprint with every other owner before you approve",
     )

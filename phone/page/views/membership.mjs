@@ -5,7 +5,7 @@ import { t } from "../text.mjs";
 import { length, names, short } from "../words.mjs";
 import { ending } from "./ending.mjs";
 import { roleOf } from "./members.mjs";
-import { accepted, edits, newWords, shares, terms, unreviewed } from "./shares.mjs";
+import { accepted, newWords, shares, terms, unreviewed } from "./shares.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
 export function edit(one, isDealt) {
@@ -95,7 +95,7 @@ export async function membership(app, { id }) {
       review.wallets.map(doubt),
       review.dropped_client && notice("bad", t("change.drops-client", { name: review.dropped_client })),
       review.nodes && shown.needs_new_words && !change.removes.includes(shown.me) && notice("bad", newWords(shown.me)),
-      edits(change.lines, change.nodes).some((line) => line.endsWith("a later change has replaced that")) && notice("warn", t("change.overtaken")),
+      change.nodes?.is_overtaken && notice("warn", t("change.overtaken")),
       review.nodes && terms(review.nodes),
       review.words.length > 0 && card(el("h2", {}, t("change.words")), el("p", { class: "words" }, review.words.join(" ")), el("p", { class: "soft" }, t("change.words.text"))),
       mayApprove && wordFields(review.asked_words ?? []),

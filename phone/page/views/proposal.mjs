@@ -59,9 +59,8 @@ const copy = (app, { wallet }) => ({
   ],
 });
 
-function newWallet({ wallet, lines, id, words, expires_at_ms: expiresMs }, answer) {
-  const isWarning = (line) => line.includes("WARNING: ");
-  const [, needed, n, holders] = lines[0].match(/^make wallet [^:]+: (\d+) of (\d+) \((.*)\), \S+, \S+$/) ?? [];
+function newWallet({ wallet, lines, id, words, t: needed, holders, warnings = [], expires_at_ms: expiresMs }, answer) {
+  const isWarning = (line) => warnings.includes(line);
   const terms = lines.filter((line) => !isWarning(line)).map(technical);
   return {
     title: t("proposal.wallet", { wallet }),
@@ -69,7 +68,7 @@ function newWallet({ wallet, lines, id, words, expires_at_ms: expiresMs }, answe
     body: [
       lines.filter(isWarning).map((line) => notice("bad", technical(line.replace("WARNING: ", "")))),
       // Lines besides the first and the last name further ways to spend, so they are never folded away.
-      card(holders && el("p", {}, el("b", {}, t("shares.any", { t: needed, n })), " ", names(holders.split(", "))),
+      card(holders && el("p", {}, el("b", {}, t("shares.any", { t: needed, n: holders.length })), " ", names(holders)),
         holders && terms.length <= 2 ? details(bullets(terms)) : bullets(terms)),
       words && card(el("h2", {}, t("proposal.wallet.words")), el("p", { class: "words" }, words.join(" "))),
       card(el("h2", {}, t("proposal.wallet.id")), el("code", {}, id.match(/.{8}/g).join(" ")), onComputer([t("proposal.wallet.command")])),

@@ -22,9 +22,6 @@ function warning(line, risk) {
 
 const leftOut = (one) => notice("wait", el("p", {}, t("shares.left-out", one)), onComputer([one.why, one.do]));
 
-// The lines of a change, without those that `terms` shows as cards.
-export const edits = (lines, nodes) => lines.filter((line) => !nodes?.keys.some(({ wallet }) => line.startsWith(`wallet ${wallet} will be held`)));
-
 // What an owner must read before agreeing to a change of nodes.
 export const terms = (nodes) => [
   nodes.keys.map((one) => holders(one)),
@@ -105,7 +102,7 @@ function steps(shown, one) {
 
 function progress(app, shown, one) {
   // The commands' advice for a phone's own holds does not fit a phone.
-  const advice = one.next_steps.filter((line) => app.state.desk || (!line.startsWith(`unlock ${shown.me},`) && !line.includes(`replace ${shown.me} --new-words`)));
+  const advice = one.next_steps.filter((line) => app.state.desk || !one.own_steps.includes(line));
   const todo = steps(shown, one), { wallet } = one.holders;
   const parts = [["dealt", one.dealt], ["not-dealt", one.not_dealt], ["not-received", one.stage === "receiving" ? one.not_certified : []], ["not-confirmed", one.unacknowledged]]
     .filter(([, who]) => who.length);

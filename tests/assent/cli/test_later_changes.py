@@ -51,6 +51,7 @@ def test_a_change_that_is_open_again_says_why_and_keeps_its_own_holders(world):
     assert (change.nodes.keys[0].t_after, len(change.nodes.keys[0].after)) == (2, 3)
     later = change_text(change_with(shown(world), world.growth))
     assert "will be held by node0, node1, node2, office" in later and "a later change" not in later
+    assert change.nodes.is_overtaken and not change_with(shown(world), world.growth).nodes.is_overtaken
 
 
 def run_at(world, seat, monkeypatch, *words):

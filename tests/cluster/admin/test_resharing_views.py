@@ -17,6 +17,7 @@ from assent.cli.member import commands
 from assent.cli.member.screens import members_text
 from assent.service.delivery.announcer import _member_text
 from assent.service.members import MemberFollower
+from cluster.admin import resharing_advice
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
 from cluster.admin.requests import FreezeWallet, ListWallets, ThawWallet
@@ -127,7 +128,7 @@ def test_a_dealer_is_told_that_its_owner_has_not_approved_or_that_the_wallet_is_
     assert newest(world).stage == "done"
 
 
-def test_a_node_that_has_lost_records_is_sent_to_new_words(world):
+def test_a_node_that_has_lost_records_is_sent_to_new_words(world, monkeypatch):
     world.seats["node2"].disk.append(note(RecoveredRecord(world.now.wall_ms, False)))
     world.restart("node2")
     world.settle(6_000)
@@ -140,6 +141,9 @@ def test_a_node_that_has_lost_records_is_sent_to_new_words(world):
     assert "`assent member replace node2 --new-words`" in advice(world) and codes(world) == [
         "resharing-stuck"
     ]
+    assert newest(world).own_steps == ()
+    monkeypatch.setitem(resharing_advice._HOLDS, "forgot", "renew {node}")
+    assert newest(world, "node2").own_steps == ("renew node2",)
 
 
 def test_too_few_dealers_are_a_dead_end_that_points_to_a_move():

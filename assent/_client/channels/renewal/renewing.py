@@ -50,7 +50,7 @@ _PEER_FEE_SATS = 7_220
 """What a peer that funds at 10 sat/vB keeps for the commitment, besides its reserve of 1 %."""
 
 _LOOK_EVERY_S = 3.0
-_BOTH_COUNT = (channel_tags.TOTAL, channel_tags.EXIT_COIN, "its cap in channels.dealers")
+_BOTH_COUNT = (channel_tags.TOTAL, channel_tags.EXIT_COIN, channel_tags.DEALER)
 _UNROUTABLE = frozenset(
     {ChannelWarningCode.NO_HINT, ChannelWarningCode.DISABLED, ChannelWarningCode.REORGANISED}
 )

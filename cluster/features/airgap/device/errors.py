@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from cluster.errors import ClusterError, NonceError, NoQuorum, PeerError, Refused, UsageError, Waiting
+from cluster.errors import (
+    ClusterError,
+    NonceError,
+    NoQuorum,
+    PeerError,
+    Refused,
+    UsageError,
+    Waiting,
+    one_line,
+)
 from cluster.protocol.messages.offline import BundleReply, Outcome
 from cluster.protocol.roster.roster import Roster
 
@@ -14,8 +23,7 @@ _ERRORS: dict[Outcome, tuple[Callable[[str], ClusterError], str]] = {
     Outcome.ENDED: (NoQuorum, "this request has expired or was refused; make a new request and export that"),
     Outcome.NONCES_LOST: (
         NonceError,
-        "the online nodes lost their nonces for this bundle after a restart, a sleep or a change of members; "
-        "export it again",
+        "the online nodes lost their nonces for this bundle after a restart, a sleep or a change of members",
     ),
     Outcome.POOL_SHORT: (
         partial(NonceError, code="pool-missing"),
@@ -44,8 +52,9 @@ _NO_QUORUM = (
 _HALF_SIGNED = (
     Waiting,
     "the answer was imported; waiting for one or more of: {who}, which can use it unless it has restarted or locked "
-    "since the export; run the same command again to resume",
+    "since the export",
 )
+_AGAIN = {Outcome.NONCES_LOST: "export it again", Outcome.AWAITED: "run the same command again to resume"}
 
 
 def bundle_error(reply: BundleReply, roster: Roster, *, is_import: bool) -> ClusterError:
@@ -55,7 +64,12 @@ def bundle_error(reply: BundleReply, roster: Roster, *, is_import: bool) -> Clus
     if reply.outcome is Outcome.AWAITED and not is_import and not reply.nodes:
         text = _NO_QUORUM
     listed = f"; open: {', '.join(one.hex()[:16] for one in reply.open)}" if reply.open else ""
-    return error(text.format(who=names(reply, roster) or "none", open=listed))
+    cause = text.format(who=names(reply, roster) or "none", open=listed)
+    if reply.outcome not in _AGAIN or (reply.outcome is Outcome.AWAITED and not is_import):
+        return error(cause)
+    repeatable = error(f"{cause}; {_AGAIN[reply.outcome]}")
+    repeatable.facts = {"cause": one_line(cause)}
+    return repeatable
 
 
 def names(reply: BundleReply, roster: Roster) -> str:

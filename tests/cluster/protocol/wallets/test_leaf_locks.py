@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from worlds.world import START_MS, World
 
+from cluster.admin.node_queries import NodeQueries
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
 from cluster.protocol.messages.codec import encode
@@ -174,3 +175,15 @@ def test_the_largest_warnings_reach_another_device_and_false_ones_are_dropped():
     false = ((8, 1, 1, 1), (-1, 1, 1, 1), (0, 1, 2, 1), (0, 2**60, 1, 1), (0, 1, 1, -1), (0, 1, 1, 2**60))
     assert not warnings_in(LEAF_WARNINGS.put(funds, false, [TAIL_REVISION]), charter)
     assert not openings_in(COIN_OPENINGS.put(coin, ((8, True, 1), (0, True, -1)), [TAIL_REVISION]), charter)
+
+
+def test_a_proposals_holders_and_warnings_are_fields(monkeypatch):
+    monkeypatch.setattr("cluster.protocol.wallets.charter_summary.leaf_warning", lambda *_: "take care")
+    world = World()
+    world.leaves = (leaf(after=NOW_S + 20),)
+    world.propose(charter := world.charter())
+    node = world.node("node0")
+    assert world.run(lambda: node.questions(world.now))
+    shown = NodeQueries(node, b"", None, list).matter(digest(encode(charter)), world.now.wall_ms)
+    assert (shown.t, sorted(shown.holders)) == (charter.t, sorted(world.node_names))
+    assert shown.warnings == [line for line in shown.lines if "take care" in line] != []
