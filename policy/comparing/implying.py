@@ -186,13 +186,30 @@ def _weight(clause: Clause) -> int:
 
 
 def _all_hold(goals: Iterable[Held], holding: list[Held]) -> bool:
-    return all(any(implies(held, goal) for held in holding) for goal in goals)
+    return all(any(implies(held, goal) for held in holding) or _pays_within(goal, holding) for goal in goals)
+
+
+def _pays_within(goal: Held, holding: list[Held], maybe: Iterable[Held] = ()) -> bool:
+    """Return True if `goal` is a `pays_only` with all payees that one in `holding` has in common with another."""
+    return any(
+        first.shared_with(second).within(wanted)
+        for wanted in _only_payees([goal])
+        for first in _only_payees([*holding, *maybe])
+        for second in _only_payees(holding)
+    )
+
+
+def _only_payees(clauses: list[Held]) -> list[Destinations]:
+    values = (held.clause.value for held in clauses if held.clause.key == "pays_only")
+    return [value for value in values if isinstance(value, Destinations)]
 
 
 def _none_fails(goals: Iterable[Held], known: Known) -> bool:
     holding, maybe = known.holding, known.not_failing
     return all(
-        any(implies(held, goal) for held in holding) or any(implies_undecided(held, goal) for held in maybe)
+        any(implies(held, goal) for held in holding)
+        or any(implies_undecided(held, goal) for held in maybe)
+        or _pays_within(goal, holding, maybe)
         for goal in goals
     )
 

@@ -6,7 +6,7 @@ so labels kept for messages do not affect it.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from policy.profile.payee_lists import missing_list
 from policy.profile.windows import Velocity
@@ -81,6 +81,13 @@ class Destinations:
                 self.scripts <= other.scripts or all(map(other._takes_unnamed, self.scripts - other.scripts))
             )
         )
+
+    def shared_with(self, other: Destinations) -> Destinations:
+        """Return these destinations without payees that `other` provably lacks, or can get only by growing."""
+        if other.anyone or any(map(is_lightning, other.scripts)):
+            return self
+        lost = (it for it in self.scripts - other.scripts if _has_address(it) or is_lightning_payee(it))
+        return replace(self, scripts=self.scripts.difference(lost), grows=self.grows or other.grows)
 
     def _takes_unnamed(self, payee: bytes) -> bool:
         if is_lightning(payee):

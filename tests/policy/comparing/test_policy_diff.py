@@ -286,6 +286,18 @@ class TestFallingThrough:
         assert compare(plain(small + large), plain(small)).direction is TIGHTER
         assert compare(plain(small + large), plain(large + small)).direction is SAME
 
+    @pytest.mark.parametrize(
+        ("last", "is_tighter"),
+        [("[vault, own]", True), ("[vault, STRANGER]", False), ("anyone", False), ("[vault, friends]", True)],
+    )
+    def test_a_payee_may_leave_a_strict_tier_unless_a_milder_one_pays_it(self, last, is_tighter) -> None:
+        rest = one("rest", f"pays_only: {last}", "approve")
+        old, new = (
+            plain(one("first", f"pays_only: {payees}", "ask") + rest, lists="  vault: [own]\n")
+            for payees in ("[friends, STRANGER, own]", "[friends, own]")
+        )
+        assert (compare(old, new).direction is TIGHTER) is is_tighter
+
     def test_two_edits_that_are_safe_only_together(self) -> None:
         large, rest = one("l", "sent_above: 5_000sat", "ask"), one("r", "pays_only: anyone", "approve")
         less = one("r", "pays_only: anyone, sent_up_to: 5_000sat", "approve")
