@@ -30,7 +30,9 @@ def find_payee(
     named = [
         it for it in book.named(typed) if NO_WALLET in {wallet_id, it.wallet_id} or it.wallet_id == wallet_id
     ]
-    listed = [address for it in named if it.changed_at() for address in it.addresses] + list(commented)
+    # One node can report any proposal in force, so its word counts only if no two nodes list such a payee.
+    added = [it for it in named if it.is_lasting(roster)] or [it for it in named if it.changed_at()]
+    listed = [address for it in added for address in it.addresses] + list(commented)
     # Anybody can propose a payee under another's name, so such a proposal counts only if no node lists one.
     waiting = [address for it in named if it.state(wall_ms) == PayeeState.PENDING for address in it.addresses]
     gone = [it.addresses for it in named if it.nodes_in(PayeeState.REMOVED)]

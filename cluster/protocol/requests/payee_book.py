@@ -205,17 +205,16 @@ class Dossier:
         """Return True if the proposal has exactly these addresses."""
         return set(self.addresses) == set(addresses)
 
-    def ends(self, addition: Dossier) -> bool:
-        """Return True if this removal names an addition or is not older, and concerns one of its addresses."""
+    def follows(self, addition: Dossier) -> bool:
+        """Return True if this removal names an addition or is not older, and concerns its wallet."""
         assert isinstance(self.proposal, PayeeRemoval)
-        is_later = (
-            addition.id in self.proposal.ends or addition.proposal.made_at_ms <= self.proposal.made_at_ms
-        )
-        is_for_wallet = self.wallet_id == addition.wallet_id or NO_WALLET in {
-            self.wallet_id,
-            addition.wallet_id,
-        }
-        return is_later and is_for_wallet and not set(self.addresses).isdisjoint(addition.addresses)
+        wallets = {self.wallet_id, addition.wallet_id} - {NO_WALLET}
+        is_later = addition.proposal.made_at_ms <= self.proposal.made_at_ms
+        return len(wallets) < 2 and (is_later or addition.id in self.proposal.ends)
+
+    def ends(self, addition: Dossier) -> bool:
+        """Return True if this removal follows an addition, and has one of its addresses."""
+        return self.follows(addition) and not set(self.addresses).isdisjoint(addition.addresses)
 
 
 def _rank(report: PayeeReport) -> tuple[int, int]:

@@ -80,9 +80,10 @@ def same_as(draft: Draft, book: PayeeBook, roster: Roster, me: bytes, wall_ms: i
         return None
     latest = equal[-1]
     if draft.kind is Action.REMOVE:
+        # A node acts on a removal only until it has ended there, so an ended one confirms nothing about today.
+        is_open = latest.state(wall_ms) == PayeeState.PENDING and all(map(latest.is_open_at, latest.reports))
         ends_all = all(latest.ends(addition) for addition in book.about(draft.addresses, Action.ADD))
-        is_kept = latest.replies[latest.proposer] and latest.replies.get(me, True)
-        return latest if ends_all and is_kept and _can_reach_all(latest, roster, wall_ms) else None
+        return latest if is_open and ends_all and latest.replies.get(me, True) else None
     if any(removal.ends(latest) for removal in book.about(draft.addresses, Action.REMOVE)):
         return None
     state = latest.state(wall_ms)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from cluster.protocol.messages.changed_parts import ChangedPart, PartRow
-from cluster.protocol.messages.payees import AmountsProposal
+from cluster.protocol.messages.payees import AmountsProposal, PayeeState
 from cluster.protocol.requests.amount_changes import PartsDiffer
 from cluster.protocol.requests.payee_book import Dossier, PayeeBook
 from cluster.protocol.requests.payee_proposals import UNCHANGED, Action
@@ -63,11 +63,12 @@ class AmountEdits:
     def is_overtaken(self, dossier: Dossier) -> bool:
         """Return True if a later proposal for the same tier has taken effect, so that this one would undo it.
 
-        One that this node could not take counts if two other nodes have.
+        One counts too if this node had its amounts already, or could not take it while two other nodes have.
         """
         me = self._node.me
         return any(
-            me in later.changed_at() or (not later.is_open_at(me) and len(later.changed_at()) >= 2)
+            later.state_at(me) == PayeeState.IN_FORCE
+            or (not later.is_open_at(me) and len(later.changed_at()) >= 2)
             for later in self._rivals(dossier)
             if later.proposal.made_at_ms > dossier.proposal.made_at_ms
         )

@@ -11,13 +11,24 @@ from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
+from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.changes import ChangeEnded
 from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import PayeeStatement
 
 if TYPE_CHECKING:
     from cluster.signer.node.payees import PayeeHandler
+
+
+def is_set_at_once(policy: PolicyRecord, previous: Body | None) -> bool:
+    """Return True for a new policy that does not directly follow the end of its owner's waiting change."""
+    match previous:
+        case ChangeEnded(at_ms=policy.at_ms, code=ChangeState.IN_FORCE):
+            return False
+    return policy.digest != policy.previous
 
 
 class PayeeGate(Part):
@@ -32,6 +43,9 @@ class PayeeGate(Part):
         self._load = load
         self.handler: PayeeHandler | None = None
         self._restorations: list[Body] = []
+        self._tightenings: dict[bytes, PolicyRecord] = {}
+        """The last policy of each wallet id that the owner set at once. It ends older proposals of amounts."""
+        self._previous: Body | None = None
         self._carriers: dict[bytes, bytes] = {}
         """The boot id of each coordinator that has greeted as a release which carries proposals."""
         self._has_warned = False
@@ -42,6 +56,8 @@ class PayeeGate(Part):
             self.handler = self._load()
             for entry in self._restorations:
                 self.handler.apply(entry, NO_WALLET)
+            for wallet_id, policy in self._tightenings.items():
+                self.handler.apply(policy, wallet_id)
             for coordinator, boot_id in self._carriers.items():
                 self.handler.sync.link(coordinator, boot_id)
         return self.handler
@@ -52,6 +68,9 @@ class PayeeGate(Part):
             self.opened().apply(entry, wallet_id)
         elif isinstance(entry, RecoveredRecord | NodeJoined):
             self._restorations.append(entry)
+        elif isinstance(entry, PolicyRecord) and is_set_at_once(entry, self._previous):
+            self._tightenings[wallet_id] = entry
+        self._previous = entry
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
         """Return False for a record of a proposal that has been forgotten."""

@@ -82,8 +82,8 @@ class Removals:
 
     def who_ended(self, addition: Dossier, rule: ChangeRule) -> bytes | None:
         """Return a party that may cancel a pending addition and has removed its payee, or None."""
-        for removal in self._book.about(addition.addresses, Action.REMOVE):
-            if not removal.ends(addition):
+        for removal in self._book.of_kind(Action.REMOVE):
+            if not self._ends(removal, addition):
                 continue
             if self._me in removal.changed_at() or len(self._witnesses(removal)) >= 2:
                 return removal.proposer
@@ -94,16 +94,14 @@ class Removals:
 
     def is_undone(self, dossier: Dossier) -> bool:
         """Return True if a policy of this node has the payee of an applied removal again."""
-        return any(map(self._is_listed, self._targets(dossier, dossier.addresses)))
+        return any(map(self._is_listed, self._targets(dossier)))
 
     def by_script(self) -> dict[bytes, list[Dossier]]:
         """Map each script to the removals of it, the latest first."""
         removals = dict[bytes, list[Dossier]]()
         for dossier in sorted(self._book.of_kind(Action.REMOVE), key=lambda it: -it.proposal.made_at_ms):
-            for address in dossier.addresses:
-                with suppress(ValueError):  # a descriptor with too few addresses
-                    for script in scripts_of(address, Network(self._node.roster.network)):
-                        removals.setdefault(script, []).append(dossier)
+            for script in self._scripts(dossier):
+                removals.setdefault(script, []).append(dossier)
         return removals
 
     def stands(self, removal: Dossier, wallet_id: bytes) -> bool:
@@ -131,18 +129,20 @@ class Removals:
             is_forgotten and not self._node.changes.catch_up.may_ripen()
         ):  # the payee may have been added again
             return PayeeReport(PayeeState.PENDING, CATCHING_UP)
-        if not (addresses := self._not_added_again(dossier, is_forgotten=is_forgotten)):
-            return PayeeReport(PayeeState.REMOVED)
-        if not (targets := self._targets(dossier, addresses)):
+        if not (targets := self._targets(dossier)):
             return PayeeReport(PayeeState.NOT_TAKEN, "no-policy")
+        if not (targets := list(self._not_added_again(targets, is_forgotten=is_forgotten))):
+            return PayeeReport(PayeeState.REMOVED)
         is_expired = dossier.proposal.expires_at_ms <= latest_ms
-        is_old = is_forgotten or is_expired or self._node.roster.has_left(dossier.proposer)
+        # The proposer chooses the expiry, so that must not outweigh this node's suspension of the proposer.
+        was_missed = is_expired and dossier.proposer not in self._judge.suspensions.keys
+        is_old = is_forgotten or was_missed or self._node.roster.has_left(dossier.proposer)
         is_vouched = is_old and (dossier.id in self.applied_earlier or len(self._witnesses(dossier)) >= 2)
         if is_expired and not is_vouched:
             return PayeeReport(PayeeState.EXPIRED)
         for target in targets:
             self._remove(target, turn, is_vouched=is_vouched)
-        left = [target for target in targets if self._is_listed(target) or self._grants(target, turn)]
+        left = [it for it in targets if self._is_listed(it) or self._grants(it, turn) or self._is_coming(it)]
         if not left:
             return PayeeReport(PayeeState.IN_FORCE, "none" if dossier.id in self._timed else UNCHANGED)
         if is_expired:
@@ -152,10 +152,9 @@ class Removals:
     def _remove(self, target: _Target, turn: Turn, *, is_vouched: bool) -> None:
         dossier, removers = target.dossier, self._removers(target)
         by_owner = dossier.replies.get(self._me, False)
-        if by_owner or is_vouched or removers:
-            self._cancel_own_changes(
-                target, self._me if by_owner else min(removers, default=dossier.proposer), turn
-            )
+        for change_id in self._own_changes(target) if by_owner or is_vouched or removers else ():
+            by = self._me if by_owner else min(removers, default=dossier.proposer)
+            self._node.changes.cancel(change_id, turn, by)
         is_allowed = is_vouched or bool(removers - {dossier.proposer})  # a second party lifts the daily limit
         is_allowed = is_allowed or (bool(removers) and not self._wait_ms(dossier, turn))
         if not by_owner and not (is_allowed and rule_of(self._profile(target.place)).payees):
@@ -174,17 +173,6 @@ class Removals:
     def _stamp(self, dossier: Dossier, turn: Turn) -> None:
         since = self._judge.moment(turn.now)
         turn.store(PayeeTimed(turn.now.wall_ms, dossier.id, since.policy_ms, since.sure))
-
-    def _cancel_own_changes(self, target: _Target, by: bytes, turn: Turn) -> None:
-        """Cancel a waiting change that would add the payee. One that only keeps it is overtaken by the removal."""
-        profiles, changes = self._judge.profiles, self._node.changes
-        for wallet_id, pending in list(changes.pending.items()):
-            is_concerned = profiles.place(wallet_id) == target.place and not self._is_listed(target)
-            try:
-                if is_concerned and is_payee(target.scripts, profiles.read(pending.texts)):
-                    changes.cancel(pending.terms.id, turn, by)
-            except ValueError:  # it no longer loads, so it will not take effect
-                continue
 
     def _end(self, left: list[_Target], turn: Turn, *, is_vouched: bool) -> PayeeReport | None:
         """Return how a removal ends that has left the payee in these policies, or None if it waits."""
@@ -221,7 +209,7 @@ class Removals:
         if self._is_rationed(target, turn):
             return replace(receipt, why=DAILY_LIMIT, due_ms=turn.now.wall_ms + self._wait_ms(dossier, turn))
         by_party, by_owner = (self._edit(target, for_owner=for_owner) for for_owner in (False, True))
-        if by_party is not None and not by_party.loosens:
+        if (by_party is not None and not by_party.loosens) or self._is_coming(target):
             return replace(receipt, why=NEEDS_PARTY, needs_owner=True)
         return replace(
             receipt, why=LOOSENS if by_owner and by_owner.loosens else OWNER_ONLY, needs_owner=True
@@ -277,33 +265,72 @@ class Removals:
 
     # What is removed.
 
-    def _not_added_again(self, dossier: Dossier, *, is_forgotten: bool) -> tuple[str, ...]:
-        """Return the addresses that no later addition has brought back. A restored node goes by two other nodes."""
+    def _not_added_again(self, targets: list[_Target], *, is_forgotten: bool) -> Iterator[_Target]:
+        """Yield the targets without what later additions have brought back. A restored node goes by two others."""
+        dossier = targets[0].dossier
         undone = self._judge.suspensions.heeded(dossier.nodes_in(PayeeState.REMOVED), dossier.wallet_id)
         if is_forgotten and len(undone) >= 2:
-            return ()
-        added = {
-            address
+            return
+        later = [
+            addition
             for addition in self._book.about(dossier.addresses, Action.ADD)
-            if not dossier.ends(addition)
+            if not dossier.follows(addition)
             and (self._me in addition.changed_at() or (is_forgotten and len(self._witnesses(addition)) >= 2))
-            for address in addition.addresses
-        }
-        return tuple(address for address in dossier.addresses if address not in added)
+        ]
+        for target in targets:
+            added = {address for it in later if self._place(it) == target.place for address in it.addresses}
+            if addresses := tuple(address for address in dossier.addresses if address not in added):
+                yield self._target(dossier, addresses, target.place)
 
-    def _targets(self, dossier: Dossier, addresses: tuple[str, ...]) -> list[_Target]:
-        profiles = self._judge.profiles
-        place = place_of(dossier.wallet_id, profiles, self._node.wallets)
-        places = (
-            list(profiles.kept) if dossier.wallet_id == NO_WALLET else [place] if place is not None else []
-        )
+    def _targets(self, dossier: Dossier) -> list[_Target]:
+        places = self._judge.profiles.kept if dossier.wallet_id == NO_WALLET else [self._place(dossier)]
         try:
-            return [
-                _Target(dossier, addresses, removed_scripts(addresses, self._profile(it)), it)
-                for it in places
-            ]
+            return [self._target(dossier, dossier.addresses, it) for it in places if it is not None]
         except ValueError:  # a descriptor with too few addresses
             return []
+
+    def _target(self, dossier: Dossier, addresses: tuple[str, ...], place: bytes) -> _Target:
+        return _Target(dossier, addresses, removed_scripts(addresses, self._profile(place)), place)
+
+    def _place(self, dossier: Dossier) -> bytes | None:
+        return place_of(dossier.wallet_id, self._judge.profiles, self._node.wallets)
+
+    def _scripts(self, dossier: Dossier) -> frozenset[bytes]:
+        """Return the scripts of a proposal. A descriptor is slow to read, so a suspended proposer's has none."""
+        report, network = dossier.reports.get(self._me), Network(self._node.roster.network)
+        if report is not None and (report.state, report.why) == (PayeeState.NOT_TAKEN, "proposer"):
+            return frozenset()
+        try:
+            return frozenset[bytes]().union(*(scripts_of(it, network) for it in dossier.addresses))
+        except ValueError:  # a descriptor with too few addresses
+            return frozenset()
+
+    def _ends(self, removal: Dossier, addition: Dossier) -> bool:
+        """Return True if a removal ends an addition, also where one has a descriptor for the other's address."""
+        return removal.follows(addition) and (
+            removal.ends(addition) or not self._scripts(removal).isdisjoint(self._scripts(addition))
+        )
+
+    def _is_coming(self, target: _Target) -> bool:
+        """Return True if a change or an addition still waits that would list the payee."""
+        rule = rule_of(self._profile(target.place))
+        return bool(self._own_changes(target)) or any(
+            addition.is_open_at(self._me)
+            and self._place(addition) == target.place
+            and self._ends(target.dossier, addition)
+            and self.who_ended(addition, rule) is None
+            for addition in self._book.of_kind(Action.ADD)
+        )
+
+    def _own_changes(self, target: _Target) -> list[bytes]:
+        """Return the waiting changes that would add the payee. One that only keeps it is overtaken by the removal."""
+        profiles, ids = self._judge.profiles, list[bytes]()
+        for wallet_id, pending in self._node.changes.pending.items():
+            with suppress(ValueError):  # it no longer loads, so it will not take effect
+                is_concerned = profiles.place(wallet_id) == target.place and not self._is_listed(target)
+                if is_concerned and is_payee(target.scripts, profiles.read(pending.texts)):
+                    ids.append(pending.terms.id)
+        return ids
 
     def _profile(self, place: bytes) -> Profile:
         profile = self._judge.profiles.profile_for(place)

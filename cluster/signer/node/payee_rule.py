@@ -11,8 +11,6 @@ from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.payee_sync import PayeeSync, lacks_consents
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.payees import MAX_WORDS, PayeeProposal, PayeeReport, PayeeState
-from cluster.protocol.messages.states import ChangeState
-from cluster.protocol.records.changes import ChangeEnded
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
@@ -34,6 +32,7 @@ from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.payee_amounts import AmountEdits
+from cluster.signer.node.payee_gate import is_set_at_once
 from cluster.signer.node.payee_removals import Removals
 from cluster.signer.node.payee_surroundings import Surroundings
 from cluster.signer.node.payee_texts import paying_tiers, place_of, with_proposed
@@ -72,13 +71,13 @@ class PayeeRule(Part):
                 self._restored_ms = entry.at_ms
             case RecoveredRecord() | NodeJoined():
                 self._restored_ms = max(self._restored_ms, entry.at_ms)
-            case PolicyRecord() if entry.digest != entry.previous and not self._was_proposed(entry):
+            case PolicyRecord() if is_set_at_once(entry, self._previous) and not self._was_proposed(entry):
                 self._tightened_ms[wallet_id] = entry.at_ms
                 self._tightened.update((dossier.id, wallet_id) for dossier in self.pending())
         self._previous = entry
 
     def _was_proposed(self, policy: PolicyRecord) -> bool:
-        """Return True if a policy directly follows the end of its change or proposal.
+        """Return True if a policy directly follows the end of its proposal to all nodes.
 
         The records must tell, because an owner can also tighten a policy while the node is stopped.
         """
@@ -87,8 +86,6 @@ class PayeeRule(Part):
                 return self.state_of(self.dossiers[key]) == PayeeState.IN_FORCE
             case PayeeTimed(at_ms=policy.at_ms, proposal_id=key) if key in self.dossiers:
                 return self.dossiers[key].kind is Action.REMOVE
-            case ChangeEnded(at_ms=policy.at_ms, code=ChangeState.IN_FORCE):
-                return True
         return False
 
     def state_of(self, dossier: Dossier) -> str:
@@ -122,8 +119,9 @@ class PayeeRule(Part):
         if (remover := self._removals.who_ended(dossier, rule)) is not None:
             return PayeeReport(PayeeState.CANCELLED, "disallowed", remover)
         # Amounts that went up and down again equal the old ones, so a withheld proposal must not outlast that.
-        is_stale = dossier.kind is Action.AMOUNTS and dossier.proposal.made_at_ms < self._tightened_ms.get(
-            place or NO_WALLET, 0
+        tightened_ms = self._tightened_ms.get(place or NO_WALLET, 0)
+        is_stale = (
+            dossier.kind is Action.AMOUNTS and self._restored_ms < dossier.proposal.made_at_ms < tightened_ms
         )
         if is_stale or (dossier.id, place) in self._tightened:
             return PayeeReport(PayeeState.CANCELLED, "tightened", self._me)

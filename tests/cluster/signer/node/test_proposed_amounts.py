@@ -250,3 +250,37 @@ def test_the_audit_finds_amounts_that_were_raised_without_their_consents() -> No
 
     world.perform("node1", node.visited(say, world.now, world.entropy()))
     assert [name for name, _ in blamed(audit_of(world))] == ["node1"]
+
+
+def test_a_withheld_raise_does_not_undo_the_later_lowering():
+    world = SupplierWorld(t=3, n=5)
+    world.stop("coord")
+    _, raised = made_up(world, "ann", world.parts({"usual": "1btc"}), "ben")
+    world.restart("coord")
+    forwarder = next(
+        it for it in vars(world.seats["coord"].machine).values() if type(it).__name__ == "PayeeForwarder"
+    )
+    forwarder.sync.keep = lambda news, turn: None  # it passes nothing on by itself
+    world.settle(11_000)
+    world.push(raised, to=("node0",))
+    world.wait(COOLDOWN_MS)
+    assert usual(world) == [ONE] + [HALF] * 4
+    down, lowered = made_up(world, "ann", world.parts({"usual": "0.5btc"}), "ben")
+    world.push(lowered)
+    world.wait(COOLDOWN_MS)
+    assert usual(world) == [HALF] * 5 and {s for s, _ in world.ends(down)} == {"in-force"}
+    world.push(raised)
+    world.wait(COOLDOWN_MS)
+    assert usual(world) == [HALF] * 5
+
+
+def test_a_withheld_first_proposal_does_not_undo_an_owner_s_tightening():
+    world = SupplierWorld()
+    _, dossier = made_up(world, "ann", world.parts({"usual": "1btc"}), "ben")
+    world.wait(HOUR_MS)
+    world.propose_policy(
+        "node1", COMPANY[: COMPANY.index("\ntests:")].replace("max: 2_000_000sat", "max: 1_000_000sat")
+    )
+    world.push(dossier)
+    world.wait(COOLDOWN_MS)
+    assert usual(world)[1] == HALF

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 from worlds.audited_worlds import audit_of, blamed
 from worlds.seeded_company import SeededCompany
 from worlds.spends import payment
@@ -10,14 +11,17 @@ from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, OTHER,
 from worlds.twins import unlike
 
 from cluster.admin.answered import Answered
+from cluster.admin.payee_finding import find_payee
 from cluster.admin.payee_views import shown_at_node
 from cluster.admin.pending import RemovalProposed
 from cluster.admin.precedent_lines import precedents_at_approver, precedents_at_node
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.payees import PayeeRemoval, PayeeReply
+from cluster.protocol.messages.payees import PackedDossier, PayeeRemoval, PayeeReply, PayeeReport
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import LIFE_MS
-from cluster.protocol.requests.payee_proposals import MAX_REMOVED_A_DAY
+from cluster.protocol.requests.payee_book import PayeeBook
+from cluster.protocol.requests.payee_drafts import Draft, same_as
+from cluster.protocol.requests.payee_proposals import MAX_REMOVED_A_DAY, Action
 from cluster.protocol.requests.precedents import warning_kinds
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import Freeze, GrantGiven
@@ -65,7 +69,7 @@ def test_one_treasurer_removes_a_supplier_everywhere_and_a_node_that_was_off_fol
     assert isinstance(shown, RemovalProposed)
     assert (shown.unconfirmed, shown.is_enough) == (["node4"], True)
     assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {}
-    assert world.disallow("cara") == removal
+    assert world.ends(world.disallow("cara"), "node0") == {("in-force", "unchanged")}
     world.wait(3 * DAY_MS)
     world.restart("node4")
     world.settle(11_000)
@@ -207,10 +211,10 @@ def test_a_party_that_may_not_cancel_only_asks_those_who_may(who: str, removed_a
     world = SupplierWorld(listing(ACME))
     waiting = world.propose_payee("ann", OTHER, "other")
     removal = world.disallow(who)
-    world.disallow(who, OTHER)
+    other = world.disallow(who, OTHER)
     assert world.listing() == world.everyone - removed_at
     assert world.ends(waiting, "node1") == {("pending", "none")}
-    assert world.asked("node1") == [removal]
+    assert world.asked("node1") == [removal, other]
     shown = world.seen_by("ben", removal)
     assert (shown.is_asked, shown.missing) == (True, ["ann, ben or cara"])
     world.reply(removal, "ben")
@@ -382,3 +386,121 @@ def test_later_approvals_show_the_address_as_removed_until_it_is_added_again() -
     world.wait(COOLDOWN_MS)
     view = world.request(world.wallet, payment(world.wallet, script=address_to_script(ACME, Network.REGTEST)))
     assert world.node("node0").policies.payees.removed_among(view.subject) is None
+
+
+@pytest.mark.parametrize("first", ["ivy", "node0"])
+def test_a_treasurer_ends_an_addition_although_another_party_disallowed_first(first):
+    world = SupplierWorld()
+    addition = world.propose_payee("ann")
+    world.reply(addition, "ben")
+    world.disallow(first)
+    shown = world.seen_by("cara", world.disallow("cara"))
+    assert (shown.unconfirmed, shown.is_enough) == ([], True)
+    world.wait(COOLDOWN_MS)
+    assert world.listing() == set()
+
+
+def test_a_second_removal_cancels_a_waiting_change():
+    world = SupplierWorld()
+    world.disallow("ivy")
+    world.propose_policy("node0", listing(ACME))
+    [pending] = world.node("node0").policies.own.pending.values()
+    world.settle()
+    for name in ("ann", "ben"):
+        world.answer_change(name, pending.terms.id, True)
+    world.disallow("cara")
+    world.wait(COOLDOWN_MS)
+    assert world.listing() == set()
+
+
+def test_a_second_removal_revokes_a_grant():
+    world = SupplierWorld()
+    world.disallow("ivy")
+    world.wait(HOUR_MS)
+    now = world.now.wall_ms
+    body = GrantBody(
+        world.wallet.wallet_id,
+        address_to_script(ACME, Network.REGTEST),
+        10_000,
+        now + DAY_MS,
+        1,
+        "",
+        now,
+        world.entropy(),
+    )
+    world.answer("node0", GrantGiven(*sign_grant(body, world.seats["node0"].identity.sign)))
+    assert world.node("node0").judge.grants.all
+    world.wait(HOUR_MS)
+    world.disallow("cara")
+    assert not world.node("node0").judge.grants.all
+
+
+def test_an_old_dossier_is_no_confirmation_of_a_new_removal():
+    world = SupplierWorld(listing(ACME))
+    old = world.dossier(world.disallow("ann")).packed()
+    world.add()
+    assert world.listing() == world.everyone
+    book = PayeeBook()  # what cara's device holds if the coordinator gives it only the old dossier
+    for message in book.read(old, world.roster, world.now.wall_ms):
+        book.add(message)
+    same = same_as(Draft(Action.REMOVE, (ACME,)), book, world.roster, world.key("cara"), world.now.wall_ms)
+    assert same is None
+
+
+def test_a_waiting_descriptor_does_not_bring_a_removed_address_back():
+    one = str(script_to_address(descriptor_scripts(DESCRIPTOR, 3, 3, Network.REGTEST)[0], Network.REGTEST))
+    world = SupplierWorld(listing(one))
+    world.reply(world.propose_payee("ann", DESCRIPTOR, "acme"), "ben")
+    world.disallow("cara", one)
+    assert not world.listing(one)
+    world.wait(COOLDOWN_MS)
+    assert not world.listing(one)
+
+
+def test_one_node_does_not_choose_what_a_name_removes():
+    world = SupplierWorld()
+    world.add()
+    key, dossier = world.made_up("node2", addresses=tuple(address(n) for n in range(50, 58)))
+    report = world.signed("node2", Kind.PAYEE_REPORT, PayeeReport("in-force"), key)
+    world.stop("node2")
+    world.push(PackedDossier(dossier.proposal, (report,)), to=("node0",))
+    world.settle(11_000)
+    found = find_payee("acme", NO_WALLET, world.fetch("cara").payees.book, world.roster, world.now.wall_ms)
+    assert found.addresses == [ACME]
+
+
+def test_an_addition_for_another_wallet_does_not_stop_a_removal():
+    world = SupplierWorld(listing(ACME))
+    first, second = world.wallet.wallet_id, world.make_wallet(1, "second").wallet_id
+    for node in world.node_names:
+        world.propose_policy(node, listing(ACME), first)
+        world.propose_policy(node, listing(), second)
+    world.reply(world.propose_payee("ann", wallet_id=second), "ben")
+    world.wait(COOLDOWN_MS)
+    key = world.disallow("cara", wallet_id=first)
+    assert not world.node("node0").policies.profiles.profile_for(first).listed_scripts, world.ends(key)
+
+
+def test_a_short_life_does_not_get_round_a_suspension():
+    world = SupplierWorld(listing(ACME))
+    world.suspend("ann", "node2")
+    world.stop("node2")
+    _, dossier = world.packed(
+        "ann", replace(removal_of(world, ACME), expires_at_ms=world.now.wall_ms + 60_000)
+    )
+    world.push(dossier, to=("node0", "node1"))
+    world.wait(120_000)
+    world.restart("node2")
+    world.settle(11_000)
+    assert world.listing() == {"node2"}
+
+
+def test_a_removal_that_cannot_end_a_waiting_addition_is_not_confirmed():
+    world = SupplierWorld()
+    world.reply(world.propose_payee("ann"), "ben")
+    removal = world.disallow("ivy")
+    assert world.ends(removal) == {("pending", "needs-party")}
+    assert world.seen_by("cara", removal).is_asked
+    world.reply(removal, "cara")
+    world.wait(COOLDOWN_MS)
+    assert (world.ends(removal), world.listing()) == ({("in-force", "unchanged")}, set())
