@@ -23,6 +23,7 @@ from assent.cli.commands import run
 from assent.node import Coordinator, Node
 from cluster.admin import channel_requests, member_requests, payee_requests, requests
 from cluster.admin.coordinator_handler import CoordinatorHandler
+from cluster.admin.limit_replies import AmountsShown
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_message
 from cluster.admin.replies import BundleJobStatus
@@ -33,6 +34,7 @@ from cluster.io.storage.files import write_private
 from cluster.process.config import Config, write_config
 from cluster.process.lending import LentKeys
 from cluster.protocol.members.statements import Edits, NodeEdits
+from cluster.protocol.messages.changed_parts import ChangedPart, PartRow
 from cluster.protocol.messages.offline import BundleAsk
 from cluster.signer.judge.profiles import Texts
 
@@ -129,6 +131,11 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         *(node.members, node.export_members, lent.transport),
         *(node.payees, node.payee_names),
         lambda: node.propose_payee(["address"], "acme", sign),
+        lambda: node.find_payee("acme"),
+        lambda: node.remove_payee(payee_requests.PayeeFound(["address"], "acme"), sign),
+        lambda: node.propose_amounts(
+            AmountsShown((), (ChangedPart("usual", (PartRow("path", "1", "2"),)),)), sign
+        ),
         lambda: node.propose_members(Edits(), sign),
         lambda: node.propose_members(NodeEdits(), sign),
         lambda: node.approve_members(ID, sign),

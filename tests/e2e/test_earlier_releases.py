@@ -13,6 +13,7 @@ from worlds.waiting import PATIENCE_S, eventually
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.protocol.members.copies import open_backup
 from cluster.protocol.messages.hello import UPGRADE_ADVICE
+from taproot import Network, script_to_address
 
 pytestmark = pytest.mark.slow
 
@@ -120,5 +121,24 @@ def test_shares_are_refreshed_in_the_middle_of_an_upgrade(made_by, number, upgra
             lambda name=name: [each["stage"] for each in members(cluster, name)["resharings"]] == ["done"]
         )
     sign(cluster, "by two releases", without=("shop",)).need()
+    for name in (COORDINATOR, *NODES):
+        assert cluster.run(name, "status").need()["complaints"] == []
+
+
+@pytest.mark.parametrize("number", [release(14)])
+def test_a_removal_waits_for_machines_of_release_14_and_reaches_each_once_it_is_upgraded(made_by, number):
+    cluster = made_by(number)
+    cluster.upgrade("home")
+    to = str(script_to_address(STRANGER, Network.REGTEST))
+
+    def unconfirmed():
+        return cluster.run("home", "policy", "disallow", to, "--yes", passphrase=True).facts["unconfirmed"]
+
+    assert unconfirmed() == ["office", "shop"]
+    cluster.upgrade(COORDINATOR)
+    assert unconfirmed() == ["office", "shop"]
+    sign(cluster, "beside a removal", without=("shop",)).need()
+    cluster.upgrade("office")
+    eventually(lambda: unconfirmed() == ["shop"])
     for name in (COORDINATOR, *NODES):
         assert cluster.run(name, "status").need()["complaints"] == []

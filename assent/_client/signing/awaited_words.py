@@ -10,7 +10,15 @@ from cluster.protocol.requests.still_needed import BudgetsUsed, StillNeeded
 from policy.judging.tags import CHAIN_FRESH
 from policy.profile.wording import duration
 
-__all__ = ["budget_text", "lacking_view", "carry_advice", "delay_text", "awaited_line", "still_condition", "still_text"]
+__all__ = [
+    "budget_text",
+    "lacking_view",
+    "carry_advice",
+    "delay_text",
+    "awaited_line",
+    "still_condition",
+    "still_text",
+]
 
 
 def lacking_view(codes: Collection[str]) -> str:

@@ -69,7 +69,13 @@ RARE = {
 }
 BY_HAND = {Kind.BUNDLE, Kind.BUNDLE_ANSWER, Kind.POOL}
 """These are only sent inside bundles. tests/cluster/features/airgap/device/test_bad_bundles.py mutates them."""
-IN_DOSSIERS = {Kind.PAYEE_PROPOSAL, Kind.PAYEE_REPLY, Kind.PAYEE_REPORT}
+IN_DOSSIERS = {
+    Kind.PAYEE_PROPOSAL,
+    Kind.PAYEE_REMOVAL,
+    Kind.AMOUNTS_PROPOSAL,
+    Kind.PAYEE_REPLY,
+    Kind.PAYEE_REPORT,
+}
 """These are only sent inside `Payees`. tests/cluster/signer/node/test_proposed_payees_evil.py forges them."""
 INNER = (
     Kind.REQUEST,

@@ -1,10 +1,11 @@
-"""An air-gapped signer and a phone always ask their owner about a proposed payee, after a cooldown that peers time."""
+"""An air-gapped signer and a phone ask their owner after a cooldown that peers time, but remove a payee at once."""
 
 from __future__ import annotations
 
 from contextlib import closing
 
 import pytest
+from profiles.shipped import texts
 from worlds.air_gapped import SafeWorld
 from worlds.members import MemberWorld
 from worlds.seated_phone import SeatedPhone
@@ -12,6 +13,8 @@ from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, PEOPLE, Proposi
 
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.table import read
+
+WITH_ACME = COMPANY.replace("    - own\n", f"    - own\n    - {ACME}\n")
 
 
 class SafeCompany(Proposing, SafeWorld):
@@ -61,3 +64,50 @@ def test_a_phone_asks_its_owner_after_the_cooldown_even_if_they_consented_before
         assert (asked["kind"], asked["addresses"], asked["can"]) == ("payee", [ACME], ["consent", "cancel"])
         assert phone.asks("answer", id=payee_id.hex(), yes=True, proven=True)["about"]["state"] == "in-force"
         assert lists_it(world)
+
+
+@pytest.mark.parametrize("later_ms", [DAY_MS, 100 * DAY_MS])
+def test_an_air_gapped_signer_removes_a_payee_with_its_next_bundle_and_confirms_it(later_ms: int) -> None:
+    world = SafeCompany(policy=WITH_ACME, safe=WITH_ACME, people=PEOPLE).with_wallet()
+    removal = world.disallow()
+    assert world.seen_by("ann", removal).unconfirmed == ["node2"]
+    world.later(later_ms)
+    world.keepers["node2"].yes = None
+    world.round_trip()
+    assert (lists_it(world), world.seen_by("ann", removal).unconfirmed) == (False, [])
+
+
+def test_a_phone_removes_a_payee_without_asking(monkeypatch) -> None:
+    world = PhoneCompany(WITH_ACME, people=PEOPLE)
+    with closing(SeatedPhone(world, "node2", monkeypatch)) as phone:
+        world.make_wallet()
+        world.disallow()
+        phone.open()
+        world.settle(11_000)
+        assert (lists_it(world), phone.asks("pending")["pending"]) == (False, [])
+
+
+@pytest.mark.parametrize(("typed", "wait_ms"), [("0.5btc", 3 * DAY_MS + 120_000), ("0.05btc", 0)])
+def test_new_amounts_of_the_three_tiers_take_one_proposal_and_one_approval_on_the_phone(
+    monkeypatch, typed: str, wait_ms: int
+) -> None:
+    tiers = texts("tiers").text.replace("roles: [offline]", "roles: [role1]")
+    world = PhoneCompany("")
+    for name, policy in zip(world.node_names, (tiers, texts("drawer").text, tiers), strict=True):
+        world.adopt(name, policy)
+    with closing(SeatedPhone(world, "node2", monkeypatch)) as phone:
+        world.wallet = world.make_wallet()
+        phone.open()
+        world.settle(6_000)
+        proposal = world.propose_amounts({"larger": typed})
+        if wait_ms:
+            assert phone.asks("pending")["pending"] == []
+            world.wait(wait_ms)
+            phone.open()
+        world.settle(11_000)
+        [asked] = phone.asks("pending")["pending"]
+        assert [amount["name"] for amount in asked["amounts"]] == ["larger", "larger.sum"]
+        assert phone.asks("answer", id=proposal.hex(), yes=True, proven=True)["about"]["state"] == "in-force"
+    on_phone = [it for it in map(read, world.seats["node2"].disk) if isinstance(it, PolicyRecord)][-1].text
+    assert on_phone == world.text("node0") != tiers
+    assert world.ends(proposal, "node1") == {("not-taken", "no-tier")}
