@@ -219,8 +219,7 @@ class Verdicts:
 
     def signers_awaited(self) -> SignersAwaited | None:
         """Return the nodes for which a policy still waits, and until when (`quorum.or_after`), or None."""
-        given = {self._roster.name_of(key): node.verdict for key, node in self._nodes.items()}
-        stances = {name: Stance.of(verdict) for name, verdict in given.items() if verdict is not None}
+        stances = self._stances()
         suspended = uncounted(self._roster, stances)
         stances = {name: stance for name, stance in stances.items() if name not in suspended}
         approving = {name: stance for name, stance in stances.items() if stance.decision is Decision.APPROVE}
@@ -316,8 +315,10 @@ class Verdicts:
         )
 
     def replies(self) -> tuple[NodeVerdict, ...]:
-        """Return the latest signed reply of each approver who has given one."""
+        """Return the latest signed reply of each approver who has given one, but no suspended one's approval."""
         asked = self._still.names("approve") if self._still else []
+        replies = self._votes.replies()
+        suspended = uncounted(self._roster, self._stances()) if replies else frozenset()
         return tuple(
             NodeVerdict(
                 name,
@@ -326,7 +327,8 @@ class Verdicts:
                 (LAPSED,) if yes and name in asked else (),
                 approver=True,
             )
-            for name, yes in self._votes.replies().items()
+            for name, yes in replies.items()
+            if not (yes and name in suspended)
         )
 
     def answers(self) -> tuple[NodeVerdict, ...]:
@@ -336,6 +338,10 @@ class Verdicts:
     def facts(self) -> list[dict[str, object]]:
         """Return each node's verdict and reachability as a dictionary for JSON output."""
         return [to_builtins(verdict) for verdict in self.summary()]
+
+    def _stances(self) -> dict[str, Stance]:
+        given = {self._roster.name_of(key): node.verdict for key, node in self._nodes.items()}
+        return {name: Stance.of(verdict) for name, verdict in given.items() if verdict is not None}
 
     def _update(self, view: _HasNodes, deferred: Collection[Decision] = ()) -> list[tuple[str, NodeView]]:
         self._nodes = view.nodes
@@ -380,6 +386,8 @@ class Verdicts:
 
     def _unreported(self, events: Collection[Event]) -> list[Event]:
         new = [event for event in events if event not in self._reported]
+        if any(isinstance(event, ActsAwaited) for event in new):  # the last such line must be the true one
+            self._reported = {event for event in self._reported if not isinstance(event, ActsAwaited)}
         self._reported.update(new)
         return new
 

@@ -8,6 +8,7 @@ approval of, anybody who is suspended there.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations, islice
@@ -163,10 +164,13 @@ def fewest_acts(
 
 
 def uncounted(roster: Roster, stances: Mapping[str, Stance]) -> frozenset[str]:
-    """Return the nodes and approvers that every other node which may sign has suspended."""
+    """Return the nodes and approvers that all nodes which may sign have suspended, apart from distrusted nodes.
+
+    A node is distrusted if most of the others have suspended it, so that a stolen one cannot speak for all.
+    """
     lists = {name: stance.suspended(roster) for name, stance in stances.items() if _has_judged(stance)}
-    named = frozenset[str]().union(*lists.values())
-    others = [suspended for name, suspended in lists.items() if name not in named]
+    counts = Counter(party for name, suspended in lists.items() for party in suspended - {name})
+    others = [suspended for name, suspended in lists.items() if 2 * counts[name] < len(lists)]
     return frozenset.intersection(*others) if others else frozenset()
 
 

@@ -116,6 +116,7 @@ class SigningHandler:
         self.orders.order(message, order, turn)
         if ticket is not None and ticket.signed and not was_signed:
             self.verdicts.warn_of_repeats(ticket.subject, turn)
+            self.verdicts.note_spending(ticket.wallet_id)
 
     def _activity(self, activity: Activity, turn: Turn) -> None:
         # A node is sent one request at a time, and each costs many signature checks.

@@ -7,6 +7,7 @@ for as long as the policy still approves.
 from __future__ import annotations
 
 from collections.abc import Callable, Container
+from itertools import islice
 
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
@@ -92,6 +93,7 @@ class Verdicts:
         self._unchecked_period = range(0)
         self.expects_date: Callable[[Now], bool] = lambda now: False
         self._expected_date = False
+        self._spent_from: set[bytes] = set()
         self.counts = {decision.name.lower(): 0 for decision in Decision}
 
     def speak(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
@@ -306,11 +308,36 @@ class Verdicts:
         if len(self._tickets.whole) >= MANY_REQUESTS and now_ms in self._unchecked_period:
             return self._unchecked_period.stop
         self._unchecked_period = range(now_ms, now_ms + ROUND_MS)
+        self._follow_budgets(turn)
         due = self._check_timers(turn)
         self._send_queued(turn)
         if self._queue:
             due.append(now_ms + ROUND_MS)
         return min(due, default=None)
+
+    def note_spending(self, wallet_id: bytes) -> None:
+        """Remember that a wallet's budgets have shrunk, so that its waiting requests may need more than before."""
+        self._spent_from.add(wallet_id)
+
+    def _follow_budgets(self, turn: Turn) -> None:
+        """Judge the first waiting requests again that a budget has moved to another tier, so that screens say so.
+
+        None is refused here, because its budget may be free again by the time of its approval.
+        """
+        if not self._spent_from:
+            return
+        wallet_ids, self._spent_from = self._spent_from, set()
+        waiting = (
+            ticket
+            for ticket in self._tickets.live()
+            if ticket.wallet_id in wallet_ids and ticket.judgement.decision in (Decision.ASK, Decision.WAIT)
+        )
+        for ticket in list(islice(waiting, MANY_REQUESTS)):
+            before = ticket.judgement
+            after = self._judge.judge(ticket.subject, self._tickets.words(ticket, turn.now.wall_ms), turn.now)
+            is_same = after.same_as(before) and after.conditions == before.conditions
+            if after.used_up is not None and not (is_same and after.reports == before.reports):
+                self.again(ticket, turn)
 
     def _check_timers(self, turn: Turn) -> list[int]:
         due: list[int] = []

@@ -37,6 +37,26 @@ def test_a_suspended_treasurer_is_neither_asked_nor_counted(company):
         assert "theo" not in (*approvals.approved, *approvals.missing, *approvals.lapsed)
 
 
+def test_a_payments_answers_lose_the_approval_of_a_suspended_treasurer(company):
+    view = company.send_draft(company.draft(SATS))
+    company.approve(view, "theo")
+    assert [reply.node for reply in company.pay_screen(view)[0].replies()] == ["theo"]
+    company.suspend_everywhere("theo")
+    company.approve(view, "tara")
+    assert [reply.node for reply in company.pay_screen(view)[0].replies()] == ["tara"]
+
+
+def test_one_node_that_suspends_all_others_hides_nobodys_approval(company):
+    thief, *others = company.running
+    view = company.send_draft(company.draft(SATS))
+    company.approve(view, "theo")
+    for name in (*others, "theo"):
+        company.suspend(name, thief)
+    company.settle()
+    for screen in (company.approval_screen(view, others[0]).approvals, company.approver_screen(view, "tara")):
+        assert (screen.suspended, screen.approved) == ([], ["theo"])
+
+
 def test_the_draft_of_a_rescue_names_the_rescues_approvers_and_no_tier(company):
     needs = company.draft_screen(company.draft(SATS, address_to_script(RESCUE, Network.REGTEST)), "home")
     assert (needs.tier, needs.people_needed, needs.people) == ("", 1, ["tara", "tess", "theo"])

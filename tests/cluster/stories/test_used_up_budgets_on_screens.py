@@ -6,7 +6,7 @@ from worlds.lived_in import LivedInWorld
 from worlds.members import DAY_MS, HOUR_MS
 
 from assent._client.payments.needs import DraftJudged
-from assent._client.signing.events import BudgetsUsedUp, NumberNeeded, SignersAwaited
+from assent._client.signing.events import ActsAwaited, BudgetsUsedUp, NumberNeeded, SignersAwaited
 from assent.cli.request_rows import request_rows
 from cluster.admin.limit_verbs import GetLimits
 from cluster.admin.node_handler import NodeHandler
@@ -207,3 +207,28 @@ def test_a_draft_has_the_tier_and_its_signers(world):
         "  on home it is in the tier `largest`, which asks the owner",
         "  spare must sign, or else it waits 3d",
     ]
+
+
+def test_a_waiting_payment_names_the_signer_once_other_payments_have_used_its_budget(world):
+    view = world.send_draft(world.draft(LARGER + 1))
+    verdicts, _ = world.pay_screen(view)
+    for _ in range(2):
+        assert pays(world, LARGER, "home", "phone")
+    world.settle()
+    events = verdicts.events(view)
+    assert [event.nodes for event in events if isinstance(event, SignersAwaited)] == [("spare",)]
+    assert any("spare" in event.acts for event in events if isinstance(event, ActsAwaited))
+    for name in ("home", "phone"):
+        still = world.approval_screen(view, name).approvals.still
+        assert (still.names("answer"), still.budgets) == (["spare"], verdicts.still_needed(view).budgets)
+
+
+def test_pay_says_again_who_is_needed_when_that_is_as_it_was_before(world):
+    view = world.send_draft(world.draft(LARGER))
+    verdicts, events = world.pay_screen(view)
+    [first] = [event for event in events if isinstance(event, ActsAwaited)]
+    world.switch_off("phone")
+    assert any(isinstance(event, ActsAwaited) for event in verdicts.events(view))
+    world.switch_on("phone")
+    assert first in verdicts.events(view)
+    assert not verdicts.events(view)
