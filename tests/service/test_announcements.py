@@ -10,13 +10,14 @@ from worlds.controlled import shown
 from worlds.spends import payment
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorld, address
 
+from assent._client.deliveries.announced import Told, read_announced, store_announced
 from assent._client.deliveries.subscriptions import subscribe
 from assent._client.service_config import parse_service_config
 from assent.service.delivery.announcer import Announcer, Outlook
 from assent.service.delivery.posting import NotDelivered
 from cluster.admin import news
 from cluster.admin.news_requests import GetNews
-from cluster.errors import ConfigError, StateError
+from cluster.errors import ConfigError
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
 from taproot import Network, address_to_script
@@ -200,10 +201,28 @@ def test_a_log_that_was_replaced_is_read_again_without_repeats(world, service):
         known["first"], known["mark"] = len(world.seats["node0"].disk), "of another log"
     file.write_text(json.dumps(stored))
     assert service.once() == ["suspension"]
-    file.write_text("{")
-    with pytest.raises(StateError) as raised:
-        service.look()
-    assert raised.value.code == "subscriptions-damaged"
+
+
+@pytest.mark.parametrize(("data", "mode"), [(b"{", 0o600), (b'{"\xff": 1}', 0o600), (b"{}", 0o644)])
+def test_a_damaged_file_repeats_the_last_day_and_silences_nothing(world, service, data, mode):
+    world.suspend("ivy", "node0")
+    assert service.once() == ["suspension"]
+    file = service.directory / "announced.json"
+    file.write_bytes(data)
+    file.chmod(mode)
+    world.propose_payee("ann")
+    assert service.once() == ["suspension", "proposal"]
+    assert len(service.troubles) == 1
+
+
+def test_the_memory_of_many_messages_outlasts_a_restart(world, service):
+    world.suspend("ivy", "node0")
+    assert service.once() == ["suspension"]
+    stored = read_announced(service.directory)
+    for known in stored.values():
+        known.told |= {f"payment-delayed {n:064x}": Told(world.now.wall_ms) for n in range(12_000)}
+    store_announced(service.directory, stored)
+    assert service.look() == [] and not service.troubles
 
 
 def test_a_payment_that_only_waits_for_a_delay_is_announced(tmp_path):

@@ -14,6 +14,7 @@ from worlds.spends import payment
 from worlds.waiting import PATIENCE_S
 
 from assent.demo.local_cluster import CLIENT
+from cluster.admin.news_requests import GetNews
 from cluster.devices.asked import ClientRequest
 
 pytestmark = pytest.mark.slow
@@ -26,6 +27,7 @@ def test_what_was_stored_opens(archive, tmp_path):
             checks = [pool.submit(check, cluster) for check in (nodes_know_the_same, client_knows_the_same)]
         for check in checks:
             check.result()
+        the_news_of_old_logs_are_read(cluster)
         the_old_request_is_signed(cluster)
         new_requests_are_signed(cluster)
 
@@ -55,6 +57,12 @@ def client_knows_the_same(cluster: StoredCluster) -> None:
     stored = [one["transaction"] for one in cluster.facts["requests"].values() if "transaction" in one]
     signed = [asked for asked in cluster.asked if asked.signed is not None]
     assert sorted(ask_again(cluster, asked)["transaction"] for asked in signed) == sorted(stored)
+
+
+def the_news_of_old_logs_are_read(cluster: StoredCluster) -> None:
+    """One record that cannot be read would end all later notifications."""
+    for node in cluster.nodes:
+        assert cluster.ask(node, GetNews(0, "").to_json())["first"]
 
 
 def the_old_request_is_signed(cluster: StoredCluster) -> None:

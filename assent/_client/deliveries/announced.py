@@ -12,6 +12,7 @@ from cluster.io.storage.files import read_private, write_private
 __all__ = ["Announced", "Told", "read_announced", "store_announced"]
 
 _FILE = "announced.json"
+_MAX_FILE_BYTES = 64 * 1024 * 1024
 
 
 class Told(Struct, omit_defaults=True):
@@ -32,15 +33,14 @@ class Announced(Struct):
 
 
 def read_announced(directory: Path) -> dict[str, Announced]:
-    """Return the progress of each entry, by the id of its subscription."""
+    """Return the progress of each entry, by the id of its subscription. Raise StateError if it cannot be read."""
     file = directory / _FILE
+    if not file.exists():
+        return {}
     try:
-        return json.decode(read_private(file), type=dict[str, Announced]) if file.exists() else {}
-    except DecodeError:
-        raise StateError(
-            f"{file}: is damaged; delete it, and `notify` repeats the last day's messages about the node",
-            code="subscriptions-damaged",
-        ) from None
+        return json.decode(read_private(file, max_bytes=_MAX_FILE_BYTES), type=dict[str, Announced])
+    except (DecodeError, UnicodeDecodeError):
+        raise StateError(f"{file}: is damaged", code="subscriptions-damaged") from None
 
 
 def store_announced(directory: Path, announced: dict[str, Announced]) -> None:

@@ -22,7 +22,7 @@ from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.news_requests import News, NewsItem
-from cluster.errors import one_line
+from cluster.errors import StateError, one_line
 
 __all__ = ["Announcement", "Announcer", "Outlook"]
 
@@ -78,7 +78,11 @@ class Announcer:
         now_ms: int,
     ) -> None:
         self._progress, self._directory, self._send = progress, directory, send
-        stored = read_announced(directory)
+        try:
+            stored = read_announced(directory)
+        except StateError as error:  # a repeated message does less harm than silence during a time to object
+            stored = {}
+            progress(ServiceTrouble("notify", error.code, f"{error}; the last day's messages are repeated"))
         self._channels: list[tuple[NotifyConfig, Announced, Retry]] = []
         self._announced: dict[str, Announced] = {}
         for entry, subscription in zip(entries, find_subscriptions(directory, entries), strict=True):
