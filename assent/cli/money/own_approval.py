@@ -88,7 +88,7 @@ class _Question:
         self._prompt = ""
         self._request_id = b""
         self._asked: set[bytes] = set()
-        self._kept_until_s: float | None = None
+        self._kept_since_s: tuple[float, float] | None = None
 
     def report(self, event: Event) -> None:
         """Print one of the command's events above the open prompt."""
@@ -119,8 +119,10 @@ class _Question:
 
     def _forget_if_due(self) -> None:
         if self._call.passphrase.kept:
-            self._kept_until_s = self._kept_until_s or time.monotonic() + KEPT_S
-            if time.monotonic() >= self._kept_until_s:
+            # The monotonic clock stands still while the machine sleeps, and the wall clock can be set back.
+            now_s = time.monotonic(), time.time()
+            self._kept_since_s = since_s = self._kept_since_s or now_s
+            if max(now_s[0] - since_s[0], now_s[1] - since_s[1]) >= KEPT_S:
                 self._call.forget()
 
     def _waiting(self, request_id: bytes) -> RequestShown | None:
@@ -164,6 +166,7 @@ class _Question:
 
     def _signer(self, request: RequestShown, date_ms: int | None) -> Signer:
         call = self._call
+        self._forget_if_due()  # the process may have been stopped since the last look
         if call.passphrase.kept:
             with suppress(WrongPassphrase):  # the client has another passphrase
                 return signer_of(

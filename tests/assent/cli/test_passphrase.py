@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from assent._device import passphrase
 from assent._device.joining.device import Device
 from assent._device.weak_passphrase import is_very_weak
+from assent.cli.call import PassphraseSource
 from assent.cli.commands import run
+from assent.cli.money import own_approval
+from assent.cli.one_passphrase import OnePassphrase
 from cluster.errors import WrongPassphrase
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
@@ -133,3 +137,18 @@ def test_a_very_weak_one_is_accepted_with_a_warning_that_reaches_no_log(
     assert ("easy to guess" in err) == warns
     assert new not in out + err
     assert unseal_seed(node, new.encode()).expose() == SEED
+
+
+@pytest.mark.parametrize("clock", ["monotonic", "time"])
+def test_pay_asks_again_after_the_process_was_stopped_or_the_machine_slept(monkeypatch, clock):
+    now_s = {"monotonic": 1.0, "time": 1.0}
+    clocks = SimpleNamespace(monotonic=lambda: now_s["monotonic"], time=lambda: now_s["time"])
+    monkeypatch.setattr(own_approval, "time", clocks)
+    monkeypatch.setattr(own_approval, "unseal_seed", lambda *_: None)
+    monkeypatch.setattr(own_approval, "signer_of", lambda *_: "by the kept passphrase")
+    monkeypatch.setattr(own_approval, "owner_signer", lambda *_: "by a prompt")
+    call = OnePassphrase(None, None, None, PassphraseSource(kept=[OLD]))
+    question = own_approval._Question(call, SimpleNamespace(datadir=None), bool)
+    assert question._signer(None, None) == "by the kept passphrase"
+    now_s[clock] += own_approval.KEPT_S
+    assert question._signer(None, None) == "by a prompt"
