@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 from ui.test_acts import Page
 from worlds.homely import PASS
 from worlds.paper_money import POLICY, a_home
@@ -16,6 +17,7 @@ from assent._client.node_activity import NodeActivity, NodeAnswer
 from assent._client.payments.results import outcome_of
 from assent._device.monitoring.checks import _service_faults
 from assent.cli.commands import run
+from assent.cli.inbox.withdrawing import is_withdrawn, withdrawal_text
 from assent.service.status import StatusBoard
 from chain.source import ChainTx
 from cluster.protocol.messages.kinds import Kind
@@ -364,6 +366,19 @@ def test_a_held_payment_is_shown_as_held(restored, monkeypatch):
 
 def test_withdrawing_a_held_payment_says_that_it_may_be_paid(restored):
     assert "may have paid it already" in text_of(restored, "cancel", "w1", *PASS)
+
+
+def test_a_refusal_does_not_call_a_held_payment_withdrawn(restored):
+    restored("cancel", "w1")
+    assert not is_withdrawn(restored.info(1))
+    assert "is not withdrawn yet" in (text := withdrawal_text(restored.info(1))) and "may have paid" in text
+
+
+def test_a_refusal_says_that_a_withdrawn_request_can_still_be_mined(pocket):
+    pocket.queue_and_copy(1)
+    pocket("cancel", "w1")
+    assert is_withdrawn(pocket.info(1)) and "still be mined" not in withdrawal_text(pocket.info(1))
+    assert "still be mined" in withdrawal_text(replace(pocket.info(1), final=False))
 
 
 def test_a_repeated_decision_names_its_one_fault(restored):

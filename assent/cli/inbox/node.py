@@ -127,14 +127,16 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
         from cluster.admin.late_replies import check_refusal
 
         check_refusal(result.about)
-    withdrawn = ""
+    withdrawn, outcome = "", ""
     if isinstance(matter, RequestShown) and matter.may_cancel:
-        from assent.cli.inbox.withdrawing import withdraw_refused  # imported late: it needs the wallet
+        from assent.cli.inbox import withdrawing  # imported late: it needs the wallet
 
-        withdrawn = withdraw_refused(call, matter)
+        if (payment := withdrawing.withdraw_refused(call, matter)) is not None:
+            withdrawn = payment.id if withdrawing.is_withdrawn(payment) else ""
+            outcome = withdrawing.withdrawal_text(payment)
     _print_result(call.output, result, approvals, "refused", Level.REFUSAL, withdrawn=withdrawn)
-    if withdrawn:
-        call.output.talk(f"payment {withdrawn[:12]} is withdrawn, and its coins are free")
+    if outcome:
+        call.output.talk(outcome, Level.INFO if withdrawn else Level.WARNING)
     elif isinstance(matter, RequestShown):
         undo = f"your refusal stands; to take it back, run `assent approve {matter.id[:16]}`"
         outlook = undo if is_blocked(approvals) else after_rejection(approvals)

@@ -7,11 +7,14 @@ from contextlib import suppress
 
 import click
 
+from assent._client.payment_state.model import Status
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.refused_here import WITHDRAWN_BY_REFUSAL, plan_withdrawal
+from assent._client.payments.results import PaymentInfo
 from assent._client.records import wallets_of_client
 from assent._client.relayed.connection import OwnerProof, ServiceConnection
 from assent._client.relayed.reading import fetch_payments
+from assent._client.relayed.views import info_of
 from assent._client.session import ClientSession
 from assent._client.state import open_wallet
 from assent.cli.call import Call
@@ -19,25 +22,41 @@ from assent.cli.channel_wallets import wallet_with_payment
 from assent.cli.client import client_datadir, terminal_keys
 from assent.cli.money.options import is_relayed
 from assent.cli.money.paying import is_started_by_hand
+from assent.cli.money.results import late_signature_text
 from assent.cli.owner import owner_signer
 from assent.events import Level, ignore
 from cluster.admin.pending import RequestShown
-from cluster.errors import ClusterError, ConfigError, UsageError
+from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.process.party import opened
 from cluster.protocol.requests.phone_requests import expect
 from cluster.protocol.requests.wallet_payloads import Accepted, ConfirmDraft, DraftCancel, Drafted
 
-__all__ = ["withdraw_refused"]
+__all__ = ["is_withdrawn", "withdraw_refused", "withdrawal_text"]
 
 
-def withdraw_refused(call: Call, request: RequestShown) -> str:
-    """Return the id of the payment that was withdrawn, or "". The refusal stands in any case."""
+def withdraw_refused(call: Call, request: RequestShown) -> PaymentInfo | None:
+    """Return the payment that was told to stop, or None. The refusal stands in any case."""
     try:
         with suppress(click.Abort, ConfigError, UsageError):  # no passphrase, no client, or not its payment
             return _at_first_device(call, request) if is_relayed(call) else _here(call, request)
     except ClusterError as error:
-        call.output.talk(f"the payment was not withdrawn: {error}", Level.WARNING)
-    return ""
+        call.output.talk(f"the payment's withdrawal is not confirmed: {error}", Level.WARNING)
+    return None
+
+
+def is_withdrawn(payment: PaymentInfo) -> bool:
+    """Return True if a payment has stopped and freed its coins."""
+    return payment.status in (Status.WITHDRAWN, Status.FAILED)
+
+
+def withdrawal_text(payment: PaymentInfo) -> str:
+    """Say what has become of a payment that was told to stop."""
+    short_id = payment.id[:12]
+    if not is_withdrawn(payment):
+        why = f": {one_line(payment.explanation)}" if payment.explanation else ""
+        return f"payment {short_id} is not withdrawn yet{why}; `assent payments {short_id}` shows its status"
+    text = f"payment {short_id} is withdrawn, and its coins are free"
+    return "\n".join(filter(None, [text, late_signature_text(payment)]))
 
 
 def _may_read_passphrase(call: Call) -> bool:
@@ -50,33 +69,33 @@ def _may_read_passphrase(call: Call) -> bool:
     return True
 
 
-def _here(call: Call, request: RequestShown) -> str:
+def _here(call: Call, request: RequestShown) -> PaymentInfo | None:
     with opened(client_datadir(call), "client") as party:
         book = wallets_of_client(party)
         known = wallet_with_payment(party, book, request.wallet or "", None)
         with open_wallet(ignore, party.datadir, known, party) as wallet:
             if (planner := plan_withdrawal(wallet, request.id)) is None:
-                return ""
+                return None
             party.leave()
             keys = terminal_keys(party) if call.passphrase.asks else None
             if keys is None and not _may_read_passphrase(call):
-                return ""
+                return None
             session = ClientSession(ignore, party, keys or party.keys(call.unlock(party.datadir)), book)
             command = PaymentCommand(wallet, lambda: session)
-            return command.settle(command.instruct(planner), until_confirmed=False).payment.id
+            return command.settle(command.instruct(planner), until_confirmed=False).payment
 
 
-def _at_first_device(call: Call, request: RequestShown) -> str:
+def _at_first_device(call: Call, request: RequestShown) -> PaymentInfo | None:
     """Ask the wallet service, which decides whether this device may withdraw the payment."""
     service = ServiceConnection.open(call.locate(), request.wallet or "")
     proof = service.terminal_proof() if call.passphrase.asks else None
     payment = next(iter(fetch_payments(service, request.id, 0)[0]), None)
     if payment is None or payment.kind not in WITHDRAWN_BY_REFUSAL:
-        return ""
+        return None
     if (payment.status, payment.txid) != ("awaiting_approval", request.txid):
-        return ""
+        return None
     drafted = service.ask(DraftCancel(payment.id), Drafted)
     if drafted.psbt or (proof is None and not _may_read_passphrase(call)):
-        return ""
+        return None
     proof = proof or OwnerProof(signer=owner_signer(call, service.node))
-    return expect(service.call(ConfirmDraft(drafted.token), proof)[1], Accepted).payment.id
+    return info_of(expect(service.call(ConfirmDraft(drafted.token), proof)[1], Accepted).payment)

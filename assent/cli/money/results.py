@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from assent._client.dry_run import Forecast, Preview, lacks_only_intent
 from assent._client.payment_state.model import Status
-from assent._client.payments.results import PaymentResult
+from assent._client.payments.results import PaymentInfo, PaymentResult
 from assent._client.payments.wording import IN_DOUBT
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided
@@ -15,9 +15,19 @@ from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.report_codes import people_in
 from policy.profile.wording import sats
 
-__all__ = ["print_payment", "print_preview"]
+__all__ = ["late_signature_text", "print_payment", "print_preview"]
 
 _LEVELS = {Decision.APPROVE: Level.APPROVAL, Decision.REFUSE: Level.REFUSAL}
+
+
+def late_signature_text(payment: PaymentInfo) -> str:
+    """Say that a stopped payment can still be mined, or return "" if it cannot."""
+    if payment.final or payment.condition is PaymentCondition.RULED_OUT:
+        return ""
+    return (
+        "if it was signed and the coordinator withholds that, it can still be mined; a later payment that spends "
+        f"one of its coins rules that out at no cost, or `assent cancel {payment.id[:12]} --on-chain` does now"
+    )
 
 
 def print_payment(output: Output, result: PaymentResult) -> None:
@@ -36,12 +46,8 @@ def print_payment(output: Output, result: PaymentResult) -> None:
             text = f"{result.txid} is unconfirmed; until it confirms, payment {short_id} can still be mined"
         case Status.WITHDRAWN | Status.FAILED:
             text = f"payment {short_id} is cancelled, not sent, and its coins are free"
-            if not payment.final and payment.condition is not PaymentCondition.RULED_OUT:
-                output.talk(
-                    "if it was signed and the coordinator withholds that, it can still be mined; a later payment "
-                    f"that spends one of its coins rules that out at no cost, "
-                    f"or `assent cancel {short_id} --on-chain` does now"
-                )
+            if caveat := late_signature_text(payment):
+                output.talk(caveat)
         case _:
             text = (
                 f"{result.txid} is unconfirmed; `assent history` shows it, and `assent bump` makes it faster"
