@@ -81,7 +81,7 @@ def test_refusing_an_added_payee_fails_but_still_stops_it_where_it_can(world, mo
     with pytest.raises(StateError, match=r"too late: .* at node0, node1; to remove it"):
         owner_replies(world, monkeypatch, payee_id, "node0", approves=False)
     with pytest.raises(
-        StateError, match=r"at node0, node1, and .* only at node2; .*policy set.*freeze"
+        StateError, match=rf"at node0, node1, and .* only at node2; .*policy disallow {ACME}"
     ) as raised:
         replies(world, "ben", payee_id, consent=False)
     assert raised.value.code == "reply-too-late"
@@ -195,7 +195,15 @@ def test_the_page_says_where_a_refusal_is_too_late(world):
     added, waiting = world.add(), world.propose_payee(to=OTHER, name="bolt")
     shown = json.dumps([to_builtins(world.seen_by("ben", it)) for it in (added, waiting)])
     module = json.dumps((PAGE / "views" / "payee-proposal.mjs").as_uri())
-    script = f"import({module}).then((page) => console.log(JSON.stringify({shown}.map(page.tooLate))))"
+    script = f"""
+        const inert = {{ setAttribute() {{}}, addEventListener() {{}} }};
+        const made = () => ({{ ...inert, all: [], append(...all) {{ this.all.push(...all); }} }});
+        globalThis.document = {{ createElement: made, createElementNS: made }};
+        const text = (node) => node.all?.map(text).join("") ?? (node || "");
+        const app = {{ state: {{ role: "person" }} }};
+        import({module}).then((page) => console.log(JSON.stringify(
+            {shown}.map((matter) => text(page.payeeProposal(app, matter, () => {{}}).body[0])))));
+    """
     late, early = json.loads(subprocess.run(["node", "-e", script], capture_output=True, check=True).stdout)
     assert "too late" in late and "node1" in late and "node2" not in late and not early
 
