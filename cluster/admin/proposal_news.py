@@ -11,7 +11,8 @@ from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.changes import ChangeEnded
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_words import headline, missing_at
+from cluster.protocol.requests.payee_proposals import UNCHANGED
+from cluster.protocol.requests.payee_words import REASONS, headline, missing_at
 from cluster.protocol.requests.policy_changes import Terms
 from cluster.signer.node.node import Node
 
@@ -107,7 +108,10 @@ def payee_item(node: Node, proposal_id: bytes, at_ms: int, now: Now) -> NewsItem
         missed = f"{proposal} has missed its date and still waits{why}. {_REVIEW}"
     else:
         standing = f"It is {state.replace('-', ' ')}."
-        missed = f"{proposal} does not take effect ({state})."
+        if own is not None and own.why == UNCHANGED:
+            standing = "This node's policy needed no change for it."
+        why = f" Here, {REASONS[own.why]}." if own is not None and own.why in REASONS else ""
+        missed = f"{proposal} does not take effect ({state}).{why}"
     what = headline(dossier, node.roster, wallet)
     what = what if len(what) <= _MAX_HEADLINE_CHARS else f"{what[:_MAX_HEADLINE_CHARS]}..."
     texts = f"{what}. {standing}", f"{proposal} concerns payees or amounts. {standing}"

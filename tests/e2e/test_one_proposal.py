@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -121,7 +122,7 @@ def test_an_owner_s_removal_waits_for_one_treasurer_and_a_repeat_changes_nothing
     )
     assert run(company, "ben", "approve", waiting["id"][:16], "--yes").code == 0
     again = run(company, "cara", "policy", "disallow", "acme", "--yes").need()
-    assert (again["id"], again["unconfirmed"]) == (waiting["id"], [])
+    assert ({node["why"] for node in again["nodes"]}, again["unconfirmed"]) == ({"unchanged"}, [])
 
 
 def test_amounts_are_listed_and_a_wrong_name_proposes_nothing(company: LocalCluster) -> None:
@@ -142,3 +143,11 @@ def test_here_changes_only_this_nodes_policy(company: LocalCluster) -> None:
     assert done.code == 5, done
     assert [change.own for change in company.node("home").changes()] == [True]
     assert all(payee.addresses != [address(8)] for payee in company.node("home").payees())
+
+
+def test_an_unlisted_address_is_pointed_out_also_while_a_node_is_off(company: LocalCluster) -> None:
+    company.stop("shop")
+    words = company.words("ann", "policy", "disallow", address(99), "--yes", passphrase=True)
+    out = subprocess.run(words, capture_output=True, text=True, check=True).stdout
+    assert "no node that answered listed it" in out
+    assert "not confirmed by shop" in out

@@ -262,3 +262,9 @@ def test_a_removal_and_a_change_of_amounts_each_send_a_message(world, service):
     change_id = world.propose_amounts(node="node1", typed={"usual": "0.7btc"})
     assert service.once() == ["proposal"]
     assert (service.sent[0]["data"]["id"], service.sent[0]["data"]["state"]) == (change_id.hex(), "open")
+
+
+def test_the_removal_of_an_address_that_was_never_listed_claims_no_change(world, service):
+    world.disallow("ann", address(99))
+    assert service.once() == ["proposal"]
+    assert "needed no change" in service.sent[0]["text"]

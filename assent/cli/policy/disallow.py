@@ -43,17 +43,20 @@ def policy_disallow(call: Call, *, payee: str, wallet: str, yes: bool) -> None:
     is_approver = datadir.config_file.exists() and read_config(datadir).role == "person"
     removal = (_at_approver if is_approver else _at_node)(call, payee, wallet, skip_prompt=yes)
     call.output.talk("\n".join(map(one_line, removal.standing)))
-    name = removal.name or ", ".join(removal.addresses)
-    if not removal.is_enough:
-        call.output.give(removal, removal.id)
-    elif removal.unconfirmed:
-        rest = f"not confirmed by {', '.join(removal.unconfirmed)}, which cannot sign without the others"
-        call.output.give(removal, call.output.styled(f"disallowed: {name}; {rest}", Level.WARNING))
-    elif all(node.why == "unchanged" for node in removal.nodes):
-        call.output.give(removal, call.output.styled(f"disallowed: {name}; no node listed it", Level.WARNING))
-    else:
-        call.output.give(removal, call.output.styled(f"disallowed: {name}", Level.APPROVAL))
+    call.output.give(removal, _outcome(call, removal) if removal.is_enough else removal.id)
     check_removal(removal)
+
+
+def _outcome(call: Call, removal: RemovalProposed) -> str:
+    notes, heard = list[str](), [node for node in removal.nodes if node.state == "in-force"]
+    if all(node.why == "unchanged" for node in heard):
+        notes.append("no node that answered listed it, so check the address if you meant a listed payee")
+    if removal.unconfirmed:
+        notes.append(
+            f"not confirmed by {', '.join(removal.unconfirmed)}, which cannot sign without the others"
+        )
+    line = "; ".join([f"disallowed: {removal.name or ', '.join(removal.addresses)}", *notes])
+    return call.output.styled(line, Level.WARNING if notes else Level.APPROVAL)
 
 
 def _at_approver(call: Call, typed: str, wallet: str, *, skip_prompt: bool) -> RemovalProposed:

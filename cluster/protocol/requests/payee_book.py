@@ -31,6 +31,7 @@ from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.payees import LIFE_MS, PayeeStatement, PayeeTimed
 from cluster.protocol.requests.consenters import may_send, roles_of
 from cluster.protocol.requests.payee_proposals import (
+    DISALLOWED,
     NEEDS_PARTY,
     PROPOSAL_KINDS,
     UNCHANGED,
@@ -175,6 +176,9 @@ class Dossier:
     def awaits(self, who: bytes, roster: Roster, wall_ms: int) -> bool:
         """Return True if a node reports that it lacks a consent which this party can give."""
         if who in self.replies or self.proposal.expires_at_ms <= wall_ms or not self.replies[self.proposer]:
+            return False
+        is_disallowed = any(report.why == DISALLOWED for report in self.reports.values())
+        if is_disallowed and self.state(wall_ms) == PayeeState.CANCELLED:  # the rest have yet to hear of it
             return False
         receipts = [report for report in self.receipts() if counts_at(report, who)]
         if self.kind is Action.REMOVE:

@@ -72,9 +72,11 @@ def _after_removals(draft: Draft, book: PayeeBook, wall_ms: int) -> int:
 
 
 def same_as(draft: Draft, book: PayeeBook, roster: Roster, me: bytes, wall_ms: int) -> Dossier | None:
-    """Return the proposal that makes a new one needless. Raise UsageError if another payee has an addition's name."""
+    """Return the proposal that makes a new one needless. Raise UsageError if the draft conflicts with another."""
     if draft.kind is Action.ADD:
         _check_name_is_free(draft, book, wall_ms)
+    if draft.kind is Action.AMOUNTS:
+        _check_tiers_are_free(draft, book, roster, me, wall_ms)
     equal = [it for it in book.of_kind(draft.kind) if _is_equal(it, draft)]
     if not equal:
         return None
@@ -113,6 +115,22 @@ def _check_name_is_free(draft: Draft, book: PayeeBook, wall_ms: int) -> None:
             raise UsageError(
                 f"the name {draft.name} is taken by {other.addresses[0]}; choose another, or {undo} first",
                 code="payee-name-taken",
+            )
+
+
+def _check_tiers_are_free(draft: Draft, book: PayeeBook, roster: Roster, me: bytes, wall_ms: int) -> None:
+    """Refuse a second change of a tier. Once the first takes effect, the second would no longer fit any node."""
+    tiers = {part.tier for part in draft.parts}
+    for other in book.of_kind(Action.AMOUNTS):
+        assert isinstance(other.proposal, AmountsProposal)
+        is_rival = other.wallet_id == draft.wallet_id and any(it.tier in tiers for it in other.proposal.parts)
+        is_waiting = other.is_open_at(me) and other.state(wall_ms) == PayeeState.PENDING
+        if is_rival and is_waiting and not _is_equal(other, draft):
+            short_id = other.id.hex()[:16]
+            raise UsageError(
+                f"a proposal by {roster.name_of(other.proposer)} still waits to change the same tier or limits; wait "
+                f"for it, or run `assent refuse {short_id}` and propose all amounts together",
+                code="amounts-pending",
             )
 
 

@@ -41,6 +41,9 @@ MAX_REMOVED_A_DAY = 8
 NEEDS_PARTY = "needs-party"
 """The code of a receipt if a removal waits for the node's owner, or for a party that may cancel changes there."""
 
+DISALLOWED = "disallowed"
+"""The code of a report if a removal has ended an addition."""
+
 UNCHANGED = "unchanged"
 """The code of a report if the node's policy already lacked the removed payee, or had the new amounts."""
 

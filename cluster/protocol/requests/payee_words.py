@@ -11,6 +11,7 @@ from cluster.protocol.requests.amount_changes import AmountChange, WalletShape, 
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier, PayeeBook
 from cluster.protocol.requests.payee_proposals import (
+    DISALLOWED,
     MAX_REMOVED_A_DAY,
     NEEDS_PARTY,
     UNCHANGED,
@@ -68,7 +69,7 @@ REASONS = {
         "its owner can move payees to a file of addresses, and list that as `file:payees.csv`"
     ),
     "tightened": "its owner has tightened its policy since",
-    "differs": "its policy differs there from the proposer's, so its owner must change it with `assent policy set`",
+    "differs": "its tier is not the one that the proposal changes; its owner can run `assent policy amounts` there",
     "invalid": "its policy would be invalid with these amounts",
     "overtaken": "a later proposal has changed the same amounts",
     "became-change": "that loosens its policy; it now waits there as a change of its owner",
@@ -296,7 +297,7 @@ def _end(kind: Action, report: PayeeReport, roster: Roster) -> str:
         return "it already has these amounts"
     if report.why == "no-tier":
         return "nothing changes, since its policy has no such tier"
-    if report.why == "disallowed" and report.by is not None:
+    if report.why == DISALLOWED and report.by is not None:
         return f"cancelled, because {roster.name_of(report.by)} has removed the payee"
     text = report.state.replace("-", " ") if report.state in tuple(PayeeState) else "ended"
     if report.state == PayeeState.NOT_TAKEN and kind is Action.REMOVE:

@@ -26,6 +26,7 @@ from cluster.protocol.records.changes import (
     ChangeProposed,
     ConsentRecord,
 )
+from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.policy_changes import (
@@ -461,3 +462,11 @@ class Changes:
         # It lasts a week, so that a phone or a bundle still gets it while this node is off.
         for coordinator in coordinators or self._coordinators:
             turn.send(Kind.POLICY_CHANGE, coordinator, body, wallet_id=terms.wallet_id, life_ms=ROUND_TRIP_MS)
+
+
+def is_set_at_once(policy: PolicyRecord, previous: Body | None) -> bool:
+    """Return True for a new policy that does not directly follow the end of its owner's waiting change."""
+    match previous:
+        case ChangeEnded(at_ms=policy.at_ms, code=ChangeState.IN_FORCE):
+            return False
+    return policy.digest != policy.previous

@@ -11,24 +11,15 @@ from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
-from cluster.protocol.messages.states import ChangeState
-from cluster.protocol.records.changes import ChangeEnded
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import PayeeStatement
+from cluster.signer.node.own_changes import is_set_at_once
 
 if TYPE_CHECKING:
     from cluster.signer.node.payees import PayeeHandler
-
-
-def is_set_at_once(policy: PolicyRecord, previous: Body | None) -> bool:
-    """Return True for a new policy that does not directly follow the end of its owner's waiting change."""
-    match previous:
-        case ChangeEnded(at_ms=policy.at_ms, code=ChangeState.IN_FORCE):
-            return False
-    return policy.digest != policy.previous
 
 
 class PayeeGate(Part):

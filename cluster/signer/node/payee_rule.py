@@ -18,7 +18,14 @@ from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.payee_proposals import MAX_OPEN, UNCHANGED, Action, demands_of, needs_owner
+from cluster.protocol.requests.payee_proposals import (
+    DISALLOWED,
+    MAX_OPEN,
+    UNCHANGED,
+    Action,
+    demands_of,
+    needs_owner,
+)
 from cluster.protocol.requests.payee_words import (
     AFTER_EARLIER,
     ASKS_LATER,
@@ -31,8 +38,8 @@ from cluster.protocol.requests.payee_words import (
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.own_changes import is_set_at_once
 from cluster.signer.node.payee_amounts import AmountEdits
-from cluster.signer.node.payee_gate import is_set_at_once
 from cluster.signer.node.payee_removals import Removals
 from cluster.signer.node.payee_surroundings import Surroundings
 from cluster.signer.node.payee_texts import paying_tiers, place_of, with_proposed
@@ -117,7 +124,7 @@ class PayeeRule(Part):
             if who in {self._me, dossier.proposer} or may_send(rule, self._roster, who, yes=False):
                 return PayeeReport(PayeeState.CANCELLED, by=who)
         if (remover := self._removals.who_ended(dossier, rule)) is not None:
-            return PayeeReport(PayeeState.CANCELLED, "disallowed", remover)
+            return PayeeReport(PayeeState.CANCELLED, DISALLOWED, remover)
         # Amounts that went up and down again equal the old ones, so a withheld proposal must not outlast that.
         tightened_ms = self._tightened_ms.get(place or NO_WALLET, 0)
         is_stale = (

@@ -287,14 +287,12 @@ class TestFallingThrough:
         assert compare(plain(small + large), plain(large + small)).direction is SAME
 
     @pytest.mark.parametrize(
-        ("last", "is_tighter"),
-        [("[vault, own]", True), ("[vault, STRANGER]", False), ("anyone", False), ("[vault, friends]", True)],
+        ("last", "is_tighter"), [("[FRIEND, own]", True), ("[FRIEND, STRANGER]", False), ("anyone", False)]
     )
     def test_a_payee_may_leave_a_strict_tier_unless_a_milder_one_pays_it(self, last, is_tighter) -> None:
         rest = one("rest", f"pays_only: {last}", "approve")
         old, new = (
-            plain(one("first", f"pays_only: {payees}", "ask") + rest, lists="  vault: [own]\n")
-            for payees in ("[friends, STRANGER, own]", "[friends, own]")
+            plain(one("first", f"pays_only: {it}", "ask") + rest) for it in ("[STRANGER, own]", "own")
         )
         assert (compare(old, new).direction is TIGHTER) is is_tighter
 

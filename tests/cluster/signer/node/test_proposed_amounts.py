@@ -10,6 +10,7 @@ from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, RULE, Suppli
 from worlds.twins import unlike
 
 from cluster.admin.pending import AmountsProposed
+from cluster.errors import UsageError
 from cluster.protocol.messages.changed_parts import PartRow
 from cluster.protocol.messages.payees import AmountsProposal, PayeeReport
 from cluster.protocol.records.log import NO_WALLET
@@ -284,3 +285,13 @@ def test_a_withheld_first_proposal_does_not_undo_an_owner_s_tightening():
     world.push(dossier)
     world.wait(COOLDOWN_MS)
     assert usual(world)[1] == HALF
+
+
+def test_a_second_change_of_a_tier_is_refused_while_the_first_waits():
+    world = SupplierWorld()
+    first = world.propose_amounts({"usual": "1btc"})
+    with pytest.raises(UsageError, match=f"assent refuse {first.hex()[:16]}"):
+        world.propose_amounts({"usual.sum": "5btc"}, "node1")
+    world.reply(first, "node0", yes=False)
+    both = world.propose_amounts({"usual": "1btc", "usual.sum": "5btc"}, "node1")
+    assert world.ends(both) == {("pending", "none")}

@@ -504,3 +504,11 @@ def test_a_removal_that_cannot_end_a_waiting_addition_is_not_confirmed():
     world.reply(removal, "cara")
     world.wait(COOLDOWN_MS)
     assert (world.ends(removal), world.listing()) == ({("in-force", "unchanged")}, set())
+
+
+def test_nobody_is_asked_for_a_removed_payee_on_behalf_of_a_node_that_is_off():
+    world = SupplierWorld()
+    addition = world.propose_payee("cara")
+    world.stop("node2")
+    world.disallow("ben")
+    assert not world.seen_by("ann", addition).is_asked
