@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from decimal import Decimal
 from itertools import islice
 from pathlib import Path
 
@@ -31,6 +32,9 @@ _NAME_HEADERS = ("name", "payee", "recipient", "label", "full name", "employee",
 _UNIT_HEADERS = ("unit", "currency")
 _SPLIT_NUMBER = re.compile(r"[0-9]+(\.[0-9]{3})*,[0-9][0-9.]* ?[A-Za-z]*")
 _OTHER_CURRENCY = re.compile(r"[$€£¥]|(?<![A-Za-z])(?!BTC|SAT)[A-Z]{3}(?![A-Za-z])")
+_BITCOIN_NAME = re.compile("btc|xbt|bitcoin|₿|(?<![a-z])(m?sat|bits?)", re.IGNORECASE)
+_DEBT = re.compile(r"[^0-9(−–-]*([0-9][0-9.,' ]*)[^0-9−–-]*")
+"""Matches a number that is not negative, with any name of a currency."""
 _ROW_NUMBER = re.compile("#[0-9]+")
 _THOUSANDS = re.compile(r"[0-9]{1,3},[0-9]{3}(?![0-9])")
 
@@ -114,6 +118,19 @@ def _limited_rows(table: Table) -> list[Row]:
     return rows
 
 
+def _is_converted(foreign: str, in_bitcoin: list[str]) -> bool:
+    """Return False if nothing is owed in the other currency, or if its number was only copied."""
+    readings = _readings(foreign)
+    return any(readings) and all(readings.isdisjoint(_readings(cell)) for cell in in_bitcoin)
+
+
+def _readings(cell: str) -> set[Decimal]:
+    """Return the values that a cell has with a decimal point and with a decimal comma."""
+    number = re.sub("[' ]", "", match[1]) if (match := _DEBT.fullmatch(cell)) else ""
+    spellings = (number.replace(",", ""), number.replace(".", "").replace(",", "."))
+    return {Decimal(text) for text in spellings if re.fullmatch(r"(0|[1-9][0-9]*)(\.[0-9]*)?", text)}
+
+
 @dataclass(frozen=True, slots=True)
 class _Columns:
     """The columns of a batch besides the address. `amounts` maps each amount column to its header's unit.
@@ -147,17 +164,16 @@ class _Columns:
 
     def foreign_amounts(self, row: Row) -> list[int]:
         """Return the row's columns with an amount of another currency, if it has one in bitcoin beside them."""
-        is_other_currency = bool(row.cell(self.unit)) and not unit_of(row.cell(self.unit))
-        beside = set(filter(None, map(row.cell, self.in_bitcoin)))
+        is_other_currency = bool(row.cell(self.unit)) and not _BITCOIN_NAME.search(row.cell(self.unit))
+        beside = list(filter(None, map(row.cell, self.in_bitcoin)))
         cells = {at: row.cell(at) for at in self.amounts if at not in self.in_bitcoin and row.cell(at)}
         foreign = [
             at
             for at, cell in cells.items()
-            if (is_other_currency and not is_amount(cell)) or _OTHER_CURRENCY.search(cell)
+            if (is_other_currency or _OTHER_CURRENCY.search(cell)) and not _BITCOIN_NAME.search(cell)
+            if beside and _is_converted(cell, beside)
         ]
-        # The same number in both columns was copied, not converted.
-        is_converted = beside and beside.isdisjoint(cells.values())
-        return foreign if is_converted and len(foreign) == len(cells) else []
+        return foreign if len(foreign) == len(cells) else []
 
     def only_bitcoin(self) -> _Columns:
         """Return these columns without the amounts of another currency, and without the column that names it."""
@@ -283,7 +299,7 @@ class _BatchReader:
         header = self.table.header
         has_extra_cells = header is None or any(row.cells[len(header.cells) :])
         for start in (at - 1, at) if has_extra_cells and at else (at,):
-            joined = f"{row.cell(start)},{row.cell(start + 1)}"
+            joined = f"{_OTHER_CURRENCY.sub('', row.cell(start)).lstrip()},{row.cell(start + 1)}"
             is_plausible = has_extra_cells or unit_of(unit) == "btc" or _THOUSANDS.match(joined)
             if self.table.delimiter == "," and is_plausible and _SPLIT_NUMBER.fullmatch(joined):
                 raise self._error(

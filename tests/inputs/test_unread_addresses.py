@@ -145,6 +145,34 @@ def test_no_amount_of_another_currency_is_paid_as_bitcoin(text, code):
         batch(text)
 
 
+@pytest.mark.parametrize(
+    "row",
+    [
+        "100.00,USD,100",  # copied, not converted
+        "$100,,100",
+        '"1,200.50",USD,1200.5',
+        '"12,50",EUR,12.5',
+        "0.5,XBT,0.05",  # two amounts of bitcoin that differ
+        "0.5,Bitcoin,0.05",
+        "5 XBT,,0.05",
+        "5,mBTC,0.05",
+        "-100,USD,0.001",  # nothing is owed
+        "($100),,0.001",
+        "0.00,USD,0.001",
+        "n/a,USD,0.001",
+    ],
+)
+def test_only_a_converted_debt_gives_way_to_the_column_in_bitcoin(row):
+    with pytest.raises(UsageError):
+        batch(f"Address,Amount,Currency,BTC Amount\n@A,{row}\n")
+
+
+@pytest.mark.parametrize("amount", ["$1,200", "USD 1,200"])
+def test_half_of_a_split_amount_in_another_currency_is_not_paid(amount):
+    with raises_code(UsageError, "invalid-batch"):
+        batch(f"Address,Amount,Sats,Note\n@A,{amount},15000\n")
+
+
 def test_an_amount_with_its_own_unit_is_paid_whatever_the_other_columns_say():
     assert batch("Address,Currency,Amount,BTC\n@A,USD,5000 SAT,0.5\n") == ([(ADA, 5000)], [])
 
