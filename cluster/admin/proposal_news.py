@@ -110,6 +110,8 @@ def payee_item(node: Node, proposal_id: bytes, at_ms: int, now: Now) -> NewsItem
         standing = f"It is {state.replace('-', ' ')}."
         if own is not None and own.why == UNCHANGED:
             standing = "This node's policy needed no change for it."
+        elif state == PayeeState.IN_FORCE:
+            standing = "It is in force at this node. Each other node decides for itself."
         why = f" Here, {REASONS[own.why]}." if own is not None and own.why in REASONS else ""
         missed = f"{proposal} does not take effect ({state}).{why}"
     what = headline(dossier, node.roster, wallet)

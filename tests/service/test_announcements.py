@@ -259,6 +259,7 @@ def test_a_removal_and_a_change_of_amounts_each_send_a_message(world, service):
     assert service.once() == ["proposal"]
     assert (service.sent[0]["data"]["id"], service.sent[0]["data"]["state"]) == (removal_id.hex(), "done")
     assert ACME in service.sent[0]["text"]
+    assert "in force at this node" in service.sent[0]["text"]
     change_id = world.propose_amounts(node="node1", typed={"usual": "0.7btc"})
     assert service.once() == ["proposal"]
     assert (service.sent[0]["data"]["id"], service.sent[0]["data"]["state"]) == (change_id.hex(), "open")

@@ -21,7 +21,7 @@ from cluster.protocol.requests.destinations_shown import destination_lines
 
 __all__ = ["NO_CHANGES", "after_consent", "change_shown", "confirm_consent", "payee_file_option"]
 
-NO_CHANGES = "no change of a policy is known here"
+NO_CHANGES = "no node has proposed a policy of its own; `assent pending` shows proposals to all nodes"
 
 payee_file_option = click.option(
     "--payee-file",

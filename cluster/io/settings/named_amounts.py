@@ -92,7 +92,10 @@ def typed_parts(
         if any(row.new for row in change.rows):
             changes.append(change)
     if not changes:
-        raise UsageError("the policy has these amounts already; nothing was changed", code="invalid-amount")
+        raise UsageError(
+            "this policy has these amounts already; if another node lacks them, run the command there",
+            code="invalid-amount",
+        )
     try:
         with_parts(text, base, changes)
     except SettingsError as error:

@@ -183,6 +183,11 @@ def describe_standing(
             [f"{verb}: {_listed(sorted(map(roster.name_of, who)))}"] if (who := dossier.said(yes=yes)) else []
         )
     lines += node_lines(dossier, roster, wall_ms, date)
+    is_lower = dossier.kind is Action.AMOUNTS and not any(it.is_raised for it in amounts_shown(dossier))
+    if is_lower and any(report.why == "none" for report in dossier.receipts()):
+        lines.append(
+            "a node's owner who approves it there need not wait, if it only tightens that node's policy"
+        )
     if dossier.state(wall_ms) == PayeeState.PENDING and dossier.kind is not Action.REMOVE:
         lines.append(
             f"it expires on {date(dossier.proposal.expires_at_ms)} wherever it is not in force by then"

@@ -295,3 +295,10 @@ def test_a_second_change_of_a_tier_is_refused_while_the_first_waits():
     world.reply(first, "node0", yes=False)
     both = world.propose_amounts({"usual": "1btc", "usual.sum": "5btc"}, "node1")
     assert world.ends(both) == {("pending", "none")}
+
+
+@pytest.mark.parametrize(("typed", "is_told"), [("0.1btc", True), ("1btc", False)])
+def test_owners_are_told_that_they_can_lower_an_amount_at_once(typed, is_told):
+    world = SupplierWorld()
+    standing = world.seen_by("ann", world.propose_amounts({"usual": typed})).standing
+    assert any("need not wait" in line for line in standing) is is_told
