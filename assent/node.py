@@ -29,7 +29,6 @@ from cluster.admin.channel_requests import (
     MemberNeeds,
     UseSettings,
 )
-from cluster.admin.limit_replies import AmountsShown
 from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.payee_requests import (
     FindPayee,
@@ -58,6 +57,7 @@ from cluster.process.config import read_config
 from policy.judging.grants import ANY_COUNT
 
 if TYPE_CHECKING:
+    from cluster.admin.limit_replies import AmountsShown
     from cluster.protocol.members.statements import Edits
     from cluster.protocol.messages.offline import BundleAsk
     from cluster.protocol.roster.roster import Roster

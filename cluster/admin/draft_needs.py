@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from cluster.admin.request_fields import Flag, Hex, Id, Text
 from cluster.admin.requests import Request
-from policy.verdict import UsedUp
+from policy.budget.used_up import UsedUp
 
 __all__ = ["DraftWeighed", "ForbiddenOutput", "Needs", "WeighDraft"]
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from policy.budget.book import Book
+from policy.budget.used_up import UsedUp
 from policy.judging import velocity
 from policy.judging.conditions import said_of
 from policy.judging.facts import Facts
@@ -14,7 +15,6 @@ from policy.judging.layer import matching_tiers
 from policy.judging.rescuing import is_rescue
 from policy.profile.profile import Profile, Tier
 from policy.profile.windows import Rolling, Velocity
-from policy.verdict import UsedUp
 
 __all__ = ["restored_budget", "used_up"]
 

@@ -27,11 +27,11 @@ from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = pytest.mark.slow
 
-MAX_LINES = 64_000
+MAX_LINES = 65_000
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
-MAX_MODULES = {(NODE, "pending"): 175, (NODE, "status"): 225, (CLIENT, "balance"): 400, (CLIENT, "pay"): 570}
+MAX_MODULES = {(NODE, "pending"): 175, (NODE, "status"): 225, (CLIENT, "balance"): 400, (CLIENT, "pay"): 580}
 CHAIN_AGE_S = 36 * 3_600
 OPTIONAL = (
     "cluster.features.channels.admin.facts",

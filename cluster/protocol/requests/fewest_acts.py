@@ -37,9 +37,10 @@ from cluster.protocol.requests.still_needed import Act, BudgetsUsed, StillNeeded
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
+from policy.budget.used_up import UsedUp
 from policy.judging.tags import ASK, ASK_DISTINCT, ASK_NUMBER, ASK_PEOPLE, OWNER_NO, awaits_chain
 from policy.quorum import NO_DEMANDS, Conditions, Seat
-from policy.verdict import Tally, UsedUp
+from policy.verdict import Tally
 
 __all__ = ["Stance", "fewest_acts", "uncounted"]
 

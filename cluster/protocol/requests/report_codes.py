@@ -19,9 +19,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from cluster.protocol.requests.precedents import PayeeRefused, PayeeRemoved
+from policy.budget.used_up import UsedUp
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 from policy.quorum import RoleWait
-from policy.verdict import Judgement, Outcome, Tally, UsedUp
+from policy.verdict import Judgement, Outcome, Tally
 
 NEEDS_OWNER = "needs-owner"
 

@@ -7,7 +7,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from policy.verdict import UsedUp
+from policy.budget.used_up import UsedUp
 
 __all__ = ["Act", "BudgetsUsed", "StillNeeded", "sentence"]
 

@@ -29,12 +29,13 @@ from cluster.signer.judge.swaps import NodeSwaps
 from policy.budget.book import Book
 from policy.budget.clock import ClockReading
 from policy.budget.elapsed import Corrections, Moment
+from policy.budget.used_up import UsedUp
 from policy.judging.facts import ChainFacts, ChainUnknown, Facts, WalletFacts
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait, Seat
 from policy.verdict import Judgement as PolicyJudgement
-from policy.verdict import Reason, UsedUp
+from policy.verdict import Reason
 
 if TYPE_CHECKING:
     from cluster.signer.judge.paid import PaidByChannel

@@ -12,7 +12,7 @@ from cluster.admin.limit_verbs import GetLimits
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.requests import GetStatus
 from cluster.protocol.requests.still_needed import BudgetsUsed
-from policy.verdict import UsedUp
+from policy.budget.used_up import UsedUp
 
 SMALL, LARGER, LARGEST = 120_000, 9_000_000, 3_000_000_000
 
