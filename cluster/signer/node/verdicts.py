@@ -322,7 +322,8 @@ class Verdicts:
     def _follow_budgets(self, turn: Turn) -> None:
         """Judge the first waiting requests again that a budget has moved to another tier, so that screens say so.
 
-        None is refused here, because its budget may be free again by the time of its approval.
+        Only what they ask for changes here. The budget may be free again by the time of an approval, or when a delay
+        ends, so none is refused and no delay is disturbed.
         """
         if not self._spent_from:
             return
@@ -330,13 +331,14 @@ class Verdicts:
         waiting = (
             ticket
             for ticket in self._tickets.live()
-            if ticket.wallet_id in wallet_ids and ticket.judgement.decision in (Decision.ASK, Decision.WAIT)
+            if ticket.wallet_id in wallet_ids and ticket.judgement.decision is Decision.ASK
         )
         for ticket in list(islice(waiting, MANY_REQUESTS)):
             before = ticket.judgement
             after = self._judge.judge(ticket.subject, self._tickets.words(ticket, turn.now.wall_ms), turn.now)
             is_same = after.same_as(before) and after.conditions == before.conditions
-            if after.used_up is not None and not (is_same and after.reports == before.reports):
+            asks_more = after.decision is Decision.ASK and after.used_up is not None
+            if asks_more and not (is_same and after.reports == before.reports):
                 self.again(ticket, turn)
 
     def _check_timers(self, turn: Turn) -> list[int]:

@@ -1,5 +1,7 @@
 """What the screens of the three tiers say when a budget sends a payment to the signer."""
 
+import re
+
 import pytest
 from worlds.controlled import call
 from worlds.lived_in import LivedInWorld
@@ -232,3 +234,24 @@ def test_pay_says_again_who_is_needed_when_that_is_as_it_was_before(world):
     world.switch_on("phone")
     assert first in verdicts.events(view)
     assert not verdicts.events(view)
+
+
+def test_a_delayed_payment_is_still_signed_if_its_budget_was_used_up_only_for_a_while():
+    tiers = """tiers:
+  - {name: small, when: {pays_only: anyone, sent_up_to: 200_000sat}, then: approve}
+  - {name: slow, when: {pays_only: anyone, velocity: {window: 24h, count: 2}}, then: {wait: {delay: 2d}}}
+  - {name: beyond, when: {pays_only: anyone}, then: ask}
+"""
+
+    class Delaying(LivedInWorld):
+        def adopt(self, name, policy):
+            super().adopt(name, re.sub(r"(?m)^tiers:\n(  .*\n)+", tiers, policy))
+
+    world = Delaying("solo")
+    view = world.send_draft(world.draft(LARGER))
+    assert world.at("home").ticket(view.subject.request_id).judgement.wait_until_ms
+    assert pays(world, SMALL, "phone")
+    world.settle()
+    assert world.at("home").ticket(view.subject.request_id).judgement.wait_until_ms
+    world.wait(2 * DAY_MS + HOUR_MS)
+    assert world.at("home").ticket(view.subject.request_id).judgement.approves
