@@ -124,12 +124,14 @@ def _check_tiers_are_free(draft: Draft, book: PayeeBook, roster: Roster, me: byt
     for other in book.of_kind(Action.AMOUNTS):
         assert isinstance(other.proposal, AmountsProposal)
         is_rival = other.wallet_id == draft.wallet_id and any(it.tier in tiers for it in other.proposal.parts)
-        is_waiting = other.is_open_at(me) and other.state(wall_ms) == PayeeState.PENDING
+        # An owner's refusal may bind only their own node, so the others can still wait for it.
+        is_unapplied = other.state_at(me) in {PayeeState.PENDING, PayeeState.CANCELLED}
+        is_waiting = is_unapplied and other.state(wall_ms) == PayeeState.PENDING
         if is_rival and is_waiting and not _is_equal(other, draft):
             short_id = other.id.hex()[:16]
             raise UsageError(
                 f"a proposal by {roster.name_of(other.proposer)} still waits to change the same tier or limits; wait "
-                f"for it, or run `assent refuse {short_id}` and propose all amounts together",
+                f"for it, or have it ended with `assent refuse {short_id}` and propose all amounts together",
                 code="amounts-pending",
             )
 

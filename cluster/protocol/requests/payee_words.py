@@ -139,7 +139,9 @@ def _who(demand: Demand, dossier: Dossier, report: PayeeReport, roster: Roster) 
     people = (it for it in roster.people if it.identity not in dossier.replies)
     names = [it.name for it in people if demand.role in it.roles and counts_at(report, it.identity)]
     if len(names) < demand.lacking:
-        return f"{demand.lacking} more of role {demand.role}"
+        holders = (it.identity for it in roster.people if demand.role in it.roles)
+        note = "" if all(counts_at(report, it) for it in holders) else " (too many are suspended)"
+        return f"{demand.lacking} more of role {demand.role}{note}"
     if demand.lacking in {1, len(names)}:
         return _listed(names, "or" if demand.lacking == 1 else "and")
     return f"{demand.lacking} of {_listed(names)}"
@@ -179,9 +181,8 @@ def describe_standing(
     if tiers := tiers_of(dossier):
         lines.append(f"it can then be paid under the tier {_listed(tiers)}, like the other listed payees")
     for verb, yes in (("consented", True), ("refused", False)):
-        lines += (
-            [f"{verb}: {_listed(sorted(map(roster.name_of, who)))}"] if (who := dossier.said(yes=yes)) else []
-        )
+        names = sorted(_party(dossier, who, roster) for who in dossier.said(yes=yes))
+        lines += [f"{verb}: {_listed(names)}"] if names else []
     lines += node_lines(dossier, roster, wall_ms, date)
     is_lower = dossier.kind is Action.AMOUNTS and not any(it.is_raised for it in amounts_shown(dossier))
     if is_lower and any(report.why == "none" for report in dossier.receipts()):
@@ -193,6 +194,13 @@ def describe_standing(
             f"it expires on {date(dossier.proposal.expires_at_ms)} wherever it is not in force by then"
         )
     return lines
+
+
+def _party(dossier: Dossier, who: bytes, roster: Roster) -> str:
+    """Name a party that has replied, with the nodes at which that does not count."""
+    nodes = [it for it in dossier.nodes_in(PayeeState.PENDING) if not counts_at(dossier.reports[it], who)]
+    note = f" (suspended at {_listed(sorted(map(roster.name_of, nodes)))})" if nodes else ""
+    return roster.name_of(who) + note
 
 
 def tiers_of(dossier: Dossier) -> list[str]:

@@ -292,6 +292,9 @@ def test_a_second_change_of_a_tier_is_refused_while_the_first_waits():
     first = world.propose_amounts({"usual": "1btc"})
     with pytest.raises(UsageError, match=f"assent refuse {first.hex()[:16]}"):
         world.propose_amounts({"usual.sum": "5btc"}, "node1")
+    world.reply(first, "node1", yes=False)  # this ends it only there
+    with pytest.raises(UsageError, match="still waits"):
+        world.propose_amounts({"usual": "0.1btc"}, "node1")
     world.reply(first, "node0", yes=False)
     both = world.propose_amounts({"usual": "1btc", "usual.sum": "5btc"}, "node1")
     assert world.ends(both) == {("pending", "none")}
@@ -302,3 +305,15 @@ def test_owners_are_told_that_they_can_lower_an_amount_at_once(typed, is_told):
     world = SupplierWorld()
     standing = world.seen_by("ann", world.propose_amounts({"usual": typed})).standing
     assert any("need not wait" in line for line in standing) is is_told
+
+
+def test_a_suspended_treasurer_s_consent_is_marked():
+    world = SupplierWorld()
+    proposal = world.propose_amounts({"usual": "1btc"})
+    world.reply(proposal, "ann", "cara")
+    world.suspend("cara", "node1")
+    world.suspend("ben", "node1")
+    world.settle(11_000)
+    shown = world.seen_by("ann", proposal)
+    assert "consented: ann, cara (suspended at node1) and node0" in shown.standing
+    assert shown.missing == ["1 more of role treasurer (too many are suspended)"]
