@@ -169,3 +169,24 @@ def test_the_limits_form_proposes_its_amounts_to_all_devices(handler, looked):
     [dossier] = at.world.node("home").policies.payees.dossiers.values()
     [part] = dossier.proposal.parts
     assert [row.new for row in part.rows if row.new] == ["600000"]
+
+
+def test_a_payee_that_is_added_already_leads_to_its_removal(handler, looked):
+    at = handler(listing().replace("nodes: [role1], ", ""))
+    world, node = at.world, at.world.node("home")
+    payees = node.policies.payee_gate.opened()
+
+    def add():
+        act = lambda turn: payees.propose(Draft(Action.ADD, (ACME,), "Acme", NO_WALLET), turn)  # noqa: E731
+        world.perform("home", node.visited(act, world.now, world.entropy()))
+        world.run(ms=6_000)
+        world.wait(49 * 3_600_000)
+
+    at.worker.goes_on(add)
+    [proposal_id] = payees.dossiers
+    at.opens("proposal", id=proposal_id.hex())
+    at.phone.reads("It is too late to refuse it")
+    looked(at.phone, "payee-too-late")
+    at.phone.press("Remove this payee")
+    at.phone.sees("Remove this payee?")
+    assert addresses(at.phone) == [ACME] and "Acme" in at.phone.text

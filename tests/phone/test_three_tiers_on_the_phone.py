@@ -312,3 +312,19 @@ def test_lower_amounts_are_approved_on_the_phone_at_once(tiers):
     phone.reads("The new amounts are in force")
     home, own = larger_amounts(worker)
     assert home == own != before[1]
+
+
+def test_the_phones_form_lowers_an_amount_on_both_devices_with_one_passkey(tiers):
+    phone, worker = tiers
+    before = larger_amounts(worker)
+    for step in ("Settings", "Limits", "Change limits"):
+        phone.press(step)
+    phone.at("edit-limits")
+    phone.run("document.getElementById('tiers[1].when.sent_up_to').value = '5000000'")
+    phone.press("Review the change")
+    phone.press("Propose to all devices")
+    phone.at("proposal")
+    worker.does(lambda: worker.app.serve(10))
+    phone.reads("The new amounts are in force")
+    home, own = larger_amounts(worker)
+    assert own != before[1] and home == own

@@ -279,3 +279,20 @@ def test_the_first_device_refuses_the_suppliers_name_for_another_address(company
     assert address("Acme") in office.text
     look(office, "name-moved")
     assert len(company("home", "payments")["payments"]) == before
+
+
+def test_a_treasurer_removes_the_supplier_from_the_list_of_payees(company, pages):
+    home, anna = pages("home"), pages("anna")
+    home.press("Payees")
+    home.press("Remove Acme")
+    home.sees("Remove this payee?")
+    home.press("Cancel")
+    anna.press("Payees")
+    anna.press("Remove Acme")
+    anna.sees("Remove this payee?")
+    assert address("Acme") in "".join(anna.text.split())
+    confirms(anna, "anna")
+    anna.reads("No device lists the payee any more")
+    look(anna, "payee-removed")
+    for name in company.devices.names:
+        assert address("Acme") not in company.desk(name).ask("policy")["policies"][0]["text"]

@@ -15,7 +15,7 @@ pytestmark = [
 ]
 
 
-def test_a_treasurer_and_an_owner_remove_a_payee_with_the_passphrase(company, opens):  # noqa: F811
+def test_a_removal_needs_the_passphrase_and_says_if_no_device_listed_the_address(company, opens):  # noqa: F811
     for who in ("anna", "office"):
         page, to = opens(who, "Payees"), address(f"supplier of {who}")
         unproven = company.desk(who).ask("remove-payee", addresses=to, name="", wallet="")
@@ -28,7 +28,7 @@ def test_a_treasurer_and_an_owner_remove_a_payee_with_the_passphrase(company, op
         look(page, f"check-removal-{who}")
         confirms(page, who)
         page.sees(f"{who} removes a payee")
-        page.reads("No device lists the payee any more")
+        page.reads("No device listed this address")
         look(page, f"removed-{who}")
 
 
@@ -36,7 +36,7 @@ def test_an_owner_proposes_amounts_and_a_treasurer_consents(company, opens):  # 
     office = opens("office", "Limits")
     office.press("Change limits")
     office.at("edit-limits")
-    office.run("document.querySelector('main input').value += '0'")
+    office.type("This device's limit in 7 days", "900000000")
     office.press("Review the change")
     office.sees("Propose these amounts?")
     look(office, "review-amounts")

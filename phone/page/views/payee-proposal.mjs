@@ -14,9 +14,15 @@ export const proposalTitle = ({ kind, proposer }) => t(`proposed.${kind}.title`,
 const nodesIn = ({ nodes }, ...states) => nodes.filter((one) => states.includes(one.state)).map((one) => quoted(one.node));
 
 function removalStanding(matter) {
-  if (!matter.unconfirmed.length) return [t("removal.everywhere")];
+  // A wrong address must not pass for a payee that is gone.
+  const wasListed = matter.nodes.some((one) => one.why !== "unchanged");
+  if (!matter.unconfirmed.length) return [t(wasListed ? "removal.everywhere" : "removal.nowhere")];
   const left = names(matter.unconfirmed.map(quoted));
-  return [t("removal.unconfirmed", { names: left }), t(matter.is_enough ? "removal.enough" : "removal.not-enough")];
+  return [
+    t("removal.unconfirmed", { names: left }),
+    t(matter.is_enough ? "removal.enough" : "removal.not-enough"),
+    matter.missing.length > 0 && t("removal.missing", { names: names(matter.missing.map(visible)) }),
+  ].filter(Boolean);
 }
 
 // Who must still act on a proposal, and by when.
@@ -41,12 +47,13 @@ export const atNodes = (matter) => bullets((matter.at_nodes ?? []).map((line) =>
 export const addressList = (addresses) => el("ul", { class: "list places" }, addresses.map((to) => el("li", {}, destination(to))));
 
 export const amountList = (amounts) => el("ul", { class: "list" }, amounts.map((one) => el("li", {},
-  el("h2", {}, el("bdi", {}, technical(visible(one.label)))),
+  el("p", { class: "soft" }, el("bdi", {}, technical(visible(one.label)))),
   el("p", { class: "from-to" }, t(one.is_raised ? "amounts.raised" : "amounts.lowered", { from: plain(one.old), to: plain(one.new) })))));
 
 export const warningList = (warnings = []) => warnings.map((warning) => notice("warn", el("bdi", {}, technical(visible(warning)))));
 
 function nodeState(kind, { state, why, takes_effect_at_ms: dueMs }) {
+  if (kind === "payee-removal" && why === "unchanged") return t("removal.node.unchanged");
   if (kind === "payee-removal") return t(`removal.node.${["in-force", "unknown", "pending"].includes(state) ? state : "listed"}`);
   if (state !== "pending") return t(`amounts.node.${["in-force", "unknown"].includes(state) ? state : "ended"}`);
   if (["last-approval", "at-once"].includes(why)) return t("amounts.node.asks");

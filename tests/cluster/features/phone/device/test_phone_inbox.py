@@ -172,6 +172,10 @@ def test_a_phone_removes_a_payee_from_all_nodes_only_with_the_passkey(seated, se
     removal = phone.asks("remove-payee", addresses=ACME, name="", wallet="", proven=True)
     assert (removal["kind"], removal["is_enough"]) == ("payee-removal", False)
     world.run(ms=12_000)
+    if seat == "node1":  # here only treasurers may cancel another node's changes
+        assert world.listing() == {"node0", "node2"}
+        world.reply(bytes.fromhex(removal["id"]), "ann")
+        world.run(ms=12_000)
     [removal] = phone.asks("find", prefix=removal["id"])["found"]
     assert (removal["unconfirmed"], removal["is_enough"]) == ([], True)
     assert world.listing() == set()
