@@ -165,5 +165,5 @@ def describe_policy(node: Node, request: DescribePolicy) -> PolicyWords:
     )
     if profile is None or record is None:
         raise no_policy()
-    sentences = tuple(Sentence(sentence.part, sentence.text) for sentence in explain_profile(profile))
+    sentences = tuple(Sentence(rule.part, rule.text, rule.is_default) for rule in explain_profile(profile))
     return PolicyWords(profile.name, profile.digest.hex(), record.version, record.policy_ms, sentences)

@@ -115,6 +115,7 @@ class Sentence(Struct, frozen=True):
 
     part: str
     text: str
+    is_default: bool = False
 
 
 class PolicyWords(Struct, frozen=True):

@@ -39,11 +39,19 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Sentence:
-    """One sentence of an explanation, with its heading (`part`) and its profile line (0 for a default)."""
+    """One sentence of an explanation, with its heading (`part`) and its profile line (0 if it has none).
+
+    `is_default` marks a setting that the profile leaves at its default.
+    """
 
     part: str
     line: int
     text: str
+    is_default: bool = False
+
+
+def _setting(part: str, line: int, text: str) -> Sentence:
+    return Sentence(part, line, text) if line else Sentence(part, 0, f"{text} (by default)", is_default=True)
 
 
 def explain_profile(profile: Profile) -> tuple[Sentence, ...]:
@@ -140,9 +148,8 @@ def _always(profile: Profile) -> list[Sentence]:
     for setting in SETTINGS:
         value, line = profile.value(setting), profile.line(setting)
         if value is not None:
-            default = "" if line else " (by default)"
             text = SETTING_WORDS[setting.key].format(setting.show(value))
-            sentences.append(Sentence("Every spend", line, text + default))
+            sentences.append(_setting("Every spend", line, text))
         elif line:
             sentences.append(Sentence("Every spend", line, f"There is no limit to {setting.meaning}."))
     sentences += [
@@ -309,16 +316,14 @@ def _alarms(profile: Profile) -> list[Sentence]:
         text = f"{does}; budgets, amount limits and freezes do not apply, and the fee is at most {sats(rule.fee_sats)}."
         sentences.append(Sentence("Bad days", rule.line, text))
     if freeze.value is not None or profile.base is None:
-        default = "" if freeze.line else " (by default)"
         length = duration(profile.others_freeze_ms)
         text = f"Any other node or approver may freeze a wallet here for up to {length}, once in 30d."
-        sentences.append(Sentence("Bad days", freeze.line, text + default))
+        sentences.append(_setting("Bad days", freeze.line, text))
     if drills.value is not None or profile.base is None:
-        default = "" if drills.line else " (by default)"
         most = (
             f"at most {counted(profile.drills_a_day, 'drill')} a day" if profile.drills_a_day else "no drills"
         )
-        sentences.append(Sentence("Bad days", drills.line, f"It takes part in {most}." + default))
+        sentences.append(_setting("Bad days", drills.line, f"It takes part in {most}."))
     return sentences
 
 
@@ -338,10 +343,9 @@ def _change(profile: Profile) -> list[Sentence]:
     text = (
         f"To loosen anything, {agree} {duration(rule.cooldown_ms)} must pass; every node is notified.{cancel}"
     )
-    default = "" if rule.line else " (by default)"
     return [
         Sentence("Changes", 0, "The owner may tighten it at once."),
-        Sentence("Changes", rule.line, text + default),
+        _setting("Changes", rule.line, text),
         *_proposed_payees(rule),
         *_proposed_amounts(profile),
         *_contested(profile),
@@ -372,5 +376,5 @@ def _contested(profile: Profile) -> list[Sentence]:
     delay = duration(rule.contested_delay_ms)
     text = f"A change of members that somebody rejects, or that lacks an approval, waits {delay}."
     if rule.or_after_ms is None:
-        return [Sentence("Changes", 0, text + " (by default)")]
+        return [_setting("Changes", 0, text)]
     return [Sentence("Changes", rule.line, text)]

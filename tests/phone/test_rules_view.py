@@ -49,3 +49,18 @@ def test_gaps_are_named_markup_stays_text_and_offline_rules_are_marked(handler, 
     phone.reads("These rules may be out of date")
     phone.run("document.querySelectorAll('details').forEach((fold) => { fold.open = true; })")
     assert "Rules of home" in phone.text and phone.misfits() == []
+
+
+def test_default_rules_are_folded_apart_however_they_are_worded(handler):
+    shown = NodePolicies("savings", 3, (NodePolicy("home", 1, None, 0, COMPANY, None),), ())
+    reply = policy_facts(shown)
+    [group] = reply["groups"]
+    for sentence in group["sentences"]:
+        sentence["text"] = sentence["text"].replace("(by default)", "(preset)")
+    at = handler()
+    at.worker.acts["node-policies"] = lambda wallet: reply
+    at.opens("rules-and-payees", wallet="savings")
+    at.phone.reads("Standard rules")
+    folds = at.phone.run("[...document.querySelectorAll('details')].map((fold) => fold.textContent)")
+    [with_defaults] = [fold for fold in folds if "(preset)" in fold]
+    assert with_defaults.startswith("Standard rules")

@@ -48,12 +48,10 @@ export async function reviewRules(app, { text, base, wallet, steps }) {
   };
 }
 
-const DEFAULT = " (by default)";
-
 export function ruleParts(sentences) {
   const parts = new Map(), defaults = [];
-  for (const { part, text } of sentences) {
-    if (text.endsWith(DEFAULT)) defaults.push(technical(text.slice(0, -DEFAULT.length)));
+  for (const { part, text, is_default: isDefault } of sentences) {
+    if (isDefault) defaults.push(technical(text.replace(/ \(by default\)$/, ""))); // the heading says so
     else parts.set(part, [...(parts.get(part) ?? []), technical(text)]);
   }
   return [...[...parts].map(([part, all]) => folded(partTitle(part), bullets(all))), defaults.length > 0 && folded(t("rules.defaults"), bullets(defaults))];

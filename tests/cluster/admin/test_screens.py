@@ -83,7 +83,8 @@ def test_the_policy_in_force_in_words_and_what_another_would_change() -> None:
     world, _ = made()
     words = send(world, do="policy-words")
     assert (words.name, words.version) == ("friends", 1)
-    assert any("5_000sat" in one.text for one in words.sentences)
+    assert [sentence.is_default for sentence in words.sentences if "5_000sat" in sentence.text] == [False]
+    assert [sentence.is_default for sentence in words.sentences if "drills" in sentence.text] == [True]
     looser = send(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "6_000sat"))
     assert (looser.direction, looser.waits) == ("looser", True)
     assert not send(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "4_000sat")).waits

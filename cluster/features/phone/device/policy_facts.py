@@ -48,12 +48,15 @@ def policy_facts(shown: NodePolicies, explanations: Sequence[Explanation] | None
 
 
 def _group(group: Sequence[NodePolicy], explanation: Explanation) -> dict[str, object]:
-    sentences = explanation.sentences
+    sentences = [
+        {"part": sentence.part, "text": one_line(sentence.text), "is_default": sentence.is_default}
+        for sentence in explanation.sentences
+    ]
     return {
         "nodes": [policy.node for policy in group],
         "digest": explanation.digest,
         "is_too_large": explanation.is_too_large,
-        "sentences": [{"part": sentence.part, "text": one_line(sentence.text)} for sentence in sentences],
+        "sentences": sentences,
         "text": "" if explanation.is_too_large else _escaped(group[0].text),
         "base": "" if explanation.is_too_large else _escaped(group[0].base or ""),
     }
