@@ -18,6 +18,7 @@ from cluster.protocol.records.table import note
 from cluster.protocol.requests.amount_changes import WalletShape
 from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
+from cluster.signer.node.owner_commands import Answer
 
 pytestmark = pytest.mark.slow
 
@@ -314,7 +315,7 @@ def test_lower_amounts_are_approved_on_the_phone_at_once(tiers):
     assert home == own != before[1]
 
 
-def test_the_phones_form_lowers_an_amount_on_both_devices_with_one_passkey(tiers):
+def test_the_phones_form_lowers_an_amount_here_at_once_and_on_the_computer_once_approved(tiers, looked):
     phone, worker = tiers
     before = larger_amounts(worker)
     for step in ("Settings", "Limits", "Change limits"):
@@ -325,6 +326,12 @@ def test_the_phones_form_lowers_an_amount_on_both_devices_with_one_passkey(tiers
     phone.press("Propose to all devices")
     phone.at("proposal")
     worker.does(lambda: worker.app.serve(10))
-    phone.reads("The new amounts are in force")
-    home, own = larger_amounts(worker)
-    assert own != before[1] and home == own
+    phone.reads("in force only on “node1”")
+    looked(phone, "amounts-partly")
+    assert larger_amounts(worker) == [before[0], "5,000,000 sat"]
+    assert "the owner of node0 must consent" in phone.text and "at the earliest" not in phone.text
+    world = worker.app.world
+    [proposal_id] = world.node("node0").policies.payees.dossiers
+    worker.does(lambda: (world.answer("node0", Answer(proposal_id, True)), worker.app.serve(10)))
+    phone.reads("The new amounts are in force.")
+    assert larger_amounts(worker) == ["5,000,000 sat"] * 2

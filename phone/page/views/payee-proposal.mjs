@@ -29,15 +29,18 @@ function removalStanding(matter) {
 export function standing(matter) {
   const { kind, state, missing, nodes, is_asked: isAsked, expires_at_ms: expiresMs, takes_effect_at_ms: dueMs } = matter;
   if (kind === "payee-removal") return removalStanding(matter);
-  if (state !== "pending" && !isAsked) {
+  // Lower amounts hold at once on the proposer's device, and may still wait on the others.
+  const isPartly = kind === "amounts" && state === "in-force" && nodesIn(matter, "pending").length > 0;
+  if (state !== "pending" && !isAsked && !isPartly) {
     // An owner's refusal may bind only their own device.
     const others = nodesIn(matter, "pending", "in-force");
     return [t(`proposed.${kind}.${state === "in-force" ? "in-force" : others.length ? "elsewhere" : "ended"}`, { names: names(others) })];
   }
   if (nodes.every((node) => node.state === "unknown")) return [t("payee.unheard", { time: moment(expiresMs) })];
   return [
+    isPartly && t("amounts.partly", { names: names(nodesIn(matter, "in-force")) }),
     missing.length > 0 ? t("payee.missing", { names: names(missing.map(visible)), time: moment(expiresMs) }) : t("payee.agreed"),
-    dueMs > Date.now() && t("payee.due", { time: moment(dueMs) }),
+    dueMs > Date.now() && !nodes.some((one) => one.why === "at-once") && t("payee.due", { time: moment(dueMs) }),
   ].filter(Boolean);
 }
 
@@ -52,11 +55,12 @@ export const amountList = (amounts) => el("ul", { class: "list" }, amounts.map((
 
 export const warningList = (warnings = []) => warnings.map((warning) => notice("warn", el("bdi", {}, technical(visible(warning)))));
 
-function nodeState(kind, { state, why, takes_effect_at_ms: dueMs }) {
+function nodeState(kind, { state, why, missing, takes_effect_at_ms: dueMs }) {
   if (kind === "payee-removal" && why === "unchanged") return t("removal.node.unchanged");
   if (kind === "payee-removal") return t(`removal.node.${["in-force", "unknown", "pending"].includes(state) ? state : "listed"}`);
   if (state !== "pending") return t(`amounts.node.${["in-force", "unknown"].includes(state) ? state : "ended"}`);
   if (["last-approval", "at-once"].includes(why)) return t("amounts.node.asks");
+  if (missing.length > 0) return t("amounts.node.missing");
   if (!(dueMs > Date.now())) return t("amounts.node.waits");
   return t(why === "asks-later" ? "amounts.node.asks-later" : "amounts.node.due", { time: moment(dueMs) });
 }

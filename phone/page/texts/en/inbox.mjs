@@ -50,6 +50,7 @@ export default {
   "proposed.amounts.ended": "The amounts were not changed.",
   "proposed.amounts.elsewhere": "It has not ended everywhere: {names} may change the amounts, or did. Ask those who can stop it there to refuse it too.",
   "amounts.too-late": "It is too late to refuse it on {names}, where the new amounts are in force. The owner of a device can propose the old ones under Limits. To stop all payments until then, freeze the wallet.",
+  "amounts.partly": "So far the new amounts are in force only on {names}.",
   "amounts.raised": "Raised from {from} to {to}",
   "amounts.lowered": "Lowered from {from} to {to}",
   "amounts.node.in-force": "In force",
@@ -57,6 +58,7 @@ export default {
   "amounts.node.ended": "Not changed",
   "amounts.node.asks": "Its owner must approve",
   "amounts.node.asks-later": "Asks its owner on {time}",
+  "amounts.node.missing": "Waits for consent",
   "amounts.node.due": "Waits until {time}",
   "amounts.node.waits": "Waits",
 

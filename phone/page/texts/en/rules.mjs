@@ -94,7 +94,7 @@ export default {
   "limits.form.lead": "You can propose the new amounts to all devices, or change only this one.",
   "amounts.review": "Propose these amounts?",
   "amounts.review.lead": "One proposal changes them on all devices that have the same limits.",
-  "amounts.review.effect": "Proposing is also your consent. Each device follows its own rules for a change, so higher amounts may have to wait, and can be stopped until then.",
+  "amounts.review.effect": "Proposing is also your consent. Each device follows its own rules for a change, so its owner may have to approve there. Higher amounts may have to wait, and can be stopped until then.",
   "amounts.propose": "Propose to all devices",
   "amounts.only-here": "Change only this device",
   "limits.form.unlimited": "This device refuses anything larger. Leave it empty for no limit.",
