@@ -60,7 +60,9 @@ def title_of(proposal: PayeeProposed) -> str:
 
 def amount_shown(change: AmountChange) -> AmountShown:
     """Return a changed amount as replies carry it."""
-    return AmountShown(change.name, change.label, change.old, change.new, change.is_raised)
+    return AmountShown(
+        change.name, change.label, change.old, change.new, change.is_raised, change.old_sats, change.new_sats
+    )
 
 
 def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[PayeeProposed]:

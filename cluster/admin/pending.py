@@ -301,13 +301,18 @@ class RemovalProposed(PayeeProposed, frozen=True, kw_only=True, tag="payee-remov
 
 
 class AmountShown(Struct, frozen=True):
-    """One amount of a policy before and after a proposal. `name` is what `assent policy amounts` takes."""
+    """One amount of a policy before and after a proposal. `name` is what `assent policy amounts` takes.
+
+    `old_sats` and `new_sats` are None for no limit, and for a count, a rate or a share.
+    """
 
     name: str
     label: str
     old: str
     new: str
     is_raised: bool
+    old_sats: int | None = None
+    new_sats: int | None = None
 
 
 class AmountsProposed(PayeeProposed, frozen=True, kw_only=True, tag="amounts"):

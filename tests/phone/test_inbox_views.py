@@ -146,7 +146,7 @@ def test_an_owner_removes_a_payee_and_sees_who_has_not_confirmed(handler, looked
     assert addresses(phone) == [ACME]
     looked(phone, "check-removal")
     phone.press("Remove from all devices")
-    phone.reads("It may still be listed on “offline”. That is too few")
+    phone.reads("It may still be listed on “offline”. Every payment needs")
     looked(phone, "removal-unconfirmed")
     for name in ("home", "phone"):
         assert ACME not in at.world.node(name).policies.profiles.kept[NO_WALLET].text
@@ -164,7 +164,8 @@ def test_the_limits_form_proposes_its_amounts_to_all_devices(handler, looked):
     looked(phone, "review-amounts")
     phone.press("Propose to all devices")
     phone.sees("phone proposes other amounts")
-    phone.reads("Raised from")
+    phone.reads("Stop this change")
+    assert "Raised from 200 000 sat to 600 000 sat" in " ".join(phone.text.split())
     looked(phone, "amounts-proposed")
     [dossier] = at.world.node("home").policies.payees.dossiers.values()
     [part] = dossier.proposal.parts

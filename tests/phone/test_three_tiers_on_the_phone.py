@@ -326,12 +326,13 @@ def test_the_phones_form_lowers_an_amount_here_at_once_and_on_the_computer_once_
     phone.press("Propose to all devices")
     phone.at("proposal")
     worker.does(lambda: worker.app.serve(10))
-    phone.reads("in force only on “node1”")
+    phone.reads("in force on “node1”. The other devices may")
     looked(phone, "amounts-partly")
     assert larger_amounts(worker) == [before[0], "5,000,000 sat"]
+    assert "Lowered from 10 000 000 sat to 5 000 000 sat" in " ".join(phone.text.split())
     assert "the owner of node0 must consent" in phone.text and "at the earliest" not in phone.text
     world = worker.app.world
     [proposal_id] = world.node("node0").policies.payees.dossiers
     worker.does(lambda: (world.answer("node0", Answer(proposal_id, True)), worker.app.serve(10)))
-    phone.reads("The new amounts are in force.")
+    phone.reads("in force on “node0” and “node1”.")  # the air-gapped signer has not read it
     assert larger_amounts(worker) == ["5,000,000 sat"] * 2

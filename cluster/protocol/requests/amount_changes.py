@@ -9,7 +9,7 @@ import msgspec
 
 from cluster.protocol.messages.changed_parts import MAX_PARTS, MAX_ROWS, ChangedPart, ChangedParts
 from cluster.protocol.requests.part_amounts import UNLIMITED, PartAmount, WalletShape, amounts_in
-from policy.profile.units import COUNT
+from policy.profile.units import COUNT, SATS
 
 __all__ = [
     "AmountChange",
@@ -33,6 +33,8 @@ class AmountChange:
     old: str
     new: str
     is_raised: bool
+    old_sats: int | None = None
+    new_sats: int | None = None
 
 
 class PartsDiffer(ValueError):
@@ -109,7 +111,8 @@ def _changes(part: ChangedPart, shape: WalletShape | None) -> Iterator[AmountCha
         if amount.figure(old) == amount.figure(new):  # rounding to a node's part would hide the difference
             amount = whole[row.path]
         is_raised = old is not None and (new is None or new > old)
-        yield AmountChange(amount.name, amount.label, amount.show(old), amount.show(new), is_raised)
+        in_sats = (amount.figure(old), amount.figure(new)) if amount.unit is SATS else (None, None)
+        yield AmountChange(amount.name, amount.label, amount.show(old), amount.show(new), is_raised, *in_sats)
 
 
 def _warnings(part: ChangedPart, shape: WalletShape | None) -> Iterator[str]:

@@ -1,4 +1,5 @@
 // A proposal to all devices, to add a payee, remove one or change amounts: all of it, who must still consent, and by when.
+import { money } from "../amounts.mjs";
 import { button, card, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment, names, plain, quoted, visible } from "../words.mjs";
@@ -32,6 +33,9 @@ export function standing(matter) {
   // Lower amounts hold at once on the proposer's device, and may still wait on the others.
   const isPartly = kind === "amounts" && state === "in-force" && nodesIn(matter, "pending").length > 0;
   if (state !== "pending" && !isAsked && !isPartly) {
+    // A device that was off, or whose rules differ, still signs by the old amounts.
+    const isEverywhere = nodes.every((one) => one.state === "in-force");
+    if (kind === "amounts" && state === "in-force" && !isEverywhere) return [t("amounts.partly", { names: names(nodesIn(matter, "in-force")) })];
     // An owner's refusal may bind only their own device.
     const others = nodesIn(matter, "pending", "in-force");
     return [t(`proposed.${kind}.${state === "in-force" ? "in-force" : others.length ? "elsewhere" : "ended"}`, { names: names(others) })];
@@ -49,9 +53,12 @@ export const atNodes = (matter) => bullets((matter.at_nodes ?? []).map((line) =>
 
 export const addressList = (addresses) => el("ul", { class: "list places" }, addresses.map((to) => el("li", {}, destination(to))));
 
+// Both figures are in the owner's unit, so that they can be compared.
+const figure = (sats, text) => (Number.isInteger(sats) ? money(sats) : plain(text));
+
 export const amountList = (amounts) => el("ul", { class: "list" }, amounts.map((one) => el("li", {},
   el("p", { class: "soft" }, el("bdi", {}, technical(visible(one.label)))),
-  el("p", { class: "from-to" }, t(one.is_raised ? "amounts.raised" : "amounts.lowered", { from: plain(one.old), to: plain(one.new) })))));
+  el("p", { class: "from-to" }, t(one.is_raised ? "amounts.raised" : "amounts.lowered", { from: figure(one.old_sats, one.old), to: figure(one.new_sats, one.new) })))));
 
 export const warningList = (warnings = []) => warnings.map((warning) => notice("warn", el("bdi", {}, technical(visible(warning)))));
 
@@ -94,6 +101,7 @@ export function payeeProposal(app, matter, answer) {
   const isEarly = own?.why === "asks-later" && !matter.is_asked;
   const mayConsent = can.includes("consent") && !isEarly && (matter.is_asked || matter.state === "pending" || (isRemoval && matter.missing.length > 0));
   const inForce = nodesIn(matter, "in-force"), isLate = inForce.length > 0 && (kind === "payee" || (kind === "amounts" && refusals.length > 0));
+  const isOwn = matter.proposer === app.state.name && !mayConsent;
   const mayCancel = can.includes("cancel") && (!isRemoval || matter.nodes.some((one) => one.state === "pending"));
   return {
     title: proposalTitle(matter),
@@ -111,7 +119,7 @@ export function payeeProposal(app, matter, answer) {
     ],
     acts: [
       mayConsent && button(t("do.approve"), answer(true), "yes key"),
-      mayCancel && button(t(isEarly ? "proposal.stop" : "do.refuse"), answer(false), "no"),
+      mayCancel && button(t(isEarly || isOwn ? "proposal.stop" : "do.refuse"), answer(false), "no"),
       !matter.is_asked && button(t("do.done"), app.home, mayConsent ? "quiet" : ""),
       isLate && kind === "payee" && button(t("removal.this"), removal(app, matter), "quiet"),
       isRemoval && !matter.is_enough && button(t("proposal.freeze"), () => app.go("safety"), "quiet"),
