@@ -251,7 +251,7 @@ def test_after_one_consent_and_the_cooldown_the_supplier_is_paid_by_name_unasked
 
     eventually(lambda: all(map(has_consents, company.devices.names)))
     company.btcd.mine(1)
-    company.restart_later(49 * 3_600)
+    company.restart_later(49 * 3_600, "anna")
     home = pages("home")
     home.go(company.desk("home").link())
     home.press("Payees")
@@ -261,7 +261,7 @@ def test_after_one_consent_and_the_cooldown_the_supplier_is_paid_by_name_unasked
     home.type("Amount", "700000")
     home.press("Continue")
     home.at("review")
-    assert "treasurers" not in home.text
+    assert "must also approve" not in home.text
     confirms(home, "home")
     [txid] = eventually(lambda: company.btcd("getrawmempool"))
     paid = company.btcd("getrawtransaction", txid, 1)["vout"]
@@ -287,7 +287,12 @@ def test_a_treasurer_removes_the_supplier_from_the_list_of_payees(company, pages
     home.press("Remove Acme")
     home.sees("Remove this payee?")
     home.press("Cancel")
+    anna.go(company.desk("anna").link())
+    anna.at("locked")
+    confirms(anna, "anna")
     anna.press("Payees")
+    eventually(lambda: anna.run("!!document.querySelector('[aria-label=\"Remove Acme\"]')"))
+    look(anna, "payees-treasurer")
     anna.press("Remove Acme")
     anna.sees("Remove this payee?")
     assert address("Acme") in "".join(anna.text.split())

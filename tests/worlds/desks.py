@@ -85,8 +85,8 @@ class Company:
         assert done.returncode == exits, done.stdout + done.stderr
         return json.loads(done.stdout)
 
-    def restart_later(self, later_s: int) -> None:
-        """Stop the nodes, and start them and the first device's dashboard with a clock that is this much ahead."""
+    def restart_later(self, later_s: int, *treasurers: str) -> None:
+        """Restart the nodes, and the dashboards of `home` and `treasurers`, with a clock that is this much ahead."""
         program, people = shifted_program(later_s * 10**9), self.devices.people
 
         def begin(name: str, *words: str) -> Terminal:
@@ -101,7 +101,10 @@ class Company:
             self._stack.callback(self.devices.run, name, "stop")
             running.answer("Passphrase: ", f"the passphrase of {name}")
             running.see("running on this device")
-        self._desks["home"] = Desk(people["home"], begin("home", "ui", "--no-open"))
+        for name in treasurers:
+            self.desk(name).terminal.kill()
+        for name in ("home", *treasurers):
+            self._desks[name] = Desk(people[name], begin(name, "ui", "--no-open"))
 
     def invite_viewer(self) -> str:
         """Propose the viewer `till`, and return the fingerprint on its screen."""

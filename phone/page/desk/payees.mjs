@@ -52,7 +52,7 @@ function proposals(app) {
 
 const proposalsCard = (app, open) => open.length > 0 && card(
   el("h2", {}, t("desk.payees.proposed")),
-  table([["name", "desk.column.payee"], ["long", "desk.entry.address"], ["long", "desk.column.status"], ["act", "desk.payees.column.act"]], open.map((one) => [
+  table([["name", "desk.column.payee"], ["long", "desk.entry.address"], ["long", "desk.column.status"], ["act", "desk.payees.column.proposal"]], open.map((one) => [
     [el("bdi", {}, quoted(one.name)), el("small", {}, one.kind === "payee" ? t("desk.request.by", { name: visible(one.proposer) }) : proposalTitle(one))],
     one.addresses.map(address),
     standing(one).map((line) => el("p", { class: "soft" }, line)),

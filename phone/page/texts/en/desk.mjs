@@ -121,6 +121,7 @@ export default {
   "desk.payees.last": "Last entered here {time}",
   "desk.payees.column.rules": "This device's rules",
   "desk.payees.column.act": "Payment",
+  "desk.payees.column.proposal": "Proposal",
   "desk.payees.rules.listed": "On a list",
   "desk.payees.rules.blocked": "Blocked",
   "desk.payees.rules.none": "On no list",
