@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from e2e.joined import FRIEND, Devices
 from worlds.btcd import FAUCET, MINER, Btcd, program
+from worlds.waiting import eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
 
@@ -91,11 +92,14 @@ def test_both_partners_see_the_balance_receive_and_pay(couple: Couple) -> None:
     # Ben can withdraw his own payment, and not Ann's.
     before_sats = couple.available_sats()
     anns = couple("ann", "pay", MINER, "600_000sat", *FEE, "--wait", "0s", exits=5)["payment"]["id"]
-    request_id = couple("ann", "payments", anns)["payment"]["request_id"]
-    passphrase = "--passphrase-file", str(couple.devices.root / "ann.pass")
-    assert "withdrawn" not in couple("ann", "refuse", request_id, *passphrase), "it is one vote"
     assert couple("ben", "cancel", anns, exits=4)["error"]["code"] == "not-own-payment"
     assert couple("ben", "pay", MINER, "700_000sat", *FEE, "--wait", "0s", exits=5)["outcome"] == "pending"
     for name, words in (("ben", ()), ("ann", (anns,))):
         assert couple(name, "cancel", *words)["payment"]["status"] == "withdrawn"
     assert couple.available_sats() == before_sats
+
+    # A partner's refusal withdraws nothing. It is a vote, which the other node follows.
+    refused = couple("ann", "pay", MINER, "650_000sat", *FEE, "--wait", "0s", exits=5)["payment"]
+    passphrase = "--passphrase-file", str(couple.devices.root / "ann.pass")
+    assert "withdrawn" not in couple("ann", "refuse", refused["request_id"], *passphrase)
+    eventually(lambda: couple("ann", "payments", refused["id"])["payment"]["status"] == "failed")
