@@ -48,7 +48,11 @@ from assent._results import InvoiceReceipt, SignedPsbt
 from assent.events import Event, Level
 from assent.wallet import Wallet
 from cluster import errors as _errors
+from cluster.admin.limit_replies import AmountsShown
+from cluster.admin.payee_requests import PayeeFound
 from cluster.admin.pending import (
+    AmountShown,
+    AmountsProposed,
     ChangeShown,
     CopyAwaited,
     DecisionResult,
@@ -56,6 +60,7 @@ from cluster.admin.pending import (
     PayeeAtNode,
     PayeeProposed,
     PolicySet,
+    RemovalProposed,
     RequestShown,
     WalletProposed,
 )
@@ -135,6 +140,11 @@ __all__ = [
     "CopyAwaited",
     "ChangeShown",
     "PayeeProposed",
+    "AmountShown",
+    "AmountsProposed",
+    "AmountsShown",
+    "PayeeFound",
+    "RemovalProposed",
     "PayeeAtNode",
     "DecisionResult",
     "PolicySet",

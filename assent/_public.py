@@ -84,6 +84,7 @@ from cluster.admin.replies import FreezeState
 from cluster.admin.status_replies import NodeStatus
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason
+from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.wallets.leaf_locks import LeafOpening
 from cluster.protocol.wallets.leaf_warnings import LeafWarning
 
@@ -100,6 +101,7 @@ __all__ = [
     "Preview",
     "Forecast",
     "PaymentResult",
+    "PaymentCondition",
     "PaymentInfo",
     "OutputInfo",
     "AttemptInfo",

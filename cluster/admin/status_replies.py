@@ -215,15 +215,13 @@ class NodeStatus(Struct, frozen=True):
     verdicts: dict[str, int] = {}  # stored since this start, by decision
     clock_missing: tuple[str, ...] = ()  # the peers that have not confirmed an untrusted clock
     date_to_confirm_ms: int | None = None  # the wall time, if it lacks only the owner's confirmation
-    budgets_await_date: bool | UnsetType = (
-        UNSET  # a new or restored node's begin to refill only once it is confirmed
-    )
     oracle_views: tuple[OracleView, ...] | UnsetType = UNSET  # UNSET is false, and absent from the JSON
     oracle: OwnOracle | UnsetType = UNSET
     channels: tuple[MemberOfChannels, ...] | UnsetType = UNSET
     features: dict[str, object] | UnsetType = UNSET  # the sections of features that have no field above
     is_replaced: bool | UnsetType = UNSET  # whether Assent's files have changed since the node started
     older_voters: tuple[str, ...] | UnsetType = UNSET  # nodes and approvers last seen with release 12 or 13
+    budgets_await_date: bool | UnsetType = UNSET  # they refill only once the date is confirmed
 
     @property
     def missing_code(self) -> str:

@@ -110,12 +110,12 @@ class Service:
             patch.setattr("assent.service.queueing.draft_next", self._draft_next)
             yield
 
-    def _trouble(self, subject: str, error: Exception) -> ServiceTrouble:
+    def _trouble(self, subject: str, error: Exception, *more) -> ServiceTrouble:
         """Note an error. Raise an unexpected one, such as the oracle's, which the worker would only report."""
         if not isinstance(error, ClusterError):
             raise error
         self.errors[subject.removeprefix("payment ")] = error.code
-        return ServiceTrouble.of(subject, error)
+        return ServiceTrouble.of(subject, error, *more)
 
     def _draft_next(self, *arguments) -> dict[bytes, ClusterError]:
         errors = draft_next(*arguments)

@@ -99,7 +99,8 @@ def test_no_tightening_lets_an_owner_pass_the_budget_without_the_treasurers(wind
         if (booking := judge(new, made).booking) is not None:
             signed = signed.with_booking(booking)
     assert signed.size == 1
-    assert [r.path for r in lint(new, Known()) if "counts: unasked" in r.text] == ["tiers[0]"]
+    noted = [r.path for r in lint(new, Known()) if "counts: unasked" in r.text]
+    assert noted == ([] if window == WINDOW else ["tiers[0]"])  # the tier's own window says what it counts
 
 
 def test_a_budget_under_the_limits_of_a_tier_that_asks_does_not_add_to_the_allowance():

@@ -195,6 +195,7 @@ def told_beside(monkeypatch, node_status, shown=lambda node: None):
     monkeypatch.setattr(members, "known_members", shown)
     monkeypatch.setattr(follower, "_copy_links", lambda node, shown: None)
     monkeypatch.setattr(follower, "_notify", lambda shown: None)
+    monkeypatch.setattr(follower, "_announce", lambda node, shown: None)
     monkeypatch.setattr(members, "Node", lambda _: SimpleNamespace(status=node_status))
     for _ in range(3):
         with suppress(PeerError):
