@@ -84,7 +84,7 @@ class Destinations:
 
     def shared_with(self, other: Destinations) -> Destinations:
         """Return these destinations without payees that `other` provably lacks, or can get only by growing."""
-        if other.anyone or any(map(is_lightning, other.scripts)):
+        if other.anyone or other.missing or any(map(is_lightning, other.scripts)):
             return self
         lost = (it for it in self.scripts - other.scripts if _has_address(it) or is_lightning_payee(it))
         return replace(self, scripts=self.scripts.difference(lost), grows=self.grows or other.grows)
@@ -97,6 +97,8 @@ class Destinations:
     def is_apart_from(self, other: Destinations) -> bool:
         """Return True if these destinations and `other` are provably disjoint."""
         if self.anyone or other.anyone or self.grows or other.grows or (self.own and other.own):
+            return False
+        if self.missing or other.missing:
             return False
         return self.scripts.isdisjoint(other.scripts) and not any(
             (INVOICES in first.scripts and any(map(is_lightning_payee, second.scripts)))

@@ -73,6 +73,10 @@ def _after_removals(draft: Draft, book: PayeeBook, wall_ms: int) -> int:
 
 def same_as(draft: Draft, book: PayeeBook, roster: Roster, me: bytes, wall_ms: int) -> Dossier | None:
     """Return the proposal that makes a new one needless. Raise UsageError if the draft conflicts with another."""
+    if (
+        draft.kind is Action.REMOVE
+    ):  # an earlier one covers only what was granted and proposed before its date
+        return None
     if draft.kind is Action.ADD:
         _check_name_is_free(draft, book, wall_ms)
     if draft.kind is Action.AMOUNTS:
@@ -81,11 +85,6 @@ def same_as(draft: Draft, book: PayeeBook, roster: Roster, me: bytes, wall_ms: i
     if not equal:
         return None
     latest = equal[-1]
-    if draft.kind is Action.REMOVE:
-        # A node acts on a removal only until it has ended there, so an ended one confirms nothing about today.
-        is_open = latest.state(wall_ms) == PayeeState.PENDING and all(map(latest.is_open_at, latest.reports))
-        ends_all = all(latest.ends(addition) for addition in book.about(draft.addresses, Action.ADD))
-        return latest if is_open and ends_all and latest.replies.get(me, True) else None
     if any(removal.ends(latest) for removal in book.about(draft.addresses, Action.REMOVE)):
         return None
     state = latest.state(wall_ms)
@@ -99,7 +98,7 @@ def same_as(draft: Draft, book: PayeeBook, roster: Roster, me: bytes, wall_ms: i
 def _is_equal(dossier: Dossier, draft: Draft) -> bool:
     if isinstance(dossier.proposal, AmountsProposal):
         return (dossier.wallet_id, dossier.proposal.parts) == (draft.wallet_id, draft.parts)
-    has_same_name = draft.kind is Action.REMOVE or dossier.name == draft.name
+    has_same_name = dossier.name == draft.name
     return dossier.wallet_id == draft.wallet_id and dossier.is_same_payee(draft.addresses) and has_same_name
 
 
@@ -123,9 +122,10 @@ def _check_tiers_are_free(draft: Draft, book: PayeeBook, roster: Roster, me: byt
     tiers = {part.tier for part in draft.parts}
     for other in book.of_kind(Action.AMOUNTS):
         assert isinstance(other.proposal, AmountsProposal)
-        is_rival = other.wallet_id == draft.wallet_id and any(it.tier in tiers for it in other.proposal.parts)
+        is_for_wallet = len({other.wallet_id, draft.wallet_id} - {NO_WALLET}) < 2
+        is_rival = is_for_wallet and any(it.tier in tiers for it in other.proposal.parts)
         # An owner's refusal may bind only their own node, so the others can still wait for it.
-        is_unapplied = other.state_at(me) in {PayeeState.PENDING, PayeeState.CANCELLED}
+        is_unapplied = other.is_open_at(me) or other.reports[me].by == me
         is_waiting = is_unapplied and other.state(wall_ms) == PayeeState.PENDING
         if is_rival and is_waiting and not _is_equal(other, draft):
             short_id = other.id.hex()[:16]

@@ -9,9 +9,10 @@ from cluster.protocol.messages.changed_parts import ChangedPart, PartRow
 from cluster.protocol.messages.payees import AmountsProposal, PayeeState
 from cluster.protocol.requests.amount_changes import PartsDiffer
 from cluster.protocol.requests.payee_book import Dossier, PayeeBook
-from cluster.protocol.requests.payee_proposals import UNCHANGED, Action
+from cluster.protocol.requests.payee_proposals import UNCHANGED, Action, demands_of, needs_owner
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.payee_surroundings import Surroundings
+from policy.profile.change_rule import ChangeRule
 
 _MAX_CACHED = 1_024
 
@@ -60,18 +61,30 @@ class AmountEdits:
             return False
         return True
 
-    def is_overtaken(self, dossier: Dossier) -> bool:
-        """Return True if a later proposal for the same tier has taken effect, so that this one would undo it.
+    def is_overtaken(self, dossier: Dossier, place: bytes, rule: ChangeRule) -> bool:
+        """Return True if a proposal would undo a later one for the same tier, or keep that from taking effect.
 
-        One counts too if this node had its amounts already, or could not take it while two other nodes have.
+        One that this node could not take counts if two other nodes have.
         """
-        me = self._node.me
-        return any(
-            later.state_at(me) == PayeeState.IN_FORCE
-            or (not later.is_open_at(me) and len(later.changed_at()) >= 2)
-            for later in self._rivals(dossier)
-            if later.proposal.made_at_ms > dossier.proposal.made_at_ms
+        me, made_ms = self._node.me, dossier.proposal.made_at_ms
+        later = [it for it in self._rivals(dossier) if it.proposal.made_at_ms > made_ms]
+        if any(
+            me in it.changed_at() or (not it.is_open_at(me) and len(it.changed_at()) >= 2) for it in later
+        ):
+            return True
+        # A proposal of the present amounts ends without any consent, so it must not stop a tightening.
+        return self.edit(dossier, place).loosens and any(
+            it.state_at(me) == PayeeState.IN_FORCE or self._is_ready(it, place, rule) for it in later
         )
+
+    def _is_ready(self, dossier: Dossier, place: bytes, rule: ChangeRule) -> bool:
+        """Return True if a pending proposal fits the present policy, and has its consents."""
+        roster = self._node.roster
+        agreed = self._node.judge.suspensions.counted(dossier.said(yes=True), dossier.wallet_id)
+        is_met = not any(demand.lacking for demand in demands_of(rule, roster, agreed))
+        is_agreed = is_met and (self._node.me in agreed or not needs_owner(rule, roster, agreed))
+        is_open = dossier.is_open_at(self._node.me) and dossier.replies[dossier.proposer]
+        return is_agreed and is_open and self.edit(dossier, place).texts is not None
 
     def follows_pending(self, dossier: Dossier) -> bool:
         """Return True if an earlier proposal for the same tier is pending here. A node that was off gets both."""

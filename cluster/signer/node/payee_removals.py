@@ -75,6 +75,7 @@ class Removals:
         self._node, self._book, self._timed = node, book, timed
         self._me, self._judge = node.me, node.judge
         self._edits: dict[tuple[tuple[str, ...], bytes, int, bool], _Edit | None] = {}
+        self._by_script: dict[bytes, list[Dossier]] | None = None
         self.applied_earlier: set[bytes] = set()
         """The removals that this node had applied before it was restored, by its own signed reports."""
 
@@ -82,9 +83,7 @@ class Removals:
 
     def who_ended(self, addition: Dossier, rule: ChangeRule) -> bytes | None:
         """Return a party that may cancel a pending addition and has removed its payee, or None."""
-        for removal in self._book.of_kind(Action.REMOVE):
-            if not self._ends(removal, addition):
-                continue
+        for removal in self._ending(addition):
             if self._me in removal.changed_at() or len(self._witnesses(removal)) >= 2:
                 return removal.proposer
             for who in sorted(self._parties(removal, addition.wallet_id)):
@@ -93,24 +92,37 @@ class Removals:
         return None
 
     def is_undone(self, dossier: Dossier) -> bool:
-        """Return True if a policy of this node has the payee of an applied removal again."""
-        return any(map(self._is_listed, self._targets(dossier)))
+        """Return True if each policy has all the addresses of an applied removal again."""
+        targets = self._targets(dossier)
+        return bool(targets) and all(
+            target.scripts <= self._profile(target.place).listed_scripts
+            and all(self._is_listed(self._target(dossier, (it,), target.place)) for it in target.addresses)
+            for target in targets
+        )
 
-    def by_script(self) -> dict[bytes, list[Dossier]]:
-        """Map each script to the removals of it, the latest first."""
-        removals = dict[bytes, list[Dossier]]()
-        for dossier in sorted(self._book.of_kind(Action.REMOVE), key=lambda it: -it.proposal.made_at_ms):
-            for script in self._scripts(dossier):
-                removals.setdefault(script, []).append(dossier)
-        return removals
+    def of_script(self, script: bytes) -> list[Dossier]:
+        """Return the removals of a script, the latest first."""
+        if self._by_script is None:
+            self._by_script = {}
+            for dossier in sorted(self._book.of_kind(Action.REMOVE), key=lambda it: -it.proposal.made_at_ms):
+                for removed in self._scripts(dossier):
+                    self._by_script.setdefault(removed, []).append(dossier)
+        return [it for it in self._by_script.get(script, ()) if it.id in self._book.dossiers]
 
-    def stands(self, removal: Dossier, wallet_id: bytes) -> bool:
-        """Return True if a removal is a reason to warn of a wallet's payments to its payee."""
-        if removal.wallet_id not in {NO_WALLET, wallet_id} or removal.id not in self._book.dossiers:
+    def book_changed(self) -> None:
+        """Forget what was computed from the book."""
+        self._by_script = None
+
+    def stands(self, removal: Dossier, wallet_id: bytes, script: bytes) -> bool:
+        """Return True if a removal is a reason to warn of a wallet's payments to one of its scripts."""
+        if removal.wallet_id not in {NO_WALLET, wallet_id}:
             return False
         if removal.state_at(self._me) in {PayeeState.REMOVED, PayeeState.CANCELLED}:
             return False
         profile = self._judge.profiles.profile_for(wallet_id)
+        is_applied = removal.state_at(self._me) == PayeeState.IN_FORCE
+        if is_applied and profile is not None and is_payee(frozenset({script}), profile):
+            return False  # this part of it was added again
         rule = ChangeRule() if profile is None else rule_of(profile)
         parties = self._parties(removal, wallet_id)
         may_remove = any(
@@ -134,8 +146,8 @@ class Removals:
         if not (targets := list(self._not_added_again(targets, is_forgotten=is_forgotten))):
             return PayeeReport(PayeeState.REMOVED)
         is_expired = dossier.proposal.expires_at_ms <= latest_ms
-        # The proposer chooses the expiry, so that must not outweigh this node's suspension of the proposer.
-        was_missed = is_expired and dossier.proposer not in self._judge.suspensions.keys
+        # The proposer chooses the expiry, so that must not outweigh this node's rule or its suspensions.
+        was_missed = is_expired and any(map(self._removers, targets))
         is_old = is_forgotten or was_missed or self._node.roster.has_left(dossier.proposer)
         is_vouched = is_old and (dossier.id in self.applied_earlier or len(self._witnesses(dossier)) >= 2)
         if is_expired and not is_vouched:
@@ -305,11 +317,10 @@ class Removals:
         except ValueError:  # a descriptor with too few addresses
             return frozenset()
 
-    def _ends(self, removal: Dossier, addition: Dossier) -> bool:
-        """Return True if a removal ends an addition, also where one has a descriptor for the other's address."""
-        return removal.follows(addition) and (
-            removal.ends(addition) or not self._scripts(removal).isdisjoint(self._scripts(addition))
-        )
+    def _ending(self, addition: Dossier) -> list[Dossier]:
+        """Return the removals that end an addition, also where one has a descriptor for the other's address."""
+        removals = {it.id: it for script in self._scripts(addition) for it in self.of_script(script)}
+        return [removals[key] for key in sorted(removals) if removals[key].follows(addition)]
 
     def _is_coming(self, target: _Target) -> bool:
         """Return True if a change or an addition still waits that would list the payee."""
@@ -317,7 +328,7 @@ class Removals:
         return bool(self._own_changes(target)) or any(
             addition.is_open_at(self._me)
             and self._place(addition) == target.place
-            and self._ends(target.dossier, addition)
+            and any(it is target.dossier for it in self._ending(addition))
             and self.who_ended(addition, rule) is None
             for addition in self._book.of_kind(Action.ADD)
         )

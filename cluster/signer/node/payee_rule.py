@@ -127,8 +127,13 @@ class PayeeRule(Part):
             return PayeeReport(PayeeState.CANCELLED, DISALLOWED, remover)
         # Amounts that went up and down again equal the old ones, so a withheld proposal must not outlast that.
         tightened_ms = self._tightened_ms.get(place or NO_WALLET, 0)
+        seen_ms = self.timed[dossier.id].at_ms if dossier.id in self.timed else turn.now.wall_ms
         is_stale = (
-            dossier.kind is Action.AMOUNTS and self._restored_ms < dossier.proposal.made_at_ms < tightened_ms
+            dossier.kind is Action.AMOUNTS
+            and self._restored_ms
+            < dossier.proposal.made_at_ms
+            < tightened_ms
+            <= seen_ms  # otherwise the clock was ahead then
         )
         if is_stale or (dossier.id, place) in self._tightened:
             return PayeeReport(PayeeState.CANCELLED, "tightened", self._me)
@@ -159,7 +164,7 @@ class PayeeRule(Part):
         }
 
     def _assess_amounts(self, dossier: Dossier, place: bytes, profile: Profile, turn: Turn) -> PayeeReport:
-        if self._amounts.is_overtaken(dossier):
+        if self._amounts.is_overtaken(dossier, place, rule_of(profile)):
             return PayeeReport(PayeeState.NOT_TAKEN, "overtaken")
         edit = self._amounts.edit(dossier, place)
         if edit.texts is None and self._amounts.follows_pending(dossier):

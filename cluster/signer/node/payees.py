@@ -52,7 +52,6 @@ class PayeeHandler(PayeeRule):
         self._is_clock_checked = True
         self._asked: set[bytes] = set()
         self._may_lack_payees = False
-        self._removed_scripts: dict[bytes, list[Dossier]] | None = None
         self._brought: set[bytes] = set()
         """On an air-gapped signer, the ids of the proposals in the bundle."""
 
@@ -61,7 +60,7 @@ class PayeeHandler(PayeeRule):
         super().apply(entry, wallet_id)
         self._may_lack_payees |= isinstance(entry, PolicyRecord)
         if isinstance(entry, PayeeStatement):
-            self._removed_scripts = None
+            self._removals.book_changed()
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
         """Return False for a record of a proposal that expired long ago, unless it has added or removed a payee."""
@@ -78,13 +77,11 @@ class PayeeHandler(PayeeRule):
 
     def removed_among(self, subject: Subject) -> PayeeRemoved | None:
         """Describe the first payee of a request that was removed, and that this node has not listed again."""
-        if self._removed_scripts is None:
-            self._removed_scripts = self._removals.by_script()
         hits = [
             (output, removal)
-            for output in (paid_outputs(subject.spend) if self._removed_scripts else ())
-            for removal in self._removed_scripts.get(output.payee, ())
-            if self._removals.stands(removal, subject.wallet.wallet_id)
+            for output in paid_outputs(subject.spend)
+            for removal in self._removals.of_script(output.payee)
+            if self._removals.stands(removal, subject.wallet.wallet_id, output.payee)
         ]
         if not hits:
             return None

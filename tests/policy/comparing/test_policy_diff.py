@@ -19,6 +19,7 @@ from policy.comparing.diff import Diff, Direction, compare
 from policy.comparing.implying import GROUNDED
 from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.judge import judge
+from policy.profile.payee_lists import packed, payees_digest
 from policy.profile.profile import Clause, Profile
 from policy.profile.read_values import Readers
 from policy.profile.setting import SETTINGS, Stricter
@@ -26,7 +27,7 @@ from policy.profile.windows import only_utc
 from policy.quorum import Seat
 from policy.reading.profile import read_profile
 from policy.verdict import Judgement, Outcome
-from taproot import Network
+from taproot import Network, address_to_script
 
 SAME, TIGHTER, LOOSER, BOTH = Direction.SAME, Direction.TIGHTER, Direction.LOOSER, Direction.BOTH
 CONFIGS = Path(__file__).resolve().parents[3] / "configs"
@@ -562,3 +563,14 @@ def test_obvious_tightenings_of_shipped_profiles(path: Path) -> None:
         found = compare(old, new)
         assert found.direction is TIGHTER, found
         assert compare(new, old).direction is LOOSER
+
+
+def test_a_missing_payee_file_proves_nothing() -> None:
+    address = "bcrt1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqpsqgljc"
+    data = packed([address_to_script(address, Network.REGTEST)])
+    digest = payees_digest(data)
+    head = "schema: 1\nname: a\nnetwork: regtest\nlimits: {amount: {sent: unlimited}, velocity: unlimited}\ntiers:\n"
+    rest = one("rest", f'pays_only: [own, "file:p.csv#{digest.hex()}"]', "approve")
+    texts = [head + one("strict", f"pays_only: [{it}]", "ask") + rest for it in (f"own, {address}", "own")]
+    assert compare(*(profile_of_text(it, payees=((digest, data),)) for it in texts)).direction is LOOSER
+    assert compare(*map(profile_of_text, texts)).direction in {LOOSER, BOTH}

@@ -11,14 +11,19 @@ from worlds.twins import unlike
 
 from cluster.admin.pending import AmountsProposed
 from cluster.errors import UsageError
+from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.changed_parts import PartRow
 from cluster.protocol.messages.payees import AmountsProposal, PayeeReport
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import LIFE_MS
+from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import Action
+from cluster.signer.judge.profiles import Texts
 from policy.profile.wording import sats
 
 IN_FORCE = {("in-force", "none")}
 HALF, ONE, TWO = (sats(amount) for amount in (50_000_000, 100_000_000, 200_000_000))
+BARE = COMPANY[: COMPANY.index("\ntests:")] + "\n"
 RELEASE_14 = COMPANY.replace(RULE, "change: {people: {treasurer: 2}, cooldown: 48h, payees: suppliers}")
 
 
@@ -317,3 +322,69 @@ def test_a_suspended_treasurer_s_consent_is_marked():
     shown = world.seen_by("ann", proposal)
     assert "consented: ann, cara (suspended at node1) and node0" in shown.standing
     assert shown.missing == ["1 more of role treasurer (too many are suspended)"]
+
+
+def test_a_second_change_is_refused_if_it_names_the_only_wallet():
+    world = SupplierWorld()
+    raised = world.propose_amounts({"usual": "1btc"})
+    draft = Draft(Action.AMOUNTS, wallet_id=world.wallet.wallet_id, parts=world.parts({"usual.sum": "1btc"}))
+    with pytest.raises(UsageError, match=raised.hex()[:16]):
+        world.propose_to_all("node1", draft)
+
+
+def test_an_earlier_raise_does_not_beat_a_later_approved_lowering():
+    world = SupplierWorld()
+    world.stop("coord")
+    raised = world.propose_amounts({"usual": "1btc"})
+    lowered = world.propose_amounts({"usual": "0.1btc"}, "node1")
+    world.restart("coord")
+    world.settle(11_000)
+    for key in (raised, lowered):
+        world.reply(key, "ann", "ben")
+    world.wait(COOLDOWN_MS)
+    assert usual(world) == [sats(10_000_000)] * 3
+
+
+def test_an_intern_s_idle_proposal_overtakes_nothing():
+    world = SupplierWorld()
+    [part] = world.parts({"usual": "1btc"})
+    idle = replace(part, rows=tuple(PartRow(it.path, it.new, it.old) if it.new else it for it in part.rows))
+    ahead = world.now.wall_ms + 9 * 60_000
+    world.push(world.packed("ivy", AmountsProposal((idle,), world.entropy(), ahead, ahead + LIFE_MS))[1])
+    lowered = world.propose_amounts({"usual": "0.1btc"})
+    assert world.ends(lowered, "node0") == {("in-force", "none")}
+
+
+def test_a_proposal_that_a_treasurer_refused_blocks_nobody():
+    world = SupplierWorld()
+    world.propose_policy("node1", BARE.replace("fee_up_to: 200_000sat", "fee_up_to: 100_000sat"))
+    world.wait(1_000)
+    first = world.propose_amounts({"usual": "1btc"}, "node2")
+    world.stop("node2")
+    world.reply(first, "ann", yes=False)
+    world.wait(20 * DAY_MS)
+    assert world.ends(world.propose_amounts({"usual": "0.1btc"}), "node0") == IN_FORCE
+
+
+def test_a_policy_set_under_a_fast_clock_cancels_no_later_proposal():
+    class Skewed(SupplierWorld):
+        ahead_ms = 0
+
+        def clock(self, name):
+            return Now(self.now.wall_ms + self.ahead_ms * (name == "node1"), self.now.monotonic_ms)
+
+    world = Skewed()
+    world.ahead_ms = 5 * 60_000
+    world.perform(
+        "node1",
+        world.node("node1").visited(
+            lambda turn: world.node("node1").policies.own.propose(
+                Texts(BARE.replace("max: 2_000_000sat", "max: 1_000_000sat")), NO_WALLET, turn
+            ),
+            world.clock("node1"),
+            world.entropy(),
+        ),
+    )
+    world.ahead_ms = 0
+    world.wait(60_000)
+    assert world.ends(world.propose_amounts({"usual": "0.1btc"}), "node1") == {("pending", "none")}

@@ -202,7 +202,7 @@ def test_several_payees_in_one_removal_count_each_and_a_second_party_lifts_the_l
     world.disallow("ann", *MANY[:7])
     waiting = world.disallow("ann", *MANY[7:9])
     assert listed_count(world) == len(MANY) - 7
-    assert world.disallow("ben", *MANY[7:9]) == waiting
+    world.reply(waiting, "ben")
     assert (listed_count(world), world.ends(waiting)) == (len(MANY) - 9, REMOVED)
 
 
@@ -512,3 +512,108 @@ def test_nobody_is_asked_for_a_removed_payee_on_behalf_of_a_node_that_is_off():
     world.stop("node2")
     world.disallow("ben")
     assert not world.seen_by("ann", addition).is_asked
+
+
+def test_restored_node_drops_the_address_that_was_not_added_again(tmp_path):
+    world = SeededCompany()
+    world.add()
+    world.add(OTHER, "other")
+    saved = world.text("node2")
+    world.disallow("ann", ACME, OTHER)
+    world.add()
+    world.recover("node2", tmp_path, saved)
+    world.wait(HOUR_MS)
+    assert not world.listing(OTHER)
+
+
+def test_node_that_was_off_drops_the_address_that_was_not_added_again():
+    world = SupplierWorld(listing(ACME, OTHER))
+    world.stop("node2")
+    world.disallow("ann", ACME, OTHER)
+    world.add()
+    world.wait(31 * DAY_MS)
+    world.restart("node2")
+    world.settle(11_000)
+    assert not world.listing(OTHER)
+
+
+def test_warning_stays_for_the_address_that_was_not_added_again():
+    world = SupplierWorld(listing(ACME, OTHER))
+    world.disallow("ann", ACME, OTHER)
+    world.add()
+    view = world.request(
+        world.wallet, payment(world.wallet, script=address_to_script(OTHER, Network.REGTEST))
+    )
+    assert world.node("node0").policies.payees.removed_among(view.subject) is not None
+
+
+def test_a_removal_after_one_that_waits_revokes_a_grant():
+    world = SupplierWorld(listing(ACME))
+    world.disallow("ivy")
+    world.wait(HOUR_MS)
+    now = world.now.wall_ms
+    script = address_to_script(ACME, Network.REGTEST)
+    body = GrantBody(world.wallet.wallet_id, script, 10_000, now + DAY_MS, 1, "", now, world.entropy())
+    world.answer("node0", GrantGiven(*sign_grant(body, world.seats["node0"].identity.sign)))
+    world.wait(HOUR_MS)
+    assert world.ends(world.disallow("cara")) == {("in-force", "none")}
+    assert not world.node("node0").judge.grants.all
+
+
+def test_a_removal_after_one_that_waits_ends_a_waiting_descriptor():
+    one = str(script_to_address(descriptor_scripts(DESCRIPTOR, 3, 3, Network.REGTEST)[0], Network.REGTEST))
+    world = SupplierWorld(listing(one))
+    world.disallow("ivy", one)
+    world.wait(HOUR_MS)
+    world.reply(world.propose_payee("ann", DESCRIPTOR, "acme"), "ben")
+    assert world.ends(world.disallow("cara", one)) == {("in-force", "none")}
+    world.wait(COOLDOWN_MS)
+    assert not world.listing(one)
+
+
+def test_an_old_removal_whose_reports_are_withheld_is_not_reused():
+    world = SupplierWorld(listing(ACME))
+    old = world.dossier(world.disallow("ann")).packed()
+    world.add()
+    book = PayeeBook()
+    for message in book.read(PackedDossier(old.proposal, ()), world.roster, world.now.wall_ms):
+        book.add(message)
+    same = same_as(Draft(Action.REMOVE, (ACME,)), book, world.roster, world.key("cara"), world.now.wall_ms)
+    for message in book.read(old, world.roster, world.now.wall_ms):
+        book.add(message)
+    assert world.listing() == world.everyone
+    assert same is None
+
+
+@pytest.mark.parametrize("life_ms", [60_000, LIFE_MS])
+def test_short_life_does_not_get_round_a_node_s_own_rule(life_ms):
+    world = SupplierWorld(listing(ACME))
+    world.propose_policy(
+        "node2", listing(ACME).replace("{people: {treasurer: 2}, cooldown", "{people: {board: 1}, cooldown")
+    )
+    [pending] = world.node("node2").policies.own.pending.values()
+    world.settle()
+    for name in ("ann", "ben"):
+        world.answer_change(name, pending.terms.id, True)
+    world.wait(COOLDOWN_MS)
+    now = world.now.wall_ms
+    key, dossier = world.packed("ann", PayeeRemoval((ACME,), "", (), world.entropy(), now, now + life_ms))
+    world.push(dossier)
+    assert world.ends(key, "node2") == {("pending", "needs-party")}
+    world.wait(120_000)
+    assert world.listing() == {"node2"}
+
+
+def test_missed_removal_holds_if_an_unsuspended_treasurer_backs_it():
+    world = SupplierWorld(listing(ACME))
+    world.suspend("ann", "node2")
+    world.stop("node2")
+    now = world.now.wall_ms
+    _, dossier = world.packed(
+        "ann", PayeeRemoval((ACME,), "", (), world.entropy(), now, now + LIFE_MS), "ben", "cara"
+    )
+    world.push(dossier, to=("node0", "node1"))
+    world.wait(31 * DAY_MS)
+    world.restart("node2")
+    world.settle(11_000)
+    assert not world.listing()
