@@ -177,7 +177,7 @@ class Life:
 
     def refuses_and_freezes(self):
         for answer, heading in (
-            ("Refuse", "Cancelled, not sent"),
+            ("Refuse", "You refused it"),
             ("Something is wrong", "Frozen on this device"),
         ):
             at = self.asked_to_sign(answer)

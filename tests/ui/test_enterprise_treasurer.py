@@ -1,5 +1,6 @@
 """Treasurers under `configs/enterprise`, set up as its page says, in Chromium and in the terminal."""
 
+import time
 from contextlib import closing
 
 import pytest
@@ -39,6 +40,8 @@ def test_a_treasurer_is_told_what_is_known_and_renews_a_lapsed_approval(tmp_path
         stack.callback(desk.terminal.kill)
         page = stack.enter_context(closing(browser.phone(desk.link(), width=1440, height=900)))
         page.at("locked")
+        ahead_ms = int((devices.now_s - time.time()) * 1000)  # a browser has its device's clock
+        page.run(f"(() => {{ const {{ now }} = Date; Date.now = () => now() + {ahead_ms}; }})()")
         confirms(page, name)
         page.at("home")
         return desk, page
