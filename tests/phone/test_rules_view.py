@@ -64,3 +64,16 @@ def test_default_rules_are_folded_apart_however_they_are_worded(handler):
     folds = at.phone.run("[...document.querySelectorAll('details')].map((fold) => fold.textContent)")
     [with_defaults] = [fold for fold in folds if "(preset)" in fold]
     assert with_defaults.startswith("Standard rules")
+
+
+def test_an_address_that_is_only_blocked_has_no_button_to_remove_it(handler):
+    text = COMPANY.replace("    - own\n", f"    - {address(1)}  # Acme\n  blocked: [{address(2)}]\n", 1)
+    text += "deny:\n  - {name: blocked, when: {pays_any: blocked}}\n"
+    reply = policy_facts(NodePolicies("savings", 3, (NodePolicy("home", 1, None, 0, text, None),), ()))
+    assert len(reply["payees"]) == 2
+    at = handler()
+    at.worker.acts["node-policies"] = lambda wallet: reply
+    at.opens("rules-and-payees", wallet="savings")
+    at.phone.reads("Payees in the rules")
+    labels = at.phone.run("[...document.querySelectorAll('.places button')].map((made) => made.ariaLabel)")
+    assert labels == ["Remove Acme"]

@@ -5,9 +5,9 @@ import { gaps, payeeListing, removeListed, useLine, waiting } from "../views/nod
 import { visible } from "../words.mjs";
 import { table } from "./table.mjs";
 
-const payeeTable = (app) => (payees) => table(
+const payeeTable = (app, found) => (payees) => table(
   [["long", "desk.entry.address"], ["long", "node-rules.payees.column"]],
-  payees.map((payee) => [el("code", {}, visible(payee.to)), [payee.uses.map(useLine), removeListed(app, payee)]]));
+  payees.map((payee) => [el("code", {}, visible(payee.to)), [payee.uses.map(useLine), removeListed(app, found, payee)]]));
 
 export const policyPayeesCard = (app, read, query) =>
-  card(el("h2", {}, t("node-rules.payees")), gaps(read), read.found ? payeeListing(read.found.payees, query, payeeTable(app)) : waiting(read.fault));
+  card(el("h2", {}, t("node-rules.payees")), gaps(read), read.found ? payeeListing(read.found.payees, query, payeeTable(app, read.found)) : waiting(read.fault));

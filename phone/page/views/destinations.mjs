@@ -4,7 +4,7 @@ import { t } from "../text.mjs";
 import { grouped, names, plain, visible } from "../words.mjs";
 import { claim } from "./spend.mjs";
 
-export const isAddress = (to) => /^(node:|offer:|script:)?[a-z0-9]{20,}$/i.test(to);
+const isAddress = (to) => /^(node:|offer:|script:)?[a-z0-9]{20,}$/i.test(to);
 
 // A descriptor or a keyword has spaces or punctuation, and does not read well in groups of four.
 export const destination = (to) => (isAddress(to) ? address(to) : el("code", { class: "place" }, visible(to)));

@@ -2,7 +2,7 @@
 import { button, card, el, field, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { firstDevice, grouped, names, quoted, short, visible } from "../words.mjs";
-import { destination, isAddress } from "./destinations.mjs";
+import { destination } from "./destinations.mjs";
 import { ruleParts } from "./policy.mjs";
 import { removeButton } from "./remove-payee.mjs";
 import { technical } from "./technical.mjs";
@@ -64,21 +64,21 @@ export function payeeListing(payees, query, draw) {
   ];
 }
 
-// A keyword or a descriptor with its range is nothing that `find-payee` reads.
-export const removeListed = (app, { to, uses }) => isAddress(to) && removeButton(app, to, uses.find((use) => use.name)?.name);
+export const removeListed = (app, { removable }, { to, uses }) => removable.includes(to) && removeButton(app, to, uses.find((use) => use.name)?.name);
 
-const payeeList = (app) => (payees) => el("ul", { class: "list places ruled" }, payees.map((payee) =>
-  el("li", {}, destination(payee.to), payee.uses.map(useLine), removeListed(app, payee))));
+const payeeList = (app, found) => (payees) => el("ul", { class: "list places ruled" }, payees.map((payee) =>
+  el("li", {}, destination(payee.to), payee.uses.map(useLine), removeListed(app, found, payee))));
 
 let typedQuery = "";
 
-function payeesCard(app, payees) {
+function payeesCard(app, found) {
+  const { payees } = found;
   const search = ({ target }) => { typedQuery = target.value.trim(); app.refresh(); };
   return card(
     el("h2", {}, t("node-rules.payees.title")),
     (payees.length > FEW_PAYEES || Boolean(typedQuery)) &&
       el("div", { role: "search" }, field("payee-query", t("node-rules.payees.search"), "", { type: "search", value: typedQuery, oninput: search })),
-    payeeListing(payees, typedQuery, payeeList(app)));
+    payeeListing(payees, typedQuery, payeeList(app, found)));
 }
 
 // A phone has no view of payees, so they follow the rules.
@@ -87,6 +87,6 @@ export async function rulesAndPayees(app, { wallet }) {
   const read = nodePolicies(app, wallet), view = rulesView(read);
   const isAnyRead = read.found && read.found.groups.some(({ digest }) => digest);
   const remove = button(t("removal.title"), () => app.go("remove-payee"), "no");
-  return { ...view, back: app.back, body: [...view.body, isAnyRead && payeesCard(app, read.found.payees), remove] };
+  return { ...view, back: app.back, body: [...view.body, isAnyRead && payeesCard(app, read.found), remove] };
 }
 rulesAndPayees.live = true;

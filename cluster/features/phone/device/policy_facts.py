@@ -10,7 +10,9 @@ from cluster.admin.node_policies import NodePolicies, NodePolicy
 from cluster.admin.policy_payees import merge_payees, payees_in
 from cluster.errors import one_line
 from cluster.protocol.requests.destinations_shown import DestinationShown
+from cluster.signer.node.payee_texts import is_in_growing_list, is_payee, scripts_in
 from policy.explaining.prose import Sentence, explain_profile
+from policy.profile.profile import Profile
 
 __all__ = ["Explanation", "explain_policy", "policy_facts"]
 
@@ -22,6 +24,7 @@ class Explanation(Struct, frozen=True):
     sentences: tuple[Sentence, ...] = ()
     payees: tuple[DestinationShown, ...] = ()
     is_too_large: bool = False
+    removable: frozenset[str] = frozenset()
 
 
 def explain_policy(policy: NodePolicy) -> Explanation:
@@ -29,7 +32,21 @@ def explain_policy(policy: NodePolicy) -> Explanation:
     if (profile := policy.profile) is None:
         return Explanation()
     payees = tuple(payees_in(profile, policy.whole_text))
-    return Explanation(profile.digest.hex(), explain_profile(profile), payees)
+    removable = frozenset(payee.to for payee in payees if _is_removable(payee.to, profile))
+    return Explanation(profile.digest.hex(), explain_profile(profile), payees, removable=removable)
+
+
+def _is_removable(to: str, profile: Profile) -> bool:
+    """Return True for a payee, and False for an address that only a deny rule names, or that the rescue pays."""
+    if " " in to:  # a descriptor with its range, or a missing file
+        return False
+    try:
+        scripts = scripts_in([to], profile)
+    except ValueError:
+        return False
+    if is_in_growing_list(scripts, profile):
+        return True
+    return is_payee(scripts, profile) and scripts.isdisjoint(profile.rescue_scripts)
 
 
 def policy_facts(shown: NodePolicies, explanations: Sequence[Explanation] | None = None) -> dict[str, object]:
@@ -42,6 +59,7 @@ def policy_facts(shown: NodePolicies, explanations: Sequence[Explanation] | None
     return {
         "threshold": shown.threshold,
         "groups": [_group(group, explanation) for group, explanation in explained],
+        "removable": sorted({to for explanation in explanations for to in explanation.removable}),
         "missing": to_builtins(shown.missing),
         "payees": to_builtins(merge_payees((policy.node, payees[policy.node]) for policy in shown.policies)),
     }
