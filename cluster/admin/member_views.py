@@ -16,6 +16,7 @@ from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import lines
 from cluster.protocol.members.finality import acknowledged_loser
 from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.minor_changes import is_minor
 from cluster.protocol.members.quorum import majority, quorum_with
 from cluster.protocol.members.statements import (
     NO_EDITS,
@@ -27,7 +28,6 @@ from cluster.protocol.members.statements import (
     Timing,
 )
 from cluster.protocol.roster.roster import NodeEntry
-from cluster.signer.node.member_rules import is_minor
 from policy.profile.wording import duration, remaining_of
 
 if TYPE_CHECKING:
@@ -175,9 +175,7 @@ def _change(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> 
     signed = board.history.signers(change.id) | {key for key, vote in votes.items() if vote.body.endorsement}
     approved = signed | {author for author, answer in answers.items() if answer is Answer.YES}
     suspended = () if node is None else node.suspended
-    approved -= {
-        key for key in suspended if board.roster.person(key)
-    }  # a node's signature counts all the same
+    approved -= {key for key in suspended if board.roster.person(key)}  # a node's signature still counts
     answer = Answer.YES if board.me in signed else answers.get(board.me, Answer.NONE)
     is_due = standing is not None and not standing.wait_ms and not standing.is_signed
     asks_again = is_due and node is not None and not node.counts_delays and answer is Answer.YES

@@ -34,12 +34,12 @@ from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import fingerprint, lines
 from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.holders import epoch_after, targets_of
+from cluster.protocol.members.minor_changes import is_minor
 from cluster.protocol.members.statements import Edits, NodeEdits
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import digest
-from cluster.signer.node.member_rules import is_minor
 
 __all__ = [
     "Review",

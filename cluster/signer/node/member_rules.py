@@ -11,7 +11,8 @@ from functools import reduce
 
 from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.device_members import beside, client_name
-from cluster.protocol.members.statements import Answer, Edits, Member, NodeEdits
+from cluster.protocol.members.minor_changes import is_minor
+from cluster.protocol.members.statements import Answer, Edits, NodeEdits
 from cluster.protocol.requests.policy_changes import missing_consents, rule_of
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import Profile
@@ -73,16 +74,6 @@ def _waits_ms(profile: Profile) -> Iterator[int]:
     yield from () if profile.base is None else _waits_ms(profile.base)
 
 
-def is_minor(edits: Edits, board: Board, profiles: Collection[Profile]) -> bool:
-    """Return True if a change concerns only viewers, coordinators and clients that no policy tells apart."""
-    if isinstance(edits, NodeEdits):
-        return False
-    current = board.history.current
-    known = {**current.former, **current.members}
-    parties = (*edits.added, *(known[key] for key in edits.removed))
-    return not edits.resumed and not any(_is_named(party, edits, profiles) for party in parties)
-
-
 def replaces_coordinator(edits: Edits, board: Board) -> bool:
     """Return True if a change only replaces coordinators, with or without the node and client on their devices.
 
@@ -104,16 +95,6 @@ def replaces_coordinator(edits: Edits, board: Board) -> bool:
         and all(new.kind == "coordinator" or new.replaces in devices for new in edits.added)
         and {new.replaces for new in edits.nodes} == hosts
         and all(hosts and not wallet.t for wallet in edits.wallets)
-    )
-
-
-def _is_named(party: Member, edits: Edits, profiles: Collection[Profile]) -> bool:
-    if party.kind != "client":
-        return party.kind == "person"
-    has_new_name = party in edits.added and party.replaces is None
-    return bool(party.person) or any(
-        party.name in profile.client_names or (has_new_name and profile.has_client_budgets)
-        for profile in profiles
     )
 
 
