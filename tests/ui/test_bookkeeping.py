@@ -289,6 +289,7 @@ def test_a_treasurer_removes_the_supplier_from_the_list_of_payees(company, pages
     home.press("Cancel")
     anna.go(company.desk("anna").link())
     anna.at("locked")
+    anna.faults()  # her earlier dashboard was stopped while its page was open
     confirms(anna, "anna")
     anna.press("Payees")
     eventually(lambda: anna.run("!!document.querySelector('[aria-label=\"Remove Acme\"]')"))
