@@ -1,4 +1,4 @@
-"""Says why a budget has no room. Every screen of a payment loads this, so it imports nothing else of ours."""
+"""Describes a used-up budget. Every screen of a payment loads this, so it imports nothing else of ours."""
 
 from __future__ import annotations
 
