@@ -91,6 +91,6 @@ def check_removal(removal: RemovalProposed) -> None:
     if not removal.is_enough:
         raise Waiting(
             f"{', '.join(removal.unconfirmed)} may still list the payee, for the reasons above, and can sign without "
-            f"the others; run this command again to check, or `assent freeze --everywhere` to stop all payments",
+            "the others; follow it with `assent pending`, or run `assent freeze --everywhere` to stop all payments",
             code="policy-change-pending",
         )

@@ -122,8 +122,7 @@ def _check_tiers_are_free(draft: Draft, book: PayeeBook, roster: Roster, me: byt
     tiers = {part.tier for part in draft.parts}
     for other in book.of_kind(Action.AMOUNTS):
         assert isinstance(other.proposal, AmountsProposal)
-        is_for_wallet = len({other.wallet_id, draft.wallet_id} - {NO_WALLET}) < 2
-        is_rival = is_for_wallet and any(it.tier in tiers for it in other.proposal.parts)
+        is_rival = other.wallet_id == draft.wallet_id and any(it.tier in tiers for it in other.proposal.parts)
         # An owner's refusal may bind only their own node, so the others can still wait for it.
         is_unapplied = other.is_open_at(me) or other.reports[me].by == me
         is_waiting = is_unapplied and other.state(wall_ms) == PayeeState.PENDING

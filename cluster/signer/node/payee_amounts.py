@@ -72,19 +72,22 @@ class AmountEdits:
             me in it.changed_at() or (not it.is_open_at(me) and len(it.changed_at()) >= 2) for it in later
         ):
             return True
-        # A proposal of the present amounts ends without any consent, so it must not stop a tightening.
-        return self.edit(dossier, place).loosens and any(
-            it.state_at(me) == PayeeState.IN_FORCE or self._is_ready(it, place, rule) for it in later
-        )
+        # A proposal of the present amounts ends without any consent. Only with them can it stop a tightening.
+        loosens = self.edit(dossier, place).loosens
+        idle = (it for it in later if it.state_at(me) == PayeeState.IN_FORCE)
+        if any(loosens or self._is_agreed(it, rule) for it in idle):
+            return True
+        crossing = (it for it in later if it.is_open_at(me) and self.edit(it, place).texts is not None)
+        may_yield = loosens and len(dossier.changed_at()) < 2  # a late node follows the others
+        return may_yield and any(self._is_agreed(it, rule) for it in crossing)
 
-    def _is_ready(self, dossier: Dossier, place: bytes, rule: ChangeRule) -> bool:
-        """Return True if a pending proposal fits the present policy, and has its consents."""
+    def _is_agreed(self, dossier: Dossier, rule: ChangeRule) -> bool:
+        """Return True if a proposal has the consents that this node demands."""
         roster = self._node.roster
         agreed = self._node.judge.suspensions.counted(dossier.said(yes=True), dossier.wallet_id)
         is_met = not any(demand.lacking for demand in demands_of(rule, roster, agreed))
-        is_agreed = is_met and (self._node.me in agreed or not needs_owner(rule, roster, agreed))
-        is_open = dossier.is_open_at(self._node.me) and dossier.replies[dossier.proposer]
-        return is_agreed and is_open and self.edit(dossier, place).texts is not None
+        has_owner = self._node.me in agreed or not needs_owner(rule, roster, agreed)
+        return is_met and has_owner and dossier.replies[dossier.proposer]
 
     def follows_pending(self, dossier: Dossier) -> bool:
         """Return True if an earlier proposal for the same tier is pending here. A node that was off gets both."""

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from cluster.protocol.inputs.proposed_payees import scripts_of
+from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.payees import MAX_WORDS, PayeeReport, PayeeState
 from cluster.protocol.records.journal import GrantRevoked
@@ -151,6 +152,12 @@ class Removals:
         is_old = is_forgotten or was_missed or self._node.roster.has_left(dossier.proposer)
         is_vouched = is_old and (dossier.id in self.applied_earlier or len(self._witnesses(dossier)) >= 2)
         if is_expired and not is_vouched:
+            if len(self._witnesses(dossier)) >= 2 and any(map(self._is_listed, targets)):
+                text = (
+                    f"other nodes have removed the payee {', '.join(dossier.addresses)}, and this node still lists "
+                    "it; to remove it here too, run `assent policy disallow` with its address"
+                )
+                turn.notify(Notice(dossier.id, "", text))
             return PayeeReport(PayeeState.EXPIRED)
         for target in targets:
             self._remove(target, turn, is_vouched=is_vouched)
@@ -320,6 +327,7 @@ class Removals:
     def _ending(self, addition: Dossier) -> list[Dossier]:
         """Return the removals that end an addition, also where one has a descriptor for the other's address."""
         removals = {it.id: it for script in self._scripts(addition) for it in self.of_script(script)}
+        removals |= {it.id: it for it in self._book.about(addition.addresses, Action.REMOVE)}
         return [removals[key] for key in sorted(removals) if removals[key].follows(addition)]
 
     def _is_coming(self, target: _Target) -> bool:

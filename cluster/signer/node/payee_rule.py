@@ -224,8 +224,14 @@ class PayeeRule(Part):
 
     def _why_unfit(self, dossier: Dossier, report: PayeeReport) -> str:
         """Return the code for why a proposal is turned away when it is first seen, or ""."""
-        theirs = (it.reports.get(self._me) for it in self.pending() if it.proposer == dossier.proposer)
-        if self._bothers(report) and sum(it is not None and self._bothers(it) for it in theirs) >= MAX_OPEN:
+        theirs = {  # repeated removals of one payee count once
+            (it.wallet_id, it.addresses) if it.kind is Action.REMOVE else it.id
+            for it in self.pending()
+            if it.proposer == dossier.proposer
+            and self._me in it.reports
+            and self._bothers(it.reports[self._me])
+        }
+        if self._bothers(report) and len(theirs) >= MAX_OPEN:
             return "crowded"
         try:
             if dossier.kind is Action.ADD:

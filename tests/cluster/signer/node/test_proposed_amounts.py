@@ -324,12 +324,15 @@ def test_a_suspended_treasurer_s_consent_is_marked():
     assert shown.missing == ["1 more of role treasurer (too many are suspended)"]
 
 
-def test_a_second_change_is_refused_if_it_names_the_only_wallet():
+def test_a_raise_yields_to_a_lowering_that_names_the_only_wallet():
     world = SupplierWorld()
     raised = world.propose_amounts({"usual": "1btc"})
     draft = Draft(Action.AMOUNTS, wallet_id=world.wallet.wallet_id, parts=world.parts({"usual.sum": "1btc"}))
-    with pytest.raises(UsageError, match=raised.hex()[:16]):
-        world.propose_to_all("node1", draft)
+    lowered = world.propose_to_all("node1", draft)
+    for proposal in (raised, lowered):
+        world.reply(proposal, "ann", "ben")
+    world.wait(COOLDOWN_MS)
+    assert world.ends(lowered) == IN_FORCE
 
 
 def test_an_earlier_raise_does_not_beat_a_later_approved_lowering():
@@ -388,3 +391,60 @@ def test_a_policy_set_under_a_fast_clock_cancels_no_later_proposal():
     world.ahead_ms = 0
     world.wait(60_000)
     assert world.ends(world.propose_amounts({"usual": "0.1btc"}), "node1") == {("pending", "none")}
+
+
+def test_a_node_that_was_off_keeps_the_lowering_in_a_mixed_proposal():
+    world = SupplierWorld()
+    world.stop("node2")
+    mixed = world.propose_amounts({"usual": "1btc", "fee.max": "500000sat"})
+    world.reply(mixed, "ann", "ben")
+    world.wait(COOLDOWN_MS)
+    change(world, "0.5btc")
+    change(world, "0.4btc")
+    world.restart("node2")
+    world.settle(11_000)
+    world.wait(COOLDOWN_MS)
+    assert world.text("node2") == world.text("node0"), world.ends(mixed, "node2")
+
+
+@pytest.mark.parametrize("is_refused", [False, True])
+def test_a_late_node_does_not_drop_a_raise_that_the_others_have(is_refused):
+    world = SupplierWorld()
+    world.stop("node2")
+    change(world, "1btc")
+    world.restart("node2")
+    world.settle(11_000)
+    second = world.propose_amounts({"usual": "2btc"}, "node2")
+    world.reply(second, "ann", "ben")
+    if is_refused:
+        world.reply(second, "cara", yes=False)
+    world.wait(COOLDOWN_MS)
+    assert len(set(usual(world))) == 1, usual(world)
+
+
+def test_a_withheld_lowering_does_not_undo_a_later_change():
+    world = SupplierWorld()
+    forwarder = next(
+        it for it in vars(world.seats["coord"].machine).values() if type(it).__name__ == "PayeeForwarder"
+    )
+    forwarder.sync.keep = lambda news, turn: None
+    _, lowered = made_up(world, "ann", world.parts({"usual": "1000sat"}), "ben")
+    world.push(lowered, to=("node0",))
+    world.wait(COOLDOWN_MS)
+    world.push(made_up(world, "ann", world.parts({"usual": "0.5btc"}), "ben")[1])
+    world.wait(COOLDOWN_MS)
+    assert usual(world) == [HALF] * 3
+    world.push(lowered)
+    world.wait(COOLDOWN_MS)
+    assert usual(world) == [HALF] * 3
+
+
+def test_a_proposal_for_the_default_policy_blocks_no_wallet_with_its_own():
+    world = SupplierWorld(BARE)
+    second = world.make_wallet(1, "second").wallet_id
+    for node in world.node_names:
+        world.propose_policy(node, BARE.replace("max: 2_000_000sat", "max: 1_000_000sat"), second)
+    assert second in world.node("node0").policies.profiles.kept
+    world.propose_amounts({"usual": "1btc"})
+    draft = Draft(Action.AMOUNTS, wallet_id=second, parts=world.parts({"usual": "0.1btc"}))
+    assert world.ends(world.propose_to_all("node0", draft), "node0") == IN_FORCE

@@ -617,3 +617,36 @@ def test_missed_removal_holds_if_an_unsuspended_treasurer_backs_it():
     world.restart("node2")
     world.settle(11_000)
     assert not world.listing()
+
+
+def test_checking_again_does_not_crowd_out_another_removal():
+    world = SupplierWorld(
+        listing(ACME, OTHER, policy=COMPANY.replace(RULE, "change: {people: {treasurer: 2}, cooldown: 48h}"))
+    )
+    for _ in range(8):
+        world.disallow("ann")
+    assert world.ends(world.disallow("ann", OTHER)) == {("pending", "owner-only")}
+
+
+def test_a_backed_removal_of_a_suspended_proposer_ends_the_addition():
+    world = SupplierWorld()
+    world.reply(world.propose_payee("cara"), "ben")
+    world.suspend("ann", "node1", "node2")
+    world.stop("node0")
+    removal = world.disallow("ann")
+    world.reply(removal, "ben")
+    world.restart("node0")
+    world.settle(11_000)
+    world.wait(COOLDOWN_MS)
+    assert not world.listing()
+
+
+def test_a_node_that_was_off_tells_its_owner_of_a_removal_that_it_cannot_follow():
+    world = SupplierWorld(listing(ACME))
+    world.stop("node2")
+    world.reply(world.disallow("node0"), "node1")
+    world.wait(31 * DAY_MS)
+    world.restart("node2")
+    world.settle(11_000)
+    assert world.listing() == {"node2"}
+    assert any("still lists it" in notice.text for notice in world.seats["node2"].told)
