@@ -54,7 +54,7 @@ class Proposing:
         self, who: str = "ann", to: str = ACME, name: str = "acme", wallet_id: bytes = NO_WALLET
     ) -> bytes:
         """Make an owner or approver propose a payee, and return the id once it has spread."""
-        return self.propose_to_all(who, Draft(Action.ADD, (to,), name, wallet_id))
+        return Proposing.propose_to_all(self, who, Draft(Action.ADD, (to,), name, wallet_id))
 
     def disallow(self, who: str = "ann", *to: str, wallet_id: bytes = NO_WALLET) -> bytes:
         """Make an owner or approver remove a payee, and return the id once it has spread."""

@@ -150,7 +150,7 @@ def test_the_owner_sees_and_cancels_a_change(
     assert init() == 0
     with running(DataDir(home / "home", "regtest")) as world:
         assert run(["policy", "changes", *AT]) == 0
-        assert "no change" in capsys.readouterr().out
+        assert "no node has proposed" in capsys.readouterr().out
         assert run(["policy", "set", "loose.yaml", *AT, *PASS]) == 5
         found = change_id(world)
         capsys.readouterr()
