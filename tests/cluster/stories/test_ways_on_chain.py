@@ -141,6 +141,7 @@ def test_the_quorum_of_another_frost_wallet_in_a_leaf_from_a_time_on(
     chain: RegtestChain, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(World, "scheme", "frost")
+    monkeypatch.setattr(World, "start_ms", 1000 * GENESIS_TIME)  # nodes refuse a lock that has passed
     world = World(1, 3)
     other = world.make_wallet(0, "spare")
     world.t = 3
