@@ -73,9 +73,8 @@ def _after_removals(draft: Draft, book: PayeeBook, wall_ms: int) -> int:
 
 def same_as(draft: Draft, book: PayeeBook, roster: Roster, me: bytes, wall_ms: int) -> Dossier | None:
     """Return the proposal that makes a new one needless. Raise UsageError if the draft conflicts with another."""
-    if (
-        draft.kind is Action.REMOVE
-    ):  # an earlier one covers only what was granted and proposed before its date
+    # An earlier removal covers only what was granted and proposed before its date.
+    if draft.kind is Action.REMOVE:
         return None
     if draft.kind is Action.ADD:
         _check_name_is_free(draft, book, wall_ms)
@@ -98,8 +97,8 @@ def same_as(draft: Draft, book: PayeeBook, roster: Roster, me: bytes, wall_ms: i
 def _is_equal(dossier: Dossier, draft: Draft) -> bool:
     if isinstance(dossier.proposal, AmountsProposal):
         return (dossier.wallet_id, dossier.proposal.parts) == (draft.wallet_id, draft.parts)
-    has_same_name = dossier.name == draft.name
-    return dossier.wallet_id == draft.wallet_id and dossier.is_same_payee(draft.addresses) and has_same_name
+    is_alike = (dossier.wallet_id, dossier.name) == (draft.wallet_id, draft.name)
+    return is_alike and dossier.is_same_payee(draft.addresses)
 
 
 def _check_name_is_free(draft: Draft, book: PayeeBook, wall_ms: int) -> None:

@@ -38,7 +38,6 @@ from cluster.signer.node.payee_surroundings import Surroundings
 from cluster.signer.node.payee_texts import (
     is_in_growing_list,
     is_payee,
-    place_of,
     removed_scripts,
     without_removed,
 )
@@ -297,12 +296,14 @@ class Removals:
             and (self._me in addition.changed_at() or (is_forgotten and len(self._witnesses(addition)) >= 2))
         ]
         for target in targets:
-            added = {address for it in later if self._place(it) == target.place for address in it.addresses}
+            added = {
+                address for it in later if self._node.place(it) == target.place for address in it.addresses
+            }
             if addresses := tuple(address for address in dossier.addresses if address not in added):
                 yield self._target(dossier, addresses, target.place)
 
     def _targets(self, dossier: Dossier) -> list[_Target]:
-        places = self._judge.profiles.kept if dossier.wallet_id == NO_WALLET else [self._place(dossier)]
+        places = self._judge.profiles.kept if dossier.wallet_id == NO_WALLET else [self._node.place(dossier)]
         try:
             return [self._target(dossier, dossier.addresses, it) for it in places if it is not None]
         except ValueError:  # a descriptor with too few addresses
@@ -310,9 +311,6 @@ class Removals:
 
     def _target(self, dossier: Dossier, addresses: tuple[str, ...], place: bytes) -> _Target:
         return _Target(dossier, addresses, removed_scripts(addresses, self._profile(place)), place)
-
-    def _place(self, dossier: Dossier) -> bytes | None:
-        return place_of(dossier.wallet_id, self._judge.profiles, self._node.wallets)
 
     def _scripts(self, dossier: Dossier) -> frozenset[bytes]:
         """Return the scripts of a proposal. A descriptor is slow to read, so a suspended proposer's has none."""
@@ -335,7 +333,7 @@ class Removals:
         rule = rule_of(self._profile(target.place))
         return bool(self._own_changes(target)) or any(
             addition.is_open_at(self._me)
-            and self._place(addition) == target.place
+            and self._node.place(addition) == target.place
             and any(it is target.dossier for it in self._ending(addition))
             and self.who_ended(addition, rule) is None
             for addition in self._book.of_kind(Action.ADD)

@@ -42,7 +42,7 @@ from cluster.signer.node.own_changes import is_set_at_once
 from cluster.signer.node.payee_amounts import AmountEdits
 from cluster.signer.node.payee_removals import Removals
 from cluster.signer.node.payee_surroundings import Surroundings
-from cluster.signer.node.payee_texts import paying_tiers, place_of, with_proposed
+from cluster.signer.node.payee_texts import paying_tiers, with_proposed
 from cluster.signer.peers.ages import Age
 from policy.budget.elapsed import Moment
 from policy.profile.change_rule import ChangeRule
@@ -117,7 +117,7 @@ class PayeeRule(Part):
 
     def _assess(self, dossier: Dossier, turn: Turn) -> PayeeReport:
         """Return how a pending addition or change of amounts ends now, or else what it waits for."""
-        place, suspensions = self._place(dossier), self._judge.suspensions
+        place, suspensions = self._node.place(dossier), self._judge.suspensions
         profile = None if place is None else self._judge.profiles.profile_for(place)
         rule = ChangeRule() if profile is None else rule_of(profile)
         for who in sorted(suspensions.heeded(dossier.said(yes=False), dossier.wallet_id)):
@@ -125,17 +125,7 @@ class PayeeRule(Part):
                 return PayeeReport(PayeeState.CANCELLED, by=who)
         if (remover := self._removals.who_ended(dossier, rule)) is not None:
             return PayeeReport(PayeeState.CANCELLED, DISALLOWED, remover)
-        # Amounts that went up and down again equal the old ones, so a withheld proposal must not outlast that.
-        tightened_ms = self._tightened_ms.get(place or NO_WALLET, 0)
-        seen_ms = self.timed[dossier.id].at_ms if dossier.id in self.timed else turn.now.wall_ms
-        is_stale = (
-            dossier.kind is Action.AMOUNTS
-            and self._restored_ms
-            < dossier.proposal.made_at_ms
-            < tightened_ms
-            <= seen_ms  # otherwise the clock was ahead then
-        )
-        if is_stale or (dossier.id, place) in self._tightened:
+        if self._was_tightened_since(dossier, place, turn):
             return PayeeReport(PayeeState.CANCELLED, "tightened", self._me)
         if dossier.proposal.expires_at_ms <= self._latest_ms(turn):
             return PayeeReport(PayeeState.EXPIRED)
@@ -151,6 +141,17 @@ class PayeeRule(Part):
         if dossier.kind is Action.AMOUNTS:
             return self._assess_amounts(dossier, place, profile, turn)
         return self._progress(dossier, profile, turn)
+
+    def _was_tightened_since(self, dossier: Dossier, place: bytes | None, turn: Turn) -> bool:
+        """Return True if the owner has tightened the policy while a proposal was pending, or withheld.
+
+        Amounts that went up and down again equal the old ones, so a withheld proposal must not outlast that. A
+        tightening that is dated after the proposal's arrival, but was stored before, came from a fast clock.
+        """
+        tightened_ms = self._tightened_ms.get(place or NO_WALLET, 0)
+        seen_ms = self.timed[dossier.id].at_ms if dossier.id in self.timed else turn.now.wall_ms
+        was_withheld = self._restored_ms < dossier.proposal.made_at_ms < tightened_ms <= seen_ms
+        return (dossier.id, place) in self._tightened or (dossier.kind is Action.AMOUNTS and was_withheld)
 
     def _faults_of_payee(self, dossier: Dossier, profile: Profile) -> dict[str, bool]:
         namesakes = (
@@ -189,7 +190,7 @@ class PayeeRule(Part):
         owner |= dossier.kind is Action.AMOUNTS and not rule.amounts
         age_ms = self.ages.get(dossier.id, Age(0)).ms if changes.asks_again else self.age_ms(dossier.id, turn)
         wait_ms = max(0, rule.cooldown_ms - (age_ms or 0))
-        if self._place(dossier) in map(self._judge.profiles.place, changes.pending):
+        if self._node.place(dossier) in map(self._judge.profiles.place, changes.pending):
             waits_for = OWN_CHANGE
         is_timed = not changes.asks_again or dossier.id in self.ages
         report = PayeeReport(
@@ -235,7 +236,7 @@ class PayeeRule(Part):
             return "crowded"
         try:
             if dossier.kind is Action.ADD:
-                self._texts_with(dossier, self._place(dossier) or NO_WALLET)
+                self._texts_with(dossier, self._node.place(dossier) or NO_WALLET)
         except ValueError:
             return "policy-full"
         return ""
@@ -255,9 +256,6 @@ class PayeeRule(Part):
     def _asks_owner(self, report: PayeeReport) -> bool:
         """Return True if this node's receipt asks for its owner now. A phone otherwise asks after the cooldown."""
         return report.needs_owner and (report.why in ASKS_NOW or not self._node.changes.asks_again)
-
-    def _place(self, dossier: Dossier) -> bytes | None:
-        return place_of(dossier.wallet_id, self._judge.profiles, self._node.wallets)
 
     def _latest_ms(self, turn: Turn) -> int:
         """Return the time by which proposals expire. Setting the wall clock back must not revive one."""

@@ -6,11 +6,12 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.own_changes import Changes
-from cluster.signer.node.payee_texts import PolicyEditor
+from cluster.signer.node.payee_texts import PolicyEditor, place_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,3 +26,7 @@ class Surroundings:
     editor: PolicyEditor
     is_settled: Callable[[], bool]
     judge_again: Callable[[Turn], object]
+
+    def place(self, dossier: Dossier) -> bytes | None:
+        """Return the id under which the policy that a proposal changes is stored, or None."""
+        return place_of(dossier.wallet_id, self.judge.profiles, self.wallets)

@@ -275,7 +275,7 @@ class PayeeHandler(PayeeRule):
         return turn.now.monotonic_ms + wait_ms if wait_ms > 0 else None
 
     def _apply(self, dossier: Dossier, turn: Turn) -> None:
-        place = self._place(dossier)
+        place = self._node.place(dossier)
         assert place is not None  # `_assess` has checked it
         try:
             texts = self._texts_with(dossier, place)
