@@ -120,7 +120,10 @@ def test_an_owner_s_removal_waits_for_one_treasurer_and_a_repeat_changes_nothing
     [waiting] = (
         it for it in run(company, "ben", "pending").need()["pending"] if it["kind"] == "payee-removal"
     )
+    assert "repeat this command with the address" in str(done)
+    assert run(company, "home", "policy", "disallow", ACME, "--yes").code == 5
     assert run(company, "ben", "approve", waiting["id"][:16], "--yes").code == 0
+    assert run(company, "home", "policy", "disallow", ACME, "--yes").code == 0
     again = run(company, "cara", "policy", "disallow", "acme", "--yes").need()
     assert ({node["why"] for node in again["nodes"]}, again["unconfirmed"]) == ({"unchanged"}, [])
 

@@ -91,6 +91,7 @@ def check_removal(removal: RemovalProposed) -> None:
     if not removal.is_enough:
         raise Waiting(
             f"{', '.join(removal.unconfirmed)} may still list the payee, for the reasons above, and can sign without "
-            "the others; follow it with `assent pending`, or run `assent freeze --everywhere` to stop all payments",
+            "the others; to check again, repeat this command with the address; to stop all payments, run "
+            "`assent freeze --everywhere`",
             code="policy-change-pending",
         )
