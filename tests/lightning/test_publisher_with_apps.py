@@ -110,6 +110,9 @@ def test_pymacaroons_reads_our_macaroon_and_what_it_writes_is_admitted(us, reade
     identifier, caveats, written = reader("macaroon", macaroon)
     assert identifier.startswith(f"0000{hash_in(bought)}") and "path=/paid" in caveats
     assert us.get(PAGE, authorization=f"L402 {written}:{preimage}").status == 200
+    for caveat, status in (("holder=" + "x" * 200, 200), (f"path={PAGE}", 200), ("valid_until=1", 402)):
+        narrowed = reader("macaroon", macaroon, caveat)[2]
+        assert us.get(PAGE, authorization=f"L402 {narrowed}:{preimage}").status == status
 
 
 @pytest.mark.parametrize(

@@ -78,7 +78,7 @@ class PublicApp:
             raise UsageError("the proxy must send exactly one header X-Forwarded-Uri", code="ambiguous-path")
         price = price_of(self._config.paywall, uris[0])
         shown = request.headers.getlist("authorization")[:2]  # a client may send one for each scheme
-        if any(admits(self._key, header, price.path, time.time()) for header in shown):
+        if any(admits(self._key, header, price.path, time.time(), uris[0]) for header in shown):
             return Response()
         words = f"Pass for {self._config.domain}{price.path}"
         invoice = await self._invoice(request, UnstoredWish(1000 * price.sats, f"l402:{price.path}", words))

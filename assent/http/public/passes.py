@@ -6,8 +6,9 @@ import hmac
 import re
 import unicodedata
 from base64 import b64encode, urlsafe_b64decode
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from hashlib import sha256
+from io import BytesIO
 from urllib.parse import unquote
 
 from assent._client.public_config import Price
@@ -18,9 +19,10 @@ __all__ = ["admits", "macaroon", "price_of"]
 # A server may cut, merge, resolve or decode these again, and then serve another path than the one that was judged.
 _AMBIGUOUS = re.compile(r"[\x00-\x1f\x7f\ufffd\\;%?#]|//|[. ](?:/|$)")
 _CREDENTIAL = re.compile(
-    r"(?:L402|LSAT) +([\w+/-]{1,600})={0,2}:([0-9a-f]{64}|[0-9a-f]{96})", re.ASCII | re.IGNORECASE
+    r"(?:L402|LSAT) +([\w+/-]{1,4096})={0,2}:([0-9a-f]{64}|[0-9a-f]{96})", re.ASCII | re.IGNORECASE
 )
-_UNTIL = re.compile(rb"valid_until=(\d{1,12})\0")
+_LOCATION, _IDENTIFIER = 1, 2
+"""Types of fields in a macaroon's binary format 2."""
 
 
 def price_of(prices: Sequence[Price], uri: str) -> Price:
@@ -45,30 +47,71 @@ def _covers(prefix: str, path: str) -> bool:
     return f"{path}/".startswith(f"{prefix.rstrip('/')}/")
 
 
-def macaroon(key: bytes, payment_hash: bytes, path: str, until_s: int, *more: str) -> bytes:
+def macaroon(key: bytes, payment_hash: bytes, path: str, until_s: int) -> bytes:
     """Return a macaroon in binary format 2. Every field is under 128 bytes, so its length takes one byte."""
-    identifier = bytes(2) + payment_hash + sha256(payment_hash).digest()  # version, hash and token id
-    fields = [identifier, *(caveat.encode() for caveat in (f"path={path}", f"valid_until={until_s}", *more))]
-    signature = b"macaroons-key-generator"
-    for part in (key, *fields):
-        signature = hmac.digest(signature, part, "sha256")
-    return b"\2%b\0\6\x20%b" % (b"".join(b"\2%c%b\0" % (len(field), field) for field in fields), signature)
+    fields = [_identifier(payment_hash), f"path={path}".encode(), f"valid_until={until_s}".encode()]
+    sections = b"".join(b"\2%c%b\0" % (len(field), field) for field in fields)
+    return b"\2" + sections + _ending(key, fields)
 
 
-def admits(key: bytes, authorization: str, path: str, now_s: float) -> bool:
-    """Return True if a header has our unexpired macaroon for the price at `path`, with its invoice's preimage."""
+def admits(key: bytes, authorization: str, path: str, now_s: float, uri: str = "") -> bool:
+    """Return True if a header has our macaroon for the price at `path`, with its invoice's preimage.
+
+    Its holder may have added caveats, and so limited it to an earlier end, or to a part of `path` that has `uri`.
+    """
     if (given := _CREDENTIAL.fullmatch(authorization)) is None or len(given[1]) % 4 == 1:
         return False
-    shown, preimage = urlsafe_b64decode(f"{given[1]}=="), bytes.fromhex(given[2])
+    preimage = bytes.fromhex(given[2])
     if len(preimage) == 48:  # l402-requests 0.9.0 decodes lnd's hex as base64, which loses nothing
         if not re.fullmatch("[0-9a-f]{64}", digits := b64encode(preimage).decode()):
             return False
         preimage = bytes.fromhex(digits)
-    shown = re.sub(rb"^\x02\x01\x00", b"\2", shown)  # pymacaroons adds an empty location, which is not signed
-    if (until := _UNTIL.search(shown)) is None or now_s >= int(until[1]):
+    fields = _verified_fields(key, urlsafe_b64decode(f"{given[1]}=="))
+    if fields[:2] != [_identifier(sha256(preimage).digest()), f"path={path}".encode()]:
         return False
-    # The macaroon is rebuilt instead of parsed. Some clients add the preimage to it as a caveat.
-    return any(
-        hmac.compare_digest(shown, macaroon(key, sha256(preimage).digest(), path, int(until[1]), *more))
-        for more in ((), (f"preimage={preimage.hex()}",))
-    )
+    asked = unquote(uri.partition("?")[0]) or path
+    return all(_is_met(caveat, asked, now_s) for caveat in fields[2:])
+
+
+def _identifier(payment_hash: bytes) -> bytes:
+    return bytes(2) + payment_hash + sha256(payment_hash).digest()  # version, hash and token id
+
+
+def _ending(key: bytes, fields: Iterable[bytes]) -> bytes:
+    """Return the end of a macaroon's caveats, and the signature of its identifier and caveats."""
+    signature = b"macaroons-key-generator"
+    for part in (key, *fields):
+        signature = hmac.digest(signature, part, "sha256")
+    return b"\0\6\x20" + signature
+
+
+def _verified_fields(key: bytes, token: bytes) -> list[bytes]:
+    """Return the identifier and the caveats of our macaroon, or [] if it is invalid or has a third party's caveat."""
+    sections, ending = token[1:-35], token[-35:]
+    if not token.startswith(b"\2"):
+        return []
+    stream, fields = BytesIO(sections), list[bytes]()
+    while stream.tell() < len(sections):
+        kind, content = _read_field(stream)
+        if kind == _LOCATION:  # it is not signed, and pymacaroons adds an empty one
+            kind, content = _read_field(stream)
+        if kind != _IDENTIFIER or stream.read(1) != b"\0":
+            return []
+        fields.append(content)
+    return fields if hmac.compare_digest(ending, _ending(key, fields)) else []
+
+
+def _read_field(stream: BytesIO) -> tuple[int, bytes]:
+    """Return a field's type and content. A header is too short for a length of more than two bytes."""
+    kind, length = stream.read(2).ljust(2, b"\0")
+    if length >= 128:
+        length += 128 * (int.from_bytes(stream.read(1)) - 1)
+    return kind, stream.read(length)
+
+
+def _is_met(caveat: bytes, path: str, now_s: float) -> bool:
+    """Return False if a caveat rules out this request. L402 skips unknown ones, which are for other services."""
+    name, _, value = (part.strip() for part in caveat.decode(errors="replace").partition("="))
+    if name == "valid_until":
+        return re.fullmatch("[0-9]{1,20}", value) is not None and now_s < int(value)
+    return name != "path" or (value.startswith("/") and _covers(value, path))

@@ -109,12 +109,14 @@ class Reader:
             header = header[:-96] + base64.b64encode(bytes.fromhex(header[-96:])).decode()
         return reply.status_code, reply.text, header
 
-    async def macaroon(self, text):
-        """Return the identifier and the caveats as pymacaroons reads them, and the macaroon as it writes it."""
+    async def macaroon(self, text, *added):
+        """Return the identifier and the caveats as pymacaroons reads them, and what it writes with `added`."""
         from pymacaroons import Macaroon
 
         parsed = Macaroon.deserialize(text)
         caveats = [caveat.caveat_id_bytes.decode() for caveat in parsed.caveats]
+        for caveat in added:
+            parsed.add_first_party_caveat(caveat)
         return parsed.identifier_bytes.hex(), caveats, parsed.serialize()
 
 
