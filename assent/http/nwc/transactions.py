@@ -57,6 +57,8 @@ class Listing(Struct, frozen=True):
     offset: Annotated[int, Meta(ge=0, le=10_000)] = 0
     unpaid: bool = False
     type: Literal["incoming", "outgoing"] | None = None
+    unpaid_incoming: bool = False
+    unpaid_outgoing: bool = False
 
 
 def own_payment(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transaction | None:
@@ -116,7 +118,8 @@ def own_invoice(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
 def page(ledger: Ledger, token_id: bytes, asked: Listing) -> list[Transaction]:
     """Return as many of the connection's transactions as one event holds, newest first."""
     directions = asked.type == "outgoing", asked.type != "incoming"
-    kinds = [2 * is_sent + is_paid for is_sent in directions for is_paid in (True, not asked.unpaid)]
+    with_unpaid = {False: asked.unpaid or asked.unpaid_incoming, True: asked.unpaid or asked.unpaid_outgoing}
+    kinds = [2 * is_sent + is_paid for is_sent in directions for is_paid in (True, not with_unpaid[is_sent])]
     times = 1000 * asked.since, 1000 * (asked.until or 2**53) + 999
     listed, size, most = list[Transaction](), 0, min(asked.limit or _MOST_LISTED, _MOST_LISTED)
     for payment_hash, is_sent in ledger.book.rows(_PAGE, token_id, *kinds, *times, most, asked.offset):
