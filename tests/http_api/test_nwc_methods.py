@@ -27,6 +27,7 @@ from assent._client.tokens.tokens import TokenOrder, revoke_token
 from assent.http.nwc import paying, transactions
 from assent.http.nwc.methods import Methods
 from assent.ui.entries import entries_of
+from cluster.admin.request_details import requester_says
 from cluster.errors import StateError
 from cluster.process.config_edit import store_state_store
 from cluster.process.party import opened
@@ -358,6 +359,13 @@ def test_a_payment_that_waits_for_a_person_is_pending_until_the_answer(apps, clu
     cluster.run(ms=35_000)
     assert (apps.outcome(task), apps.pay(text), apps.is_pending(text)) == (None, None, True)
     [asked] = apps.payments()
+    apps.call("make_invoice", amount=5_000)
+    for kind in ("outgoing", "incoming"):
+        listed = apps.listed(**{f"unpaid_{kind}": True})
+        assert [(each["type"], each["state"]) for each in listed] == [(kind, "pending")]
+    assert apps.listed() == apps.listed(type="incoming", unpaid_outgoing=True) == []
+    ticket = cluster.node(cluster.node_names[0]).ticket(bytes.fromhex(asked["request_id"]))
+    assert requester_says(ticket.subject).origin == "app app-0"
     for name in cluster.node_names:
         cluster.answer(name, Answer(bytes.fromhex(asked["request_id"]), True))
     apps.serve()

@@ -42,6 +42,12 @@ def test_approve_follows_all_payees_and_their_unverified_names(handler, looked):
     assert "entered on “anna-phone”" in at.phone.text
 
 
+def test_an_app_is_named_before_the_details_are_unfolded(handler):
+    at = handler()
+    at.send("home", at.asks(note=write_note("", {}, "app lnbits")))
+    at.phone.reads("The requester says it was entered on “app lnbits”")
+
+
 def test_a_rejection_that_leaves_no_quorum_says_so(handler, looked):
     at = handler()
     at.send("home", at.asks(), yes=False)

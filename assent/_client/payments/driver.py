@@ -23,6 +23,7 @@ from assent._client.payments.drafting import (
 )
 from assent._client.payments.events import BatchReplaced, BatchSplit, PaymentRedrafted
 from assent._client.payments.intending import verified_intent
+from assent._client.payments.origins import origin_name
 from assent._client.payments.plan import superseding
 from assent._client.payments.queued import draft_one
 from assent._client.payments.replacing import draft_cancel
@@ -188,4 +189,4 @@ def note_of(payment: Payment, attempt: Attempt) -> str:
     # A transaction has the payment's outputs in order, and then the change.
     outputs = zip(record.outputs, attempt.record.outputs, strict=False)
     names = {index: o.name for index, (o, (script, _)) in enumerate(outputs) if o.name and o.script == script}
-    return write_note(record.note, names, record.device)
+    return write_note(record.note, names, origin_name(record))

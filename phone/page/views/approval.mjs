@@ -47,8 +47,9 @@ async function freeze(app, wallet) {
 export const freezing = (app, wallet) => button(t("payment.freeze"), () => freeze(app, wallet), "wrong");
 
 function requesterSays(one) {
-  const note = one.requester_says?.note, hasClaims = note || one.payments.some((paid) => paid.unverified_name) || invoicesOf(one).some((invoice) => invoice.words || invoice.issuer);
-  return hasClaims && [claim("spend.note", note), invoiceClaims(one), el("p", { class: "unverified" }, t(invoicesOf(one).length > 0 ? "approval.unverified.invoice" : "approval.unverified", { name: asker(one.client) }))];
+  const { note, origin } = one.requester_says ?? {}, program = /^(app|token) /.test(origin) && origin;
+  const hasClaims = note || program || one.payments.some((paid) => paid.unverified_name) || invoicesOf(one).some((invoice) => invoice.words || invoice.issuer);
+  return hasClaims && [claim("approval.origin", program), claim("spend.note", note), invoiceClaims(one), el("p", { class: "unverified" }, t(invoicesOf(one).length > 0 ? "approval.unverified.invoice" : "approval.unverified", { name: asker(one.client) }))];
 }
 
 function progress(answers) {

@@ -20,7 +20,6 @@ from assent._client.channels.payments.store_gate import StoreGate
 from assent._client.channels.payments.verdicts import VerdictWatch
 from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.channel_index import Requested
-from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.authority import Authority
@@ -169,9 +168,7 @@ class PaymentDriver:
             return bool(stops)
         self._ledger.append(
             [
-                request_or_stop(
-                    self._line, self._authority, p, p.channel, latest, loop_of(self._ledger.book, p.id)
-                )
+                request_or_stop(self._ledger, self._line, self._authority, p, p.channel, latest)
                 for p in due
                 if p.channel
             ]

@@ -12,15 +12,16 @@ from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.jams import Jams
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payment_state.model import Payment
 from assent._client.payments.authority import Authority
+from assent._client.payments.origins import origin_name
 from assent._client.payments.request_share import RequestShare
 from cluster.features.channels.protocol.payments import News
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.process.device_connection import now
 from cluster.protocol.messages.kinds import NO_ID, Request
-from cluster.protocol.records.loop_outs import LoopOutRecord
-from cluster.protocol.records.payments import ChannelRequestRecord, StopReason, StopRecord
+from cluster.protocol.records.payments import ChannelRequestRecord, PaymentRecord, StopReason, StopRecord
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.notes import write_note
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
@@ -77,15 +78,11 @@ def expiry(payment_id: bytes, now_ms: int) -> StopRecord:
 
 
 def request_or_stop(
-    line: NewsLine,
-    authority: Authority,
-    payment: Payment,
-    channel: ByChannel,
-    latest: News,
-    loop: LoopOutRecord | None,
+    ledger: Ledger, line: NewsLine, authority: Authority, payment: Payment, channel: ByChannel, latest: News
 ) -> ChannelRequestRecord | StopRecord:
     """Return the record of a new request for a payment that has none, or its stop if it cannot have one."""
     moment, record, order = now(), payment.record, channel.order
+    loop = loop_of(ledger.book, payment.id)
 
     def stop(detail: str) -> StopRecord:
         return StopRecord(moment.wall_ms, payment.id, b"", StopReason.REJECTED, detail)
@@ -103,9 +100,7 @@ def request_or_stop(
     ordered = write_order(
         PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height, terms, only)
     )
-    payee, note = record.outputs[0], record.note
-    if payee.name and not offer_of(payee.script):  # members cannot verify a Lightning address
-        note = write_note(note, {0: payee.name}, "")
+    note = _note(ledger, record, channel)
     try:
         subject = read_once(line.wallet, Request(ordered, note, NO_ID, None, ""), authority.identity.public)
     except BadRequest as bad:
@@ -118,3 +113,11 @@ def request_or_stop(
         subject, line.host.identity, record.deadline_ms - moment.wall_ms, moment, os.urandom(32)
     )
     return ChannelRequestRecord(moment.wall_ms, payment.id, request_id, last_block, last_height, request)
+
+
+def _note(ledger: Ledger, record: PaymentRecord, channel: ByChannel) -> str:
+    """Return what the members cannot verify: the payment's note, a Lightning address, and who has asked."""
+    payee = record.outputs[0]
+    is_app = bool(ledger.book.rows("SELECT 1 FROM app_token WHERE token = ?", channel.order.token))
+    names = {} if offer_of(payee.script) else {0: payee.name}
+    return write_note(record.note, names, origin_name(record, is_app=is_app))
