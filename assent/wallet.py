@@ -60,6 +60,7 @@ from assent._wallet_access import WalletAccess
 from assent.events import Progress, ignore
 from cluster.errors import UsageError
 from cluster.process.party import opened
+from cluster.protocol.inputs.destinations import check_has_amount
 from cluster.protocol.inputs.sources import names_source, read_source
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.records.payments import PaymentKind
@@ -443,6 +444,7 @@ class Wallet(WalletAccess):
                 command.bill, order = invoice_bill(order, invoice, network), order.with_link(invoice, network)
             parsed = order.invoice or parse_invoice(invoice, network)
             if not order.invoice and amount_msat not in (None, parsed.amount_msat):
+                check_has_amount(parsed)
                 raise UsageError(
                     f"the invoice is for {parsed.amount_msat:_}msat; leave out amount_msat",
                     code="amounts-differ",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import accumulate
 from pathlib import Path
@@ -15,6 +16,7 @@ from cluster.io.walletdb.labels import Labels
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import (
     Destination,
+    check_has_amount,
     looks_like_payee,
     names_invoice,
     parse_invoice,
@@ -98,6 +100,8 @@ def read_payees(
         return PayeeList(source=read_source(arguments[0], network), msat=msat)
     if prefer_invoice or any(map(names_invoice, arguments)):
         if len(arguments) != 1 or batch or everything:
+            for invoice in _invoices_in(arguments, network):
+                check_has_amount(invoice)  # the advice below would not help such an invoice
             raise UsageError(
                 "give a Lightning invoice alone, without an amount, another payee, --batch or --all",
                 code="invoice-not-alone",
@@ -112,6 +116,12 @@ def read_payees(
     ]
     places = {(entry.script, entry.sats or 0): entry.where for entry in reversed(entries)}
     return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)), places=places)
+
+
+def _invoices_in(arguments: Sequence[str], network: Network) -> Iterator[Invoice]:
+    for text in arguments:
+        with suppress(UsageError):
+            yield parse_invoice(text, network)
 
 
 def _means_source(

@@ -18,6 +18,7 @@ from cluster.errors import Refused, UsageError
 from cluster.io.walletdb.provider import LEAST_BLOCKS, ask_provider
 from cluster.io.walletdb.states import SwapState
 from cluster.io.walletdb.swaps import StoredSwap
+from cluster.protocol.inputs.destinations import check_has_amount
 from taproot import Invoice
 from taproot.invoices import NotProven
 from taproot.swaps import check_swappable
@@ -67,10 +68,7 @@ def check_payable(wallet: SyncedWallet, invoice: Invoice) -> None:
                 "pay a new invoice for this bill only after a refund, if the payee got nothing",
                 code="invoice-already-paid" if state is SwapState.PAID else "invoice-already-funded",
             )
-    if not invoice.amount_sats:
-        raise UsageError(
-            "this invoice has no amount; ask for one with an amount", code="invoice-without-amount"
-        )
+    check_has_amount(invoice)
     if invoice.expires_s <= time.time() + _MIN_VALIDITY_S:
         raise UsageError(
             "this invoice has expired, or expires within ten minutes; ask for one that is valid for a few hours",

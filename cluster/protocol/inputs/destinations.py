@@ -17,6 +17,7 @@ from taproot.uri import PaymentLink, is_link, read_link
 
 __all__ = [
     "Destination",
+    "check_has_amount",
     "parse_invoice",
     "looks_like_payee",
     "names_invoice",
@@ -69,6 +70,15 @@ def names_invoice(text: str) -> bool:
             link = read_link(text)
             return bool(link.invoice) and not link.addresses
     return is_lightning(text)
+
+
+def check_has_amount(invoice: Invoice) -> None:
+    """Raise UsageError if an invoice has no amount. The nodes approve only the amount that the payee has signed."""
+    if not invoice.amount_msat:
+        raise UsageError(
+            "this invoice has no amount, and Assent cannot add one; ask the payee for an invoice with an amount",
+            code="invoice-without-amount",
+        )
 
 
 def parse_invoice(text: str, network: Network | None) -> Invoice:

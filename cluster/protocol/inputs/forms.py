@@ -30,7 +30,7 @@ _PROBLEMS = {
     "decimals": "an amount has no decimals in sat, and at most 8 in BTC",
     "too-large": "the amount must be at most 21 million BTC",
     "differs": "the link asks for another amount",
-    "invoice": "an invoice must include its amount; leave this field empty",
+    "invoice": "an invoice has its own amount; leave this field empty",
 }
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from assent._client.payments.order import Order, output_of
 from cluster.errors import UsageError
-from cluster.protocol.inputs.destinations import parse_invoice
+from cluster.protocol.inputs.destinations import check_has_amount, parse_invoice
 from cluster.protocol.records.payments import PaymentKind
 from taproot import Invoice, Network
 from taproot.spend import MAX_MONEY_SATS
@@ -25,10 +25,7 @@ def channel_order(order: Order, invoice: str, network: Network, max_fee_msat: in
 
 def with_invoice(order: Order, parsed: Invoice) -> Order:
     """Act as `channel_order` for an invoice that is already parsed."""
-    if not parsed.amount_msat:
-        raise UsageError(
-            "this invoice has no amount; ask for one with an amount", code="invoice-without-amount"
-        )
+    check_has_amount(parsed)
     if not 0 <= (order.max_fee_msat or 0) <= 1000 * MAX_MONEY_SATS:
         raise UsageError("the fee cap is negative, or more than all bitcoin", code="invalid-amount")
     return replace(

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from cluster.errors import Misbehaviour, UsageError
 from cluster.protocol.inputs.amounts import agreed_sats
 from cluster.protocol.inputs.destinations import (
+    check_has_amount,
     names_invoice,
     parse_invoice,
     payee_name,
@@ -55,7 +56,7 @@ class Typed:
         payee, entered = cls.payee(to, network), form_sats(amount)
         if not payee.script:  # this device would sign a swap for a payee that the first device chose
             raise UsageError("only a Lightning channel can pay this from here", code="no-channel-wallet")
-        if payee.is_invoice and (entered or everything or not payee.sats):
+        if payee.is_invoice and (entered or everything):
             raise amount_error("invoice")
         if everything and payee.sats:
             raise amount_error("differs")
@@ -78,6 +79,7 @@ class Typed:
                 return cls(named.name, b"", 0 if rest else sats, source=named, text=text)
             if names_invoice(text):
                 invoice = parse_invoice(text, network)
+                check_has_amount(invoice)
                 note = payee_name(invoice.words)
                 return cls(
                     invoice.text,
