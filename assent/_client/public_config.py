@@ -36,6 +36,11 @@ class Price:
     sats: int
     pass_s: int
 
+    @property
+    def route(self) -> str:
+        """Its name in the books."""
+        return f"l402:{self.path}"
+
 
 @dataclass(frozen=True, slots=True)
 class OwnAddress:
@@ -45,6 +50,11 @@ class OwnAddress:
     min_sats: int
     max_sats: int
     description: str
+
+    @property
+    def route(self) -> str:
+        """Its name in the books."""
+        return f"address:{self.name}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,6 +83,8 @@ class ProblemCode(StrEnum):
     CHANNEL_ORACLE_KEYS = "channel-oracle-keys"
     CHANNEL_PEER_AWAY = "channel-peer-away"
     CHANNEL_REORGANISED = "channel-reorganised"
+    CHANNEL_SALES_LOW = "channel-sales-low"
+    CHANNEL_SALES_STOPPED = "channel-sales-stopped"
     CHANNEL_UNKNOWN = "channel-unknown"
     CHANNEL_UNPLACED = "channel-unplaced"
     CHANNEL_VIEW_WEAK = "channel-view-weak"

@@ -21,6 +21,7 @@ from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.payments.driver import PaymentDriver
 from assent._client.channels.receivable import theft_warning
+from assent._client.channels.sales import configured_sales
 from assent._client.file_watch import FileWatch
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.authority import Authority
@@ -85,6 +86,7 @@ class ChannelWorker:
         self._progress, self._wallet, self._keys = client.progress, wallet, client.keys
         self._receipt_watch: ReceiptWatch | None = None
         self._health: ChannelHealth | None = None
+        self._sales = configured_sales(self._datadir, wallet.known.wallet.charter.name)
         self._check_at = 0.0
         self._indexed, self._look_at = b"", 0.0
         self._version: object = None
@@ -157,10 +159,12 @@ class ChannelWorker:
         if status is not None:
             self._forwards.ask(status)
         if status is None:
-            self._health, self._check_at = without_host(wallet, self._health), 0.0
+            self._health, self._check_at = without_host(wallet, self._health, self._sales), 0.0
         elif status.refused is None and time.monotonic() >= self._check_at:
             roster, self._check_at = self._line.connection.client.roster, time.monotonic() + _CHECK_EVERY_S
-            self._health = health_of(wallet, roster, status, free_coins_sats(self._wallet, status.tip))
+            self._health = health_of(
+                wallet, roster, status, free_coins_sats(self._wallet, status.tip), self._sales
+            )
         else:
             return
         self._progress(ChannelsChecked(self._health))

@@ -8,6 +8,7 @@ from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic, Turn
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.tails import READS_RECEIVABLE, marked
 
 
 @dataclass(eq=False, slots=True)
@@ -46,7 +47,9 @@ class HostCall:
                 self.topic,
                 self.kind,
                 coordinator,
-                ChannelPayload(self.payload),
+                marked(
+                    ChannelPayload(self.payload), READS_RECEIVABLE, is_set=self.kind is Kind.CHANNEL_REQUEST
+                ),
                 session_id=self.session_id,
                 life_ms=self.life_ms,
             )

@@ -146,8 +146,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.role }} {{ $labels.name }} finds {{ $labels.code }} in wallet {{ $labels.wallet }}."
+      - alert: AssentSalesStopped
+        expr: assent_channel_finding{code="channel-sales-stopped"} == 1
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} finds that a price or address of wallet {{ $labels.wallet }} cannot be paid."
       - alert: AssentChannelNeedsAttention
-        expr: assent_channel_finding{severity="warning"} == 1
+        expr: assent_channel_finding{severity="warning", code!="channel-sales-stopped"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -330,6 +330,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, role: node, name: a, wallet: ln, code: channel-exits-stopped}
             exp_annotations: {summary: "The node a finds channel-exits-stopped in wallet ln."}
+  - name: AssentSalesStopped
+    interval: 1m
+    input_series:
+      - series: assent_channel_finding{role="service", name="a", wallet="ln", code="channel-sales-stopped", severity="warning"}
+        values: _x10 1+0x20
+    alert_rule_test:
+      - {alertname: AssentSalesStopped, eval_time: 12m, exp_alerts: []}
+      - alertname: AssentSalesStopped
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: critical, role: service, name: a, wallet: ln, code: channel-sales-stopped}
+            exp_annotations: {summary: "The service a finds that a price or address of wallet ln cannot be paid."}
+      - {alertname: AssentChannelNeedsAttention, eval_time: 25m, exp_alerts: []}
   - name: AssentChannelNeedsAttention
     interval: 1m
     input_series:

@@ -11,6 +11,7 @@ from contextlib import suppress
 from assent._client.channels.funding import exit_coins_sats
 from assent._client.channels.host_link import HostLink
 from assent._client.channels.reserve import exit_rate_of
+from assent._client.channels.sales import configured_sales
 from assent._client.payments.coins import classify
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, stored_wallet
@@ -27,10 +28,14 @@ from cluster.features.channels.admin.figures import (
     spare_for_updates,
 )
 from cluster.features.channels.admin.findings import UNKNOWN, with_findings
+from cluster.features.channels.admin.sales import with_sales
 from cluster.features.channels.admin.stuck import with_abilities
+from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
 from cluster.features.channels.protocol.addresses import newer_addresses, standing
 from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.receivable import Receivable, Sale
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, EXIT_HELD, Status
+from cluster.features.channels.protocol.unstored import route_field
 from cluster.process.device_connection import ClientConnection
 from cluster.protocol.requests.older_texts import DISK_FULL, LOST_RECORDS
 from cluster.protocol.roster.roster import Roster
@@ -46,19 +51,21 @@ __all__ = ["ask_health", "free_coins_sats", "health_of", "without_host"]
 
 
 _ANSWER_S = 5.0
+_HOST_AWAY = Receivable(why="the host does not answer", do="run `assent run` on its machine")
 
 
 def ask_health(client: ClientSession, connection: ClientConnection, entry: Proposed) -> ChannelHealth:
     """Ask a wallet's host, and return the figures. Raise Misbehaviour if its answer is invalid."""
     known, coins_sats = KnownWallet.of(entry), None
     link = HostLink(connection, known.wallet, _ANSWER_S)
+    sales = configured_sales(client.party.datadir, entry.charter.name)
     try:
         status = link.demand()
     except (PeerError, NoQuorum, Refused):
-        return without_host(known.wallet, None)
+        return without_host(known.wallet, None, sales)
     with suppress(StateError), stored_wallet(client.party.datadir, known) as stored:
         coins_sats = free_coins_sats(stored, status.tip)
-    return health_of(known.wallet, link.roster, status, coins_sats)
+    return health_of(known.wallet, link.roster, status, coins_sats, sales)
 
 
 def free_coins_sats(wallet: SyncedWallet, tip: int) -> list[int] | None:
@@ -70,20 +77,25 @@ def free_coins_sats(wallet: SyncedWallet, tip: int) -> list[int] | None:
         return exit_coins_sats(classify(wallet, state))
 
 
-def without_host(wallet: Wallet, last: ChannelHealth | None) -> ChannelHealth:
+def without_host(wallet: Wallet, last: ChannelHealth | None, sales: Sequence[Sale] = ()) -> ChannelHealth:
     """Return the figures while the host is silent. Without a `last` answer, the wallet may have any channels."""
     group, channels = group_of(wallet), 1 if last is None else last.channels
     needs_host = "" if last is None else last.needs_host
-    return with_findings(
+    health = with_findings(
         ChannelHealth(wallet.charter.name, group.t, group.w, channels, has_host=False, needs_host=needs_host),
         also=[UNKNOWN] if last is not None and UNKNOWN in last.findings else [],
     )
+    return with_sales(health, _HOST_AWAY, sales)
 
 
 def health_of(
-    wallet: Wallet, roster: Roster, status: Status, coins_sats: Sequence[int] | None
+    wallet: Wallet,
+    roster: Roster,
+    status: Status,
+    coins_sats: Sequence[int] | None,
+    sales: Sequence[Sale] = (),
 ) -> ChannelHealth:
-    """Return the figures and findings of a status whose certificate is verified."""
+    """Return the figures and findings of a status whose certificate is verified. `sales` are this client's own."""
     state = status.state
     group = group_of(wallet, roster).of_epoch(state.epoch)
     views = {hosted.channel: hosted.view for hosted in status.channels if hosted.view is not None}
@@ -115,7 +127,15 @@ def health_of(
         needs_host=_needs_host(group, roster, status),
         has_view=bool(status.tip) if len(status.awake) > group.f else None,
     )
-    return with_abilities(_with_findings(health, group, status, coins_sats), status)
+    health = with_abilities(_with_findings(health, group, status, coins_sats), status)
+    receivable = receivable_of(abilities_of(status, group.w).values())
+    return with_sales(health, receivable, _all_sales(sales, status.sales))
+
+
+def _all_sales(own: Sequence[Sale], asked: Sequence[Sale]) -> list[Sale]:
+    """Add the routes that only the host knows of to those in this client's settings."""
+    known = {route_field(sale.route).decode(errors="replace") for sale in own}
+    return [*own, *(sale for sale in asked if sale.route not in known)]
 
 
 def _members(group: Group, roster: Roster, status: Status) -> tuple[MemberHeard, ...]:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from assent._client.channels.stored_capacity import Totals
 from assent._client.channels.warnings import ChannelWarning, ChannelWarningCode, too_few_coins
-from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
+from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
 from cluster.features.channels.protocol.ability import Ability, Condition, Limit
 from cluster.features.channels.protocol.requests import Status
 
@@ -17,14 +17,12 @@ def totals_of(status: Status, must_stay_on: int) -> Totals:
     """Return what the certified channels can do together now."""
     by_id = abilities_of(status, must_stay_on)
     abilities = by_id.values()
-    receivable_msat = total_receivable_msat(abilities)
+    receivable = receivable_of(abilities)
     warnings = [*_wallet_warnings(by_id, len(set(status.awake)), must_stay_on)]
-    if receivable_msat < sum(each.inbound_msat for each in abilities):
-        warnings.append(too_few_coins(receivable_msat, status.missing_sats))
-    ranges = tuple(
-        (each.min_receive_msat, each.receivable_msat) for each in abilities if each.receivable_msat
-    )
-    return Totals(sum(each.sendable_msat for each in abilities), receivable_msat, tuple(warnings), ranges)
+    if receivable.most_msat < receivable.inbound_msat:
+        warnings.append(too_few_coins(receivable.most_msat, status.missing_sats))
+    sendable_msat = sum(each.sendable_msat for each in abilities)
+    return Totals(sendable_msat, receivable.most_msat, tuple(warnings), receivable.ranges_msat)
 
 
 def warnings_of(ability: Ability, missing_sats: int) -> tuple[ChannelWarning, ...]:

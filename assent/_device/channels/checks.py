@@ -38,6 +38,8 @@ _FROM_HOST = {
     ProblemCode.CHANNEL_OPEN_STUCK,
     ProblemCode.CHANNEL_PEER_AWAY,
     ProblemCode.CHANNEL_REORGANISED,
+    ProblemCode.CHANNEL_SALES_LOW,
+    ProblemCode.CHANNEL_SALES_STOPPED,
     ProblemCode.CHANNEL_UPGRADE_WAITS,
 }
 

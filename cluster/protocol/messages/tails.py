@@ -175,6 +175,12 @@ PAID_RATE = Field(347, "AttemptShown", "paid_rate_kvb", int)
 DRAFT_DAYS = Field(381, "DraftTransfer", "days", int)
 """For how many days a payment to addresses may wait for its approvals, in place of one."""
 
+READS_RECEIVABLE = Field(421, "ChannelPayload", "reads_receivable", bool)
+"""Marks a request whose sender reads `receivable` and `sales` in the host's status.
+
+Its revision would not tell, since a client's processes and its standby greet under one key.
+"""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -215,6 +221,7 @@ FIELDS: tuple[Field[Any], ...] = (
     STOP_CODES,
     PAID_RATE,
     DRAFT_DAYS,
+    READS_RECEIVABLE,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

@@ -6,7 +6,6 @@ import hmac
 import os
 import time
 from collections.abc import Callable, Sequence
-from hashlib import sha256
 from typing import NamedTuple
 
 from assent._client.channels.invoices.invoicing import verified_invoice
@@ -19,7 +18,7 @@ from cluster.features.channels.protocol.payments import (
     SignInvoices,
     UnstoredInvoice,
 )
-from cluster.features.channels.protocol.unstored import LIFE_S, MAC_BYTES, MAX_ROUTE_BYTES, Metadata
+from cluster.features.channels.protocol.unstored import LIFE_S, MAC_BYTES, Metadata, route_field
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
@@ -58,7 +57,7 @@ def sign_unstored(
     asked: dict[UnstoredInvoice, NewInvoice] = {}
     for msat, route, description, hashed in wishes:
         lock, note = make_invoice_lock(group.key, msat, os.urandom(32)), "" if hashed else description
-        terms = Metadata(lock, now_s + LIFE_S, _shortened(route.encode()))
+        terms = Metadata(lock, now_s + LIFE_S, route_field(route))
         metadata = terms._replace(mac=mac_of(key, terms)).packed()
         asked[UnstoredInvoice(lock.payment_hash, metadata, note, hashed)] = NewInvoice(
             lock, now_s, LIFE_S, note, hashed
@@ -72,8 +71,3 @@ def sign_unstored(
         except ClusterError as error:
             results.append(error)
     return results
-
-
-def _shortened(route: bytes) -> bytes:
-    ending = f"~{sha256(route).hexdigest()[:8]}".encode()
-    return route if len(route) <= MAX_ROUTE_BYTES else route[: MAX_ROUTE_BYTES - len(ending)] + ending

@@ -9,8 +9,10 @@ from msgspec.structs import replace
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 from cluster.coordinator.coordinator import Coordinator
 from cluster.features.channels.admin.findings import CRITICAL
+from cluster.features.channels.admin.sales import with_sales
 from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
 from cluster.features.channels.protocol.exits import HELD_ADVICE, HELD_REASON
 
 __all__ = ["hosted_health"]
@@ -32,6 +34,7 @@ def hosted_health(coordinator: Coordinator) -> Iterator[ChannelHealth]:
         )
         if wallet.accounts.is_following:
             status = replace(wallet.accounts.status(), refused_forwards=wallet.money.refused_forwards())
-            yield with_abilities(health, status)
+            receivable = receivable_of(abilities_of(status, parts.group.w).values())
+            yield with_sales(with_abilities(health, status), receivable, wallet.money.sales())
         elif held:
             yield health

@@ -7,16 +7,17 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from cluster.features.channels.host.channel import ChannelWorkers
-from cluster.features.channels.host.hints import MAX_HINTS, Hints
+from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import overdue_funding
 from cluster.features.channels.host.status import lasting_trouble, live_channel, status_of, uncovered_channels
 from cluster.features.channels.host.timeline import Timeline
 from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, shown
-from cluster.features.channels.protocol.abilities import worth_hinting
+from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
 from cluster.features.channels.protocol.ability import Ability, Condition, ability_of, condition_of
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.receivable import Sales
 from cluster.features.channels.protocol.requests import HostedChannel, Status
 from lightning.log.book_life import Paces
 from lightning.log.capacity import is_small
@@ -51,7 +52,7 @@ class Accounts:
         self._ready: dict[bytes, tuple[object, Ability]] = {}
         """By ready channel, what its amounts follow from, and its ability when an invoice last needed that."""
         self._paces = Paces()
-        hints.choose = self._hinted
+        hints.abilities = self._abilities
 
     @property
     def is_following(self) -> bool:
@@ -99,13 +100,18 @@ class Accounts:
         )
         return replace(status, channels=tuple(listed))
 
-    def _hinted(self, msat: int) -> dict[bytes, int]:
+    def with_receivable(self, status: Status, sales: Sales) -> Status:
+        """Add to a status what its channels can receive, and what public routes ask for."""
+        abilities = abilities_of(status, self._wallet.group.w)
+        return replace(status, receivable=receivable_of(abilities.values()), sales=sales)
+
+    def _abilities(self) -> dict[bytes, Ability]:
         wallet, uncovered, known = self._wallet, set(uncovered_channels(self._wallet)), {}
         kept, self._ready, is_followed = self._ready, {}, False
         shared = wallet.members.tip(), wallet.members.frozen(), wallet.members.silence() is None
         for channel in wallet.records.state.channels:
             key, forwarding = channel.id, self._hints.forwarding(channel.id)
-            if forwarding is None or (workers := self._channels.get(key)) is None:
+            if (workers := self._channels.get(key)) is None:
                 continue
             present = _present(workers)
             inputs = shared, channel, present, forwarding, key in uncovered, workers.hosted.note
@@ -119,7 +125,7 @@ class Accounts:
                 known[key] = ability_of(channel, facts or present, shared[0])
             if known[key].condition is Condition.READY:
                 self._ready[key] = inputs, known[key]
-        return {key: known[key].receivable_msat for key in worth_hinting(known, msat)[:MAX_HINTS]}
+        return known
 
     def _facts(
         self, listed: HostedChannel, lacks_coins: bool, few_exits: Refusal | None = None

@@ -10,6 +10,8 @@ from msgspec.structs import replace
 from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.abilities import worth_hinting
+from cluster.features.channels.protocol.ability import Ability
 from cluster.features.channels.protocol.channel_facts import Forwarding, Invoiced
 from cluster.features.channels.protocol.payments import NewInvoice, Paths
 from cluster.features.channels.protocol.route_terms import own_alias, own_hop
@@ -56,8 +58,13 @@ class Hints:
         self._unstored: dict[bytes, _Heard] = {}
         self._needed = wallet.shelves.add("invoiced", _Needed)
         self._given = wallet.shelves.add("given-hints", _Given)
-        self.choose: Callable[[int], dict[bytes, int]] = lambda msat: {}
-        """Returns the channels that an invoice for this amount names, the best first, with what each can receive."""
+        self.abilities: Callable[[], dict[bytes, Ability]] = dict
+        """Returns what each channel can do now."""
+
+    def choose(self, abilities: Mapping[bytes, Ability], msat: int) -> dict[bytes, int]:
+        """Return the channels that an invoice for this amount names, the best first, with what each can receive."""
+        known = {key: each for key, each in abilities.items() if self.forwarding(key) is not None}
+        return {key: known[key].receivable_msat for key in worth_hinting(known, msat)[:MAX_HINTS]}
 
     def take_update(self, peer: bytes, update: wire.ChannelUpdate) -> None:
         """Keep an update that the peer has signed, if it is about a channel with it."""

@@ -96,7 +96,7 @@ class Invoices:
 
     def add(self, asked: Sequence[NewInvoice], client: bytes) -> list[InvoiceNews]:
         """Sign and store invoices, and return the news of each. A repeat gets the same invoice."""
-        named = self._hints.choose(max((new.lock.msat for new in asked), default=0))
+        named = self._hints.choose(self._hints.abilities(), max((new.lock.msat for new in asked), default=0))
         paths, news = self._hints.paths(named), []
         with self.stored_together():
             for new in asked:

@@ -64,6 +64,7 @@ class Money:
         self.invoices = Invoices(wallet, self.hints)
         self.bookings = Bookings(wallet, self.invoices)
         self._unstored = Unstored(wallet, self.hints)
+        self.sales = self._unstored.sales
         self._receiver = Receiver(wallet, self.invoices, self._unstored)
         self.forwarder = Forwarder(wallet, self.hints, self._receiver)
         self._fees = FeeFollower(wallet)

@@ -3,25 +3,29 @@
 from __future__ import annotations
 
 import hmac
-from collections.abc import Callable, Sequence
-from functools import cache
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache, partial
 
 from cluster.features.channels.host.allowances import Allowances
+from cluster.features.channels.host.demand import Demand
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.invoices import Issued, check_receivable, signed_text
 from cluster.features.channels.host.troubles import Trouble, shown
+from cluster.features.channels.protocol.abilities import receivable_of
+from cluster.features.channels.protocol.ability import Ability
 from cluster.features.channels.protocol.payments import InvoiceNews, NewInvoice, PayTrouble, UnstoredInvoice
+from cluster.features.channels.protocol.receivable import Sale, Shortfall, shortfall
 from cluster.features.channels.protocol.unstored import LIFE_S, read_metadata
 from curve import SecretScalar
 from lightning import invoices
-from lightning.log import queries
 from lightning.values import Refusal
 
 MAX_SIGNED, SIGN_EVERY_MS = 20_000, 2
 """A client's allowance of signatures, which is apart from that of its stored invoices."""
 
 _GAP = b"height"
+_MAX_MSAT = 21 * 10**17
 
 
 class Unstored:
@@ -30,15 +34,21 @@ class Unstored:
     def __init__(self, wallet: WalletParts, hints: Hints) -> None:
         self._wallet, self._hints = wallet, hints
         self._signatures, self._gap = Allowances(MAX_SIGNED, SIGN_EVERY_MS), wallet.shelves.add("gap", int)
+        self._demand = Demand()
+
+    def sales(self) -> tuple[Sale, ...]:
+        """Return what the clients' public routes have lately asked for."""
+        return self._demand.sales(self._wallet.context.now_ms)
 
     def sign(self, asked: Sequence[UnstoredInvoice], client: bytes) -> list[InvoiceNews]:
         """Return the news of each invoice. Raise Refusal if none could be paid, or the client asks too often."""
+        self._note_demand(asked)
         if not self._wallet.log.is_working:
             raise self._wallet.log.obstacle()
         if not self._signatures.has_left(client, now_ms := self._wallet.context.now_ms):
             raise Refusal(PayTrouble.BUSY, "this client asks for too many invoices; try again in a second")
         self._signatures.use(client, len(asked), now_ms)
-        paths = cache(self._paths)
+        paths = cache(partial(self._paths, self._hints.abilities()))
         return [self._sign(each, client, paths) for each in asked]
 
     def find(self, payment_hash: bytes, metadata: bytes, secret: bytes) -> Issued | None:
@@ -75,17 +85,20 @@ class Unstored:
             return InvoiceNews(asked.payment_hash, refused=shown(refusal))
         return InvoiceNews(asked.payment_hash, text)
 
-    def _paths(self, msat: int) -> invoices.Hints:
+    def _note_demand(self, asked: Sequence[UnstoredInvoice]) -> None:
+        for terms in filter(None, (read_metadata(each.payment_hash, each.metadata) for each in asked)):
+            self._demand.note(terms.route, min(terms.lock.msat, _MAX_MSAT), self._wallet.context.now_ms)
+
+    def _paths(self, abilities: Mapping[bytes, Ability], msat: int) -> invoices.Hints:
+        """Return an invoice's hints. Raise Refusal if paying it would fail, since its payer sees no warning."""
+        receivable = receivable_of(abilities.values())
+        if lacking := shortfall(msat, receivable.most_msat, receivable.ranges_msat):
+            reason = f"the channels can receive {receivable.most_msat:,} msat, and not {msat:,}"
+            if lacking is Shortfall.TOO_SMALL:
+                raise Refusal(lacking, f"the peer forwards no payment as small as {msat:,} msat")
+            raise Refusal(lacking, f"{reason}: {receivable.why}; {receivable.do}")
         check_receivable(self._wallet, msat)
-        staying = (
-            each.logged for each in self._wallet.channels.values() if each.logged and not each.is_ending
-        )
-        if msat > (most := sum(map(queries.receivable_msat, staying))):
-            reason = (
-                f"the channels can receive {most:,} msat, and not {msat:,}; try `assent channel loop-out`"
-            )
-            raise Refusal(PayTrouble.NO_CAPACITY, reason)
-        return self._hints.paths(self._hints.choose(msat))
+        return self._hints.paths(self._hints.choose(abilities, msat))
 
 
 def _terms(asked: UnstoredInvoice) -> NewInvoice:

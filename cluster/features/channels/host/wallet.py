@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
+from typing import cast
 
 from msgspec.structs import replace
 
@@ -58,7 +59,9 @@ from cluster.features.channels.protocol.requests import (
     Status,
     TryChannel,
 )
+from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.tails import READS_RECEIVABLE
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.group import Group
@@ -215,7 +218,10 @@ class HostedWallet:
                 return None
             refused = shown(refusal)
         self.run()
-        return replace(self._status_for(message.header.sender), book_bytes=book_bytes, refused=refused)
+        status = self._status_for(message.header.sender)
+        if self.parts.log.leads and READS_RECEIVABLE.get(cast(ChannelPayload, message.body)):
+            status = self.accounts.with_receivable(status, self.money.sales())
+        return replace(status, book_bytes=book_bytes, refused=refused)
 
     def _status_for(self, client: bytes) -> Status:
         self.accounts.follow(at_once=True)

@@ -12,9 +12,12 @@ from cluster.features.channels.protocol.ability import (
     UNCOVERED_MSAT,
     Ability,
     Condition,
+    Hindrance,
+    Limit,
     ability_of,
 )
 from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
+from cluster.features.channels.protocol.receivable import Receivable
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, HostedChannel, Phase, Status
 
 ENDING = (Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED)
@@ -30,6 +33,24 @@ _HALTING_TAGS = {
     "channel-fee-cap",
 }
 _ABSENT = (Condition.PEER_AWAY, Condition.MEMBERS_ASLEEP)
+_INTERRUPTED = (*_ABSENT, Condition.NOT_RESUMED, Condition.HALTED)
+_UNROUTED = (Limit.NO_HINT, Limit.DISABLED)
+_STOPS_RECEIVING = (Limit.DISK_LOW, Limit.BUSY, Limit.HIGH_FEE)
+_MAX_TEXT_CHARS = 500
+
+_NO_CHANNEL = Hindrance(
+    Condition.ENDED, "the wallet has no open channel", "see `assent pages hold-a-channel`"
+)
+_NO_COINS = Hindrance(
+    Limit.TOO_FEW_COINS,
+    "the wallet lacks on-chain coins for a forced close",
+    "send the channel wallet the coin that `assent channel list` names, and let it confirm",
+)
+_NO_ROOM = Hindrance(
+    Condition.READY,
+    "the peers have no more to send",
+    "move funds out with `assent channel loop-out`, or see `assent pages get-inbound-liquidity`",
+)
 
 
 def abilities_of(status: Status, must_stay_on: int) -> dict[bytes, Ability]:
@@ -46,6 +67,38 @@ def total_receivable_msat(abilities: Collection[Ability]) -> int:
     """Return the largest payment that these channels can receive together."""
     covered_msat = sum(each.inbound_msat for each in abilities if each.receivable_msat == each.inbound_msat)
     return max(covered_msat, min(sum(each.receivable_msat for each in abilities), UNCOVERED_MSAT))
+
+
+def receivable_of(abilities: Collection[Ability]) -> Receivable:
+    """Return what these channels can receive together, and why not more."""
+    routed = [each for each in abilities if not any(it.code in _UNROUTED for it in each.hindrances)]
+    stopped = [each for each in abilities if each.hindrances and each.condition in _INTERRUPTED]
+    limit = _main_limit(abilities)
+    return Receivable(
+        total_receivable_msat(abilities),
+        sum(each.inbound_msat for each in abilities),
+        total_receivable_msat(routed),
+        tuple((each.min_receive_msat, each.receivable_msat) for each in abilities if each.receivable_msat),
+        limit.why[:_MAX_TEXT_CHARS],
+        limit.do[:_MAX_TEXT_CHARS],
+        is_brief=bool(stopped) and all(each.stuck_s < BRIEF_S and not each.is_stuck for each in stopped),
+    )
+
+
+def _main_limit(abilities: Collection[Ability]) -> Hindrance:
+    ready = [each for each in abilities if each.condition is Condition.READY]
+    limits = [
+        *(each.hindrances[0] for each in abilities if each.hindrances and each.condition in _INTERRUPTED),
+        *(it for each in ready for it in each.hindrances if it.code in _UNROUTED),
+        *(
+            it
+            for each in ready
+            for it in each.hindrances
+            if it.code in _STOPS_RECEIVING and not each.inbound_msat
+        ),
+        *(_NO_COINS for each in ready if each.receivable_msat < each.inbound_msat),
+    ]
+    return next(iter(limits), _NO_ROOM if ready else _NO_CHANNEL)
 
 
 def worth_hinting(abilities: Mapping[bytes, Ability], msat: int) -> list[bytes]:

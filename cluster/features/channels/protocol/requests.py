@@ -16,6 +16,7 @@ from cluster.features.channels.protocol.closes import CloseProgress
 from cluster.features.channels.protocol.host_requests import HostAsks
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.pieces import AskPieces
+from cluster.features.channels.protocol.receivable import Receivable, Sales
 from cluster.features.channels.protocol.reports import BookBits, Dealers
 from frost.locks import LOCK_SIZE
 from lightning.book import BookHeader
@@ -243,3 +244,7 @@ class Status(Value, frozen=True):
     refused_forwards: RefusedForwards | None = None
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""
+    receivable: Receivable | None = None
+    """Only the wallet's host sends this and `sales`, and only in answer to a request with `READS_RECEIVABLE`."""
+    sales: Sales = ()
+    """What any client's public routes have lately asked for."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+from hashlib import sha256
 from typing import NamedTuple
 
 from frost.locks import LOCK_SIZE
@@ -10,6 +11,9 @@ from lightning.preimages import InvoiceLock
 
 LIFE_S = 600
 MAC_BYTES = 16
+
+ADDRESS_ROUTE = "address:"
+"""The start of the route of a Lightning address, whose payers choose the amount."""
 
 MAX_ROUTE_BYTES = 43
 """With the other fields this makes 200 bytes, which lnd and LDK carry."""
@@ -28,6 +32,13 @@ class Metadata(NamedTuple):
     def packed(self) -> bytes:
         """Return the field's bytes. They leave out the payment hash, which the HTLC has."""
         return _HEAD.pack(self.mac, self.lock.lock, self.lock.msat, self.expires_s) + self.route
+
+
+def route_field(route: str) -> bytes:
+    """Return a route's name as the metadata has it. A long one is cut, and ends with a part of its hash."""
+    name = route.encode()
+    ending = f"~{sha256(name).hexdigest()[:8]}".encode()
+    return name if len(name) <= MAX_ROUTE_BYTES else name[: MAX_ROUTE_BYTES - len(ending)] + ending
 
 
 def read_metadata(payment_hash: bytes, data: bytes) -> Metadata | None:

@@ -1,0 +1,81 @@
+"""Finds the prices and Lightning addresses that the channels cannot receive, or soon will not."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
+from cluster.errors import one_line
+from cluster.features.channels.admin.findings import INFO, SEVERITIES, WARNING
+from cluster.features.channels.protocol.receivable import Receivable, Sale, Shortfall, shortfall
+from policy.profile.wording import sats
+
+__all__ = ["with_sales"]
+
+_STOPPED, _LOW = "channel-sales-stopped", "channel-sales-low"
+
+FEW_SALES = 20
+"""With room for fewer sales of one route, the owner is warned."""
+
+_MOST_NAMED = 3
+
+
+def with_sales(health: ChannelHealth, receivable: Receivable, sales: Sequence[Sale]) -> ChannelHealth:
+    """Add the most urgent finding about these public routes, if there is one."""
+    if (finding := _stopped(receivable, sales) or _low(receivable, sales)) is None:
+        return health
+    finding = replace(finding, text=one_line(finding.text), do=one_line(finding.do))
+    if receivable.is_brief:
+        return replace(health, recent=(*health.recent, finding))
+    findings = sorted((*health.findings, finding), key=lambda each: SEVERITIES.index(each.severity))
+    return replace(health, findings=tuple(findings))
+
+
+def _stopped(receivable: Receivable, sales: Sequence[Sale]) -> ChannelFinding | None:
+    lacking = {
+        sale: shortfall(_smallest_msat(receivable, sale), receivable.most_msat, receivable.ranges_msat)
+        for sale in sales
+    }
+    if stopped := [sale for sale in sales if lacking[sale] in (Shortfall.NOTHING, Shortfall.TOO_LARGE)]:
+        text = (
+            f"nobody can pay {_names(stopped)}, since the channels can receive {_sats(receivable.most_msat)}"
+        )
+        return ChannelFinding(_STOPPED, WARNING, f"{text}: {receivable.why}", receivable.do)
+    if small := [sale for sale in sales if lacking[sale]]:
+        text = f"nobody can pay {_names(small)}, since the peer forwards no payment that small"
+        do = "ask for more, or ask the peer's owner to lower the channel's minimum HTLC"
+        return ChannelFinding(_STOPPED, WARNING, text, do)
+    return None
+
+
+def _low(receivable: Receivable, sales: Sequence[Sale]) -> ChannelFinding | None:
+    if unrouted := [sale for sale in sales if sale.least_msat > receivable.routed_msat]:
+        text = f"perhaps only the channels' peers can pay {_names(unrouted)}"
+        severity = WARNING
+    elif few := [sale for sale in sales if FEW_SALES * sale.least_msat > receivable.inbound_msat]:
+        text = f"the channels have room for {_sats(receivable.inbound_msat)}, "
+        text += f"which is fewer than {FEW_SALES} payments to {_names(few)}"
+        severity = WARNING
+    elif capped := [sale for sale in sales if sale.most_msat > receivable.most_msat]:
+        text = f"payers of {_names(capped)} are refused above {_sats(receivable.most_msat)}"
+        severity = INFO
+    else:
+        return None
+    return ChannelFinding(_LOW, severity, f"{text}: {receivable.why}", receivable.do)
+
+
+def _smallest_msat(receivable: Receivable, sale: Sale) -> int:
+    """Return the amount that a route is most likely to receive."""
+    forwarded_msat = min((least for least, _ in receivable.ranges_msat), default=0)
+    return min(max(sale.least_msat, forwarded_msat), sale.most_msat)
+
+
+def _names(sales: Sequence[Sale]) -> str:
+    names = ", ".join(sale.route for sale in sales[:_MOST_NAMED])
+    return names if len(sales) <= _MOST_NAMED else f"{names} and {len(sales) - _MOST_NAMED} more"
+
+
+def _sats(msat: int) -> str:
+    return sats(msat // 1000)

@@ -1,0 +1,64 @@
+"""What a wallet can receive now. Every way to make an invoice, and every finding about sales, asks here."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta
+
+from lightning.values import MAX_CHANNELS, Msat, Text, Value
+
+Ranges = Annotated[tuple[tuple[Msat, Msat], ...], Meta(max_length=MAX_CHANNELS)]
+"""The smallest and the largest receipt of each channel that can receive."""
+
+MAX_SALES = 16
+
+
+class Shortfall(StrEnum):
+    """Why paying an invoice would fail. The values are the tags of the host's refusals."""
+
+    NOTHING = "receive-nothing"
+    TOO_LARGE = "payment-no-capacity"
+    TOO_SMALL = "receive-below-minimum"
+
+
+class Receivable(Value, frozen=True):
+    """What all channels can receive together, by the host's account.
+
+    Attributes:
+        most_msat: the largest payment.
+        inbound_msat: the sum of all payments that they have room for.
+        routed_msat: the largest payment from a payer that is not a channel's peer.
+        why, do: what keeps them from receiving more, and what helps.
+        is_brief: that began only just now, as when a peer reconnects.
+    """
+
+    most_msat: Msat = 0
+    inbound_msat: Msat = 0
+    routed_msat: Msat = 0
+    ranges_msat: Ranges = ()
+    why: Text = ""
+    do: Text = ""
+    is_brief: bool = False
+
+
+class Sale(Value, frozen=True):
+    """The amounts that a public route asks for. They are equal for a price."""
+
+    route: Text
+    least_msat: Msat
+    most_msat: Msat
+
+
+Sales = Annotated[tuple[Sale, ...], Meta(max_length=MAX_SALES)]
+
+
+def shortfall(msat: int, most_msat: int, ranges_msat: Ranges) -> Shortfall | None:
+    """Return why a payment of this amount would fail, or None if the channels can receive it."""
+    if msat > most_msat:
+        return Shortfall.TOO_LARGE if most_msat else Shortfall.NOTHING
+    has_minimum = any(least > msat for least, _ in ranges_msat)
+    if has_minimum and msat > sum(most for least, most in ranges_msat if least <= msat):
+        return Shortfall.TOO_SMALL
+    return None
