@@ -26,7 +26,8 @@ channels:
   # At risk: a stolen client gets `open` once, and `fees` in each window.
   # Each member of a 2-of-3 allows all of both sums, and each member of a 3-of-4 two thirds.
   loop_out:
-    # The node that signs the provider's invoices. Nobody has the key of this one.
+    # Every node that signs the provider's invoices. It may have several, and members refuse one that is missing.
+    # Nobody has the key of this one.
     providers: [node:0250929b74c1a04954b78b4b6035e97a5e078a5a0f28ec96d547bfee9ace803ac0]
     open: 1_000_000sat           # what was paid and is not yet proven to be back on chain; time frees none of it
     fee: 2_000sat                # the provider, routing and mining may cost this,
