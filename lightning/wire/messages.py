@@ -45,6 +45,9 @@ NO_SIGNATURE = bytes(64)
 ALL_CHANNELS = bytes(32)
 """The channel id of an error or warning that concerns every channel with the peer."""
 
+TRIAL_RECORD = 0x4153_5431
+"""The type of our own TLV record in `open_channel`. It is odd, so that other implementations ignore it (BOLT 1)."""
+
 _GOSSIP = range(256, 266)
 _ALL_MSAT = 21 * 10**17
 
@@ -95,7 +98,10 @@ class Pong(Message, tag=19, frozen=True):
 
 
 class OpenChannel(Message, tag=32, frozen=True):
-    """`open_channel`. `channel_id` is temporary, and `nonce` is for the sender's commitment 0."""
+    """`open_channel`. `channel_id` is temporary, and `nonce` is for the sender's commitment 0.
+
+    With a `trial` record, whatever its value, the sender says that it will withdraw the offer.
+    """
 
     chain: Hash
     channel_id: Hash
@@ -118,6 +124,7 @@ class OpenChannel(Message, tag=32, frozen=True):
     upfront_script: Annotated[TlvBytes, 0] = None
     channel_type: Annotated[TlvBytes, 1] = None
     nonce: Annotated[TlvNonce, 4] = None
+    trial: Annotated[TlvBytes, TRIAL_RECORD] = None
 
 
 class AcceptChannel(Message, tag=33, frozen=True):

@@ -23,17 +23,24 @@ _NEXT_STEPS: dict[str, str] = {
 }
 """What helps, for the refusals that do not say it themselves."""
 
-_TOO_MANY_PENDING = "pending channels exceed maximum"
-_PENDING_ADVICE = (
-    "let your other channel with it confirm; lnd counts a cancelled one for 2,016 blocks, unless its owner finds it in "
-    "`lncli pendingchannels` and runs `lncli abandonchannel`"
-)
+_PEERS_WORDS = {
+    "pending channels exceed maximum": (
+        "let your other channel with it confirm; lnd counts a cancelled one for 2,016 blocks, unless its owner finds "
+        "it in `lncli pendingchannels` and runs `lncli abandonchannel`"
+    ),
+    "declined (channel-no-book)": (
+        "its owner must run `assent channel accept`; if it runs Assent 0.14, which uses up a book for a trial offer, "
+        "then add --no-trial"
+    ),
+}
+"""What helps, by a part of the peer's error."""
 
 
 def opening_error(refused: HostRefusal, lead: str) -> ClusterError:
     """Return the error for a failed trial or opening, with a next step."""
-    if refused.tag == "peer-error" and _TOO_MANY_PENDING in refused.reason:
-        refused = replace(refused, reason=f"{refused.reason}; {_PENDING_ADVICE}")
+    advice = next((advice for words, advice in _PEERS_WORDS.items() if words in refused.reason), "")
+    if refused.tag == "peer-error" and advice:
+        refused = replace(refused, reason=f"{refused.reason}; {advice}")
     elif refused.tag in _NEXT_STEPS and not why_and_advice(refused.reason)[1]:
         refused = replace(refused, reason=f"{refused.reason}; {_NEXT_STEPS[refused.tag]}")
     return refusal_error(refused, lead)

@@ -25,6 +25,9 @@ class Versions(Protocol):
     def has_greeted(self, who: bytes) -> bool:
         """Return True if the machine has greeted, and its release is not too old."""
 
+    def revision(self, who: bytes) -> int:
+        """Return the revision of the machine's latest greeting, or 0."""
+
 
 @dataclass(slots=True)
 class Context:

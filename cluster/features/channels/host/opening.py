@@ -170,7 +170,14 @@ def _offer(hosted: Hosted, talk: Talk, nonces: SignerNonces) -> Job[wire.AcceptC
 
 
 def exchange_terms(
-    hosted: Hosted, talk: Talk, proposal: Proposal, keys: Basepoints, first_point: bytes, nonce: bytes
+    hosted: Hosted,
+    talk: Talk,
+    proposal: Proposal,
+    keys: Basepoints,
+    first_point: bytes,
+    nonce: bytes,
+    *,
+    is_trial: bool = False,
 ) -> Job[wire.AcceptChannel]:
     """Offer the peer a channel, and return its answer. Raise Refusal if either side declines."""
     group, limits = hosted.wallet.group, proposal.limits
@@ -184,6 +191,7 @@ def exchange_terms(
         upfront_script=closing_script(group, proposal.closing_index),
         channel_type=CHANNEL_TYPE,
         nonce=nonce,
+        trial=b"" if is_trial else None,
     )
     talk.send(offer)
     accepted = yield from negotiation.expect(hosted, wire.AcceptChannel, talk)

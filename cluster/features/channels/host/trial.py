@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from cluster.features.channels.host import opening, proposals, requests
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
+from cluster.features.channels.host.offers import check_offer_rule
 from cluster.features.channels.host.peers import Connection
 from cluster.features.channels.host.records import Note, Opening
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.orders import Done, TryProposal
+from cluster.features.channels.protocol.orders import PEER_TRIAL_REVISION, Done, TryProposal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
 from cluster.protocol.messages.codec import Message
 from curve import SecretScalar
@@ -109,15 +111,32 @@ def _ask_members(hosted: Hosted, asked: TryChannel, message: Message) -> Job[Pro
 def _ask_peer(hosted: Hosted, connection: Connection, proposal: Proposal) -> Job[None]:
     """Offer the terms with keys that nobody keeps, and withdraw the offer. Nothing is signed before a funding."""
     random = hosted.wallet.context.turn.random
-    first_point, nonce1, nonce2, *keys = (
-        SecretScalar.from_bytes(random()).point().to_bytes() for _ in range(8)
-    )
     talk = connection.talk(random())
     try:
-        yield from opening.exchange_terms(
-            hosted, talk, proposal, Basepoints(*keys), first_point, nonce1 + nonce2
-        )
+        yield from opening.exchange_terms(hosted, talk, proposal, *discarded_keys(random), is_trial=True)
     finally:
         if talk.trouble is None:
             talk.send(wire.Error(talk.channel_id, b"this offer was a trial"))
         connection.talks.pop(talk.channel_id, None)
+
+
+def discarded_keys(random: Callable[[], bytes]) -> tuple[Basepoints, bytes, bytes]:
+    """Return basepoints, a first point and a nonce whose secrets nobody keeps."""
+    first_point, nonce1, nonce2, *keys = (
+        SecretScalar.from_bytes(random()).point().to_bytes() for _ in range(8)
+    )
+    return Basepoints(*keys), first_point, nonce1 + nonce2
+
+
+def judge_offer(wallet: WalletParts, proposal: Proposal) -> Job[None]:
+    """Raise what the members would refuse a peer's offer with. Those that cannot be asked count by their reports."""
+    group, versions = wallet.group, wallet.context.versions
+    revisions = [versions.revision(key) for key in group.members]
+    readers = [member for member, revision in enumerate(revisions) if revision >= PEER_TRIAL_REVISION]
+    older = set(wallet.members.reports()).difference(readers)
+    if older:
+        check_offer_rule(wallet, proposal)
+    if (need := group.w - len(older)) > 0:
+        answers = yield from wallet.rounds.ask(TryProposal(proposal, None), Done, need=need, members=readers)
+        if len(answers.good) < need:
+            raise proposals.naming_awaited(wallet, wallet.rounds.failure(answers, need))

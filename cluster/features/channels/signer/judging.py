@@ -148,11 +148,16 @@ class Judging:
 
     def try_proposal(self, order: TryProposal, turn: Turn, check: Callable[[Proposal], None]) -> Done:
         """Raise what `ask_verdict` would raise although the wallet had the book and the coins. Nothing is stored."""
-        (client, asks), proposal = self.read_request(order.request, TryChannel, turn), order.proposal
+        proposal = order.proposal
+        if order.request is None and not proposal.we_fund:
+            self._check_policy(proposal, b"", self._judge.budget_time(turn.now))
+            check(proposal)
+            self._check_chain(proposal)
+            return Done()
+        client, asks = self.read_request(order.request, TryChannel, turn)
         if (asks.peer, asks.sats, True) != (proposal.peer, proposal.sats, proposal.we_fund):
             raise Refusal(tags.REQUEST, "the host proposes another channel than the client asked for")
-        standing = self._standing(proposal, self._judge.budget_time(turn.now))
-        _refuse(opening_violations(self._profile, self._opening(proposal, client), standing))
+        self._check_policy(proposal, client, self._judge.budget_time(turn.now))
         check(proposal)
         if self.gate.on_chain is None or self.gate.tip < asks.height:
             raise Refusal(NOT_READY, _NO_CHAIN)
@@ -167,8 +172,7 @@ class Judging:
             self._judge.see_clock(turn.now)
             now_ms = self._judge.budget_time(turn.now)
             self._check_place(proposal, now_ms)
-            opening, standing = self._opening(proposal, client), self._standing(proposal, now_ms)
-            _refuse(opening_violations(self._profile, opening, standing))
+            self._check_policy(proposal, client, now_ms)
             check(proposal)
             self._check_chain(proposal)
             self.decisions.store(Approved(proposal, now_ms, client), turn)
@@ -178,6 +182,10 @@ class Judging:
             if client := self.decisions.approved[proposal].client:
                 self._check_not_suspended(client)
         return Judged(sign_verdict(membership.group, proposal, membership.index, membership.sign))
+
+    def _check_policy(self, proposal: Proposal, client: bytes, now_ms: int) -> None:
+        opening = self._opening(proposal, client)
+        _refuse(opening_violations(self._profile, opening, self._standing(proposal, now_ms)))
 
     def _opener(self, order: AskVerdict, turn: Turn) -> bytes:
         """Return the identity key of the client that asked for exactly this channel. The peer's has none."""
@@ -347,7 +355,9 @@ class Judging:
 
     # Clients' messages.
 
-    def read_request(self, request: SignedMessage, kind: type[_Asks], turn: Turn) -> tuple[bytes, _Asks]:
+    def read_request(
+        self, request: SignedMessage | None, kind: type[_Asks], turn: Turn
+    ) -> tuple[bytes, _Asks]:
         """Return the client of a valid request, and what it asks. Raise Refusal if that client is suspended."""
         message, asks = self._read(request, kind, turn)
         self._check_not_suspended(message.header.sender)

@@ -1,15 +1,20 @@
 """A trial of an opening leaves no trace, and older machines get nothing that they cannot read."""
 
 import pytest
+from msgspec.structs import astuple, replace
+from worlds.bolt_peer import BoltPeer
+from worlds.channel_members import HOST
 from worlds.channels import ADDRESS, SATS, Cluster
 from worlds.nested import fresh
 
 from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.host import trial
 from cluster.features.channels.protocol.accepting import AcceptChannels
-from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.protocol.orders import NOT_READY, TryProposal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
 from lightning.values import Refusal
 from lightning.wire import messages as wire
+from policy.judging.channel_tags import REQUEST
 
 
 def tried(world, **options):
@@ -26,8 +31,90 @@ def test_a_trial_outlasts_a_lost_connection_and_stores_nothing():
     world.on_message = lambda sender, addressee: addressee == "peer" and cuts and cuts.pop() and world.cut()
     assert tried(world) is None
     assert [type(message) for message in world.peer.heard] == [wire.OpenChannel, wire.Error]
+    assert world.peer.heard[0].trial == b""
     assert not world.status().channels and not world.member("node0").judging.decisions.approved
     world.open()
+    assert world.peer.heard[2].trial is None
+
+
+def test_a_trial_is_marked_by_a_record_that_other_nodes_must_ignore():
+    peer = BoltPeer()
+    peer.open(SATS, trial=b"")
+    [offer] = peer.outbox
+    plain = replace(offer, trial=None, extra=((wire.TRIAL_RECORD, b""),))
+    assert wire.TRIAL_RECORD % 2 and wire.encode_message(offer) == wire.encode_message(plain)
+    assert wire.decode_message(wire.encode_message(offer)) == offer
+
+
+def answer_to(world, sats=SATS, **changes):
+    """Let the peer make an offer, which it funds if it can. Return all that the host then says."""
+    world.peer.heard.clear()
+    world.peer.open(sats, **changes)
+    world.run(ms=3_000)
+    return world.peer.heard
+
+
+def test_a_peer_that_funds_its_trial_gets_no_signature_and_nothing_of_the_book():
+    world = Cluster()
+    world.connect()
+    before, records = world.status(), len(world.seats[HOST].disk)
+    [first], [second] = list(answer_to(world, trial=b"")), list(answer_to(world, trial=b"any"))
+    assert isinstance(first, wire.AcceptChannel) and world.peer.funding_tx and not world.blocks.mempool
+    after = world.status()
+    assert (after.state, after.books, after.channels) == (before.state, before.books, ())
+    assert len(world.seats[HOST].disk) == records and not world.member("node0").judging.decisions.approved
+
+    world.peer.heard.clear()
+    world.accept()
+    real = world.peer.heard[0]
+    own = [
+        {*astuple(wire.keys_of(it)), it.first_point, it.nonce, it.upfront_script}
+        for it in (first, second, real)
+    ]
+    assert len(set.union(*own)) == 3 * 8
+    assert wire.limits_of(first) == wire.limits_of(real)
+
+
+@pytest.mark.parametrize("fault", ["small", "public", "no-book", "no-coins"])
+def test_a_peers_trial_is_declined_as_its_real_offer_is(fault):
+    world = Cluster(books=int(fault != "no-book"))
+    if fault == "no-coins":
+        world.blocks.unspent.clear()
+        world.mine()
+    world.connect()
+    terms = {"small": {"sats": 50_000}, "public": {"flags": 1}}.get(fault, {})
+    [tried_text] = (error.text for error in answer_to(world, trial=b"", **terms))
+    assert [error.text for error in answer_to(world, **terms)] == [tried_text]
+    assert len(world.status().acceptance.declined) == 2
+
+
+@pytest.mark.parametrize("older", [1, 3])
+def test_members_of_release_14_are_not_asked_about_a_peers_trial(older, monkeypatch):
+    world, asked = Cluster(), set()
+    keys = world.group.members[:older]
+    monkeypatch.setattr(type(world.coordinator.presence), "revision", lambda _, who: 9 if who in keys else 10)
+    world.tamper = lambda member, order, reply: (
+        (isinstance(order, TryProposal) and asked.add(member)) or reply
+    )
+    world.connect()
+    assert [type(message) for message in answer_to(world, trial=b"")] == [wire.AcceptChannel]
+    assert b"below the minimum" in answer_to(world, 50_000, trial=b"")[0].text
+    assert asked == set(range(older, 3)) and world.status().books
+
+
+def test_no_member_tries_a_channel_of_ours_without_a_clients_request(monkeypatch):
+    monkeypatch.setattr(trial, "TryProposal", lambda proposal, request: TryProposal(proposal, None))
+    assert tried(Cluster()) == REQUEST
+
+
+def test_an_offer_that_is_withdrawn_while_members_judge_it_uses_no_book():
+    world = Cluster()
+    world.connect()
+    world.peer.open(SATS)
+    world.peer.outbox.append(wire.Error(world.peer.outbox[0].channel_id, b"never mind"))
+    world.run(ms=3_000)
+    assert world.status().books and not world.status().channels
+    world.accept()
 
 
 def test_an_offer_goes_to_the_wallet_that_invited_last(monkeypatch):
