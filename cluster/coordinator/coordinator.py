@@ -86,6 +86,9 @@ _SESSION_KINDS = (Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE,
 _SERVICE_KINDS = (Kind.SERVICE_OFFER, Kind.SERVICE_REPLY)
 """A wallet service sends these beside its client's commands, so their boot id must not count as a restart."""
 
+_READ_WITH_TAILS = (Kind.HELLO, Kind.ACTIVITY_QUERY, Kind.CHANNEL_REQUEST)
+"""The first two are never relayed, and the third only to a channel wallet's members, none of which is air-gapped."""
+
 _LATE = (Kind.HELLO, Kind.HEARTBEAT)
 """Message kinds accepted even when expired, so that a peer with a slow clock learns our time and can be reported."""
 
@@ -364,7 +367,7 @@ class Coordinator:
         sender = opened.header.sender
         self._admit(opened, turn)
         if (
-            opened.header.kind not in {Kind.HELLO, Kind.ACTIVITY_QUERY}  # neither is relayed
+            opened.header.kind not in _READ_WITH_TAILS
             and has_tail(opened.body)
             and not self.presence.all_read_tails()
         ):

@@ -10,6 +10,9 @@ from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.tails import READS_RECEIVABLE, marked
 
+RECEIVABLE_REVISION = 10
+"""The first revision of a coordinator that always takes a request with `READS_RECEIVABLE`."""
+
 
 @dataclass(eq=False, slots=True)
 class HostCall:
@@ -37,19 +40,21 @@ class HostCall:
         """Stop waiting for a coordinator whose release is too old."""
         self.older.add(coordinator)
 
-    def send(self, coordinator: bytes, turn: Turn, *, again: bool) -> None:
-        """Send the request to a coordinator that has greeted. With `again`, also a second time."""
+    def send(self, coordinator: bytes, turn: Turn, *, again: bool, is_older: bool) -> None:
+        """Send the request to a coordinator that has greeted. With `again`, also a second time.
+
+        One that `is_older`, of release 14, refuses any tail while a member is off.
+        """
         if not self.payload:
             self.replies[coordinator] = b""
         elif again or coordinator not in self._sent:
             self._sent.add(coordinator)
+            is_marked = self.kind is Kind.CHANNEL_REQUEST and not is_older
             turn.send_about(
                 self.topic,
                 self.kind,
                 coordinator,
-                marked(
-                    ChannelPayload(self.payload), READS_RECEIVABLE, is_set=self.kind is Kind.CHANNEL_REQUEST
-                ),
+                marked(ChannelPayload(self.payload), READS_RECEIVABLE, is_set=is_marked),
                 session_id=self.session_id,
                 life_ms=self.life_ms,
             )
