@@ -18,7 +18,7 @@ class EditShown(Struct, frozen=True):
 
     Attributes:
         does: `add`, `remove`, `resume`, `spare`, or `refresh` if the present nodes get new shares.
-        kind: as in `MemberShown`, like `roles`, `person` and `endpoint`.
+        kind: as in `MemberShown`, like `roles`, `person`, `endpoint` and `receives_for`.
         replaces: the name of the party whose place a newcomer takes.
         left: why a removed or replaced node leaves: retired, renewed, lost or stolen.
     """
@@ -31,6 +31,7 @@ class EditShown(Struct, frozen=True):
     endpoint: str = ""
     replaces: str = ""
     left: str = ""
+    receives_for: str = ""
 
 
 def edits_shown(edits: Edits, board: Board) -> Iterator[EditShown]:
@@ -45,7 +46,10 @@ def edits_shown(edits: Edits, board: Board) -> Iterator[EditShown]:
         yield EditShown("add", name, "node", () if role == name else (role,), replaces=old, left=left)
     for member in edits.added:
         old = "" if member.replaces is None else name_of(member.replaces)
-        yield EditShown("add", member.name, member.kind, member.roles, member.person, member.endpoint, old)
+        wallet = member.receives_for[0] if member.receives_for else ""
+        yield EditShown(
+            "add", member.name, member.kind, member.roles, member.person, member.endpoint, old, "", wallet
+        )
     replaced = {new.replaces for new in edits.nodes} | {member.replaces for member in edits.added}
     for key in edits.removed:
         if key not in replaced:

@@ -20,7 +20,7 @@ class MemberShown(Struct, frozen=True):
     `not_counted_in` names this device's wallets in which a newcomer does not count yet, and `kept_in` those that
     still obey a removed party. In both cases too few of the wallet's nodes have signed the change, or it
     cannot do without a removed node yet. A node `holds` a share that counts of these wallets, and a removed one has
-    `left` as retired, renewed, lost or stolen.
+    `left` as retired, renewed, lost or stolen. A viewer that is a receiver `receives_for` one wallet.
     """
 
     name: str
@@ -34,6 +34,7 @@ class MemberShown(Struct, frozen=True):
     kept_in: tuple[str, ...] = ()
     holds: tuple[str, ...] = ()
     left: str = ""
+    receives_for: str = ""
 
 
 class MemberDelay(Struct, frozen=True):

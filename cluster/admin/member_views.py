@@ -144,6 +144,9 @@ def _member(member: Member | NodeEntry, board: Board, suspended: Collection[byte
         )
     else:
         shown = MemberShown(member.name, member.kind, key.hex(), member.roles, member.person, member.endpoint)
+        if member.receives_for:
+            shown = replace(shown, receives_for=member.receives_for[0])
+            counts = {name: counted for name, counted in counts.items() if name == shown.receives_for}
     return replace(
         shown,
         suspended=key in suspended,

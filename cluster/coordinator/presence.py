@@ -92,7 +92,8 @@ class Presence:
     def all_read_tails(self) -> bool:
         """Return True if every peer is known to read tails. One that has not greeted, as by files, may not."""
         peers = (peer for peer in self._roster.reachable if peer not in self._roster.coordinators)
-        return all(self.has_greeted(peer.identity) for peer in peers)
+        # Nothing is relayed to a receiver, and its thief must not be able to stop the others' messages.
+        return all(self.has_greeted(it.identity) or self._roster.receiver(it.identity) for it in peers)
 
     def revision(self, who: bytes) -> int:
         """Return the revision of the peer's latest `Hello`, or 0 if there was none."""

@@ -32,9 +32,9 @@ class QueryHandler:
     _rebuilding: RebuildingHandler
 
     def answer(self, message: Message, role: str, turn: Turn) -> None:
-        """Answer a query from a party with the role `person`, `viewer` or `client`."""
-        by_role = {"person": self._approver_query, "viewer": self._viewer_query, "client": self._client_query}
-        by_role[role](message, turn)
+        """Answer a query from a party with the role `person`, `client`, `viewer` or `receiver`."""
+        by_role = {"person": self._approver_query, "client": self._client_query}
+        by_role.get(role, self._viewer_query)(message, turn)
 
     def _approver_query(self, message: Message, turn: Turn) -> None:
         """Answer an approver's query about policy changes, requests, wallets or which nodes are online."""
@@ -77,12 +77,14 @@ class QueryHandler:
                 self._people.send_replies(message.header.request_id, message.header.sender, turn)
                 self._signing.query(message, turn)
             return
+        # A heartbeat lists all wallets of its node.
+        sees_beats = self._roster.receiver(message.header.sender) is None
         nodes = tuple(
             NodeStatus(
                 entry.identity,
                 self._presence.reach(entry.identity, turn.now.monotonic_ms),
                 None,
-                beat=self._heads.newest(entry.identity),
+                beat=self._heads.newest(entry.identity) if sees_beats else None,
             )
             for entry in self._roster.nodes
         )

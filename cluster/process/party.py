@@ -27,7 +27,14 @@ from cluster.protocol.records.log import NO_WALLET, Body, Head, Record
 from cluster.protocol.records.snapshots import EVERY
 from cluster.protocol.records.table import note, read
 from cluster.protocol.roster.public_part import PublicPart, own_entry, read_public_part
-from cluster.protocol.roster.roster import CoordinatorEntry, Roster, RosterError, check_roster, digest
+from cluster.protocol.roster.roster import (
+    CoordinatorEntry,
+    ReceiverEntry,
+    Roster,
+    RosterError,
+    check_roster,
+    digest,
+)
 
 __all__ = [
     "Party",
@@ -133,6 +140,11 @@ class Party:
     def is_viewer(self) -> bool:
         """True if this party only reads wallets and hands out addresses."""
         return self.config.role == "viewer"
+
+    @property
+    def receiver(self) -> ReceiverEntry | None:
+        """This party's entry if it is a viewer that may ask for the invoices of one channel wallet, and else None."""
+        return None if self.roster is None else self.roster.receiver(self.part.identity)
 
     def need_board(self) -> Board:
         """Return the roster changes that were stored when the roster was last loaded. Raises like `need_roster`."""

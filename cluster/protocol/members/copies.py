@@ -8,7 +8,7 @@ from itertools import accumulate
 from msgspec.structs import asdict, replace
 
 from cluster.errors import ConfigError, StateError
-from cluster.protocol.members.effective import chain_of, current_charter, effective_roster
+from cluster.protocol.members.effective import chain_of, current_charter, effective_roster, viewer_entry
 from cluster.protocol.members.epoch import with_members
 from cluster.protocol.members.history import History, acknowledgements_last
 from cluster.protocol.members.nodes import Exit
@@ -22,7 +22,7 @@ from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.records.table import note
-from cluster.protocol.roster.roster import LaterRoster, Reachable, Roster, RosterError, digest
+from cluster.protocol.roster.roster import LaterRoster, Roster, RosterError, digest
 from cluster.protocol.wallets.backup import Backup, BackupError, Sharing, decode_backup, validate_backup
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import origin_of, with_holders
@@ -220,7 +220,7 @@ def all_time_roster(history: History) -> Roster:
     return LaterRoster(
         **asdict(with_members(history.first, members, history.nodes.values())),
         first=history.first,
-        viewers=tuple(Reachable(m.name, m.identity, m.transport) for m in members if m.kind == "viewer"),
+        viewers=tuple(viewer_entry(member, {}) for member in members if member.kind == "viewer"),
         former=(),
         excluded=frozenset(),
     )

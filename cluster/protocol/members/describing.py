@@ -105,5 +105,6 @@ def _described(member: Member) -> str:
         f" ({', '.join(member.roles)})" if member.roles else "",
         f" of {member.person}" if member.person else "",
         f" at {member.endpoint}" if member.endpoint else "",
+        f", which can only receive in wallet {member.receives_for[0]}" if member.receives_for else "",
     )
-    return f"{member.kind} {member.name}{''.join(details)}"
+    return f"{member.role} {member.name}{''.join(details)}"

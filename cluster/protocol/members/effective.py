@@ -18,6 +18,7 @@ from cluster.protocol.members.history import History
 from cluster.protocol.members.nodes import Exit, Nodes
 from cluster.protocol.members.share_chain import ShareChain
 from cluster.protocol.members.statements import Edits, Member
+from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.members import SharesKept
 from cluster.protocol.roster.roster import (
     ClientEntry,
@@ -26,8 +27,11 @@ from cluster.protocol.roster.roster import (
     NodeEntry,
     PersonEntry,
     Reachable,
+    ReceiverEntry,
     Roster,
+    digest,
 )
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import charter_with
 
@@ -110,10 +114,18 @@ def missing_among(
     """Return what `missing_signatures` would, if exactly these nodes had signed."""
     wallet = _Signers.of(history, first)
     has_new_node = any(new.entry.identity not in wallet.admitted | history.removed for new in edits.nodes)
-    added = (member for member in edits.added if member.identity not in removed_before)
+    known = {**history.current.former, **history.current.members}
+    added = (it for it in edits.added if it.identity not in removed_before and _concerns(it, first))
     if has_new_node or any(member.kind != "coordinator" for member in added):
         return wallet.missing_to_add(signers)
-    return wallet.missing_to_remove(signers) if set(edits.removed).difference(removed_before) else 0
+    removed = {key for key in edits.removed if key not in known or _concerns(known[key], first)}
+    return wallet.missing_to_remove(signers) if removed.difference(removed_before) else 0
+
+
+def _concerns(member: Member, first: Charter) -> bool:
+    """Return False for a receiver, unless this is the channel wallet that its link names."""
+    named = member.receives_for
+    return named is None or (is_channel_wallet(first) and named == (first.name, digest(encode(first))))
 
 
 def effective_roster(
@@ -183,13 +195,21 @@ def _roster_of(
         plain.clients,
         plain.people,
         first=history.first,
-        viewers=tuple(Reachable(m.name, m.identity, m.transport) for m in members if m.kind == "viewer"),
+        viewers=tuple(viewer_entry(member, counted) for member in members if member.kind == "viewer"),
         former=tuple(nodes.get(key) or _former(ever[key]) for key in sorted(history.removed)),
         excluded=outside - retiring,
         leaving=tuple(node for node in _leaving(history) if node.identity not in keys),
         retiring=retiring,
         only_signing=only_signing,
     )
+
+
+def viewer_entry(member: Member, counted: Mapping[bytes, set[bytes]]) -> Reachable:
+    """Return the entry of a viewer or receiver. `counted` has the parties of each wallet, by its id."""
+    if member.receives_for is None:
+        return Reachable(member.name, member.identity, member.transport)
+    wallet_id = next((key for key, parties in counted.items() if member.identity in parties), None)
+    return ReceiverEntry(member.name, member.identity, member.transport, *member.receives_for, wallet_id)
 
 
 def _retiring(history: History, first: Charter) -> set[bytes]:
@@ -251,7 +271,9 @@ def _former(member: Member) -> Entry:
 def _parties_of(history: History, first: Charter, removed_before: Collection[bytes]) -> set[bytes]:
     """Return the nodes and other parties that count in a wallet."""
     wallet = _Signers.of(history, first)
-    return (_members_of(history, wallet) | _nodes_of(history, wallet)).difference(removed_before)
+    known = {**history.current.former, **history.current.members}
+    members = {key for key in _members_of(history, wallet) if _concerns(known[key], first)}
+    return (members | _nodes_of(history, wallet)).difference(removed_before)
 
 
 def _nodes_of(history: History, wallet: _Signers) -> set[bytes]:

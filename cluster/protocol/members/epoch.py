@@ -12,6 +12,7 @@ from cluster.protocol.members.statements import NO_EDITS, Edits, Member, NodeEdi
 from cluster.protocol.members.targets import Target, targets_after
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.roster.roster import (
+    NAME,
     ClientEntry,
     CoordinatorEntry,
     NodeEntry,
@@ -196,6 +197,15 @@ def _check_fields(member: Member) -> None:
     owners = {"person": member.roles, "client": member.person, "coordinator": member.endpoint}
     if any(value and kind != member.kind for kind, value in owners.items()):
         raise RosterError(f"{member.name} has a field that a {member.kind} cannot have")
+    if member.ext and not _is_plain_receiver(member):
+        raise RosterError(f"{member.name} has a field that this release does not allow for a {member.kind}")
+
+
+def _is_plain_receiver(member: Member) -> bool:
+    # An approver would not see any further field, and release 14 cannot read a link that has one.
+    name, charter_digest = member.receives_for or ("", b"")
+    is_wallet = NAME.fullmatch(name) is not None and len(charter_digest) == 32
+    return member.kind == "viewer" and len(member.ext) == 1 and is_wallet
 
 
 def _check_successor(successor: Member, predecessor: Member) -> None:
@@ -203,6 +213,8 @@ def _check_successor(successor: Member, predecessor: Member) -> None:
         raise RosterError(
             f"the successor of {predecessor.name} must be a {predecessor.kind} with the same roles"
         )
+    if successor.receives_for != predecessor.receives_for:
+        raise RosterError(f"the successor of {predecessor.name} must see the same wallets")
     if successor.kind == "client" and (successor.name, successor.person) != (
         predecessor.name,
         predecessor.person,

@@ -59,7 +59,7 @@ def _newcomers(history: History) -> list[bytes]:
     return [
         key
         for key, member in added.items()
-        if member.kind in {"client", "viewer"} and not _descends_from_first(history.first, added, key)
+        if member.role in {"client", "viewer"} and not _descends_from_first(history.first, added, key)
     ]
 
 

@@ -16,6 +16,7 @@ from nacl.exceptions import BadSignatureError
 from cluster.protocol.members.dealing_statements import Dealing
 from cluster.protocol.messages.codec import Identity, encode
 from cluster.protocol.messages.members import NodeSignature, Statement
+from cluster.protocol.messages.tails import MEMBER_RECEIVES, Extensible, OneWallet
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes64, Count, Millis
 from cluster.protocol.roster.roster import MAX_ROLES, Name, NameOrNone, NodeEntry
 from cluster.protocol.wallets.origin import Origin
@@ -49,7 +50,7 @@ MemberKind = Literal["person", "client", "viewer", "coordinator"]
 Keys = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_EDITS)]
 
 
-class Member(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Member(Extensible, frozen=True):
     """A party that holds no share. Only a person has `roles`, a client a `person`, and a coordinator an `endpoint`.
 
     `replaces` is the identity key of the party whose place it takes, or None.
@@ -63,6 +64,16 @@ class Member(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     person: NameOrNone = ""
     endpoint: Annotated[str, Meta(max_length=255)] = ""
     replaces: Bytes32 | None = None
+
+    @property
+    def receives_for(self) -> OneWallet | None:
+        """The only wallet of a receiver, which is a viewer that may ask for invoices. None for any other member."""
+        return MEMBER_RECEIVES.get(self)
+
+    @property
+    def role(self) -> str:
+        """Its `kind`, or `receiver`."""
+        return "receiver" if self.receives_for else self.kind
 
 
 class NewNode(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -364,11 +364,11 @@ def _rule(body: type[Body], cap: int, senders: str, durable: str, repeat: str) -
 
 _SMALL, _MEDIUM, _LARGE = 4 * 1024, 64 * 1024, 1000 * 1024
 
+_EVERYBODY = "node coordinator client person viewer receiver"
+
 KINDS: dict[Kind, KindRule] = {
-    Kind.HELLO: _rule(
-        Hello, 16 * 1024, "node coordinator client person viewer", "nothing", "is processed again"
-    ),
-    Kind.MEMBERS: _rule(Members, _LARGE, "node coordinator client person viewer", "every item", "is ignored"),
+    Kind.HELLO: _rule(Hello, 16 * 1024, _EVERYBODY, "nothing", "is processed again"),
+    Kind.MEMBERS: _rule(Members, _LARGE, _EVERYBODY, "every item", "is ignored"),
     Kind.REQUEST: _rule(Request, 536 * 1024, "client", "nothing", "the stored state of that request"),
     Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is rejected: valid only inside a request"),
     Kind.INSTRUCTION: _rule(Instruction, 1024, "", "nothing", "is rejected: it is never sent"),
@@ -395,7 +395,9 @@ KINDS: dict[Kind, KindRule] = {
         PartlySigned, _LARGE, "coordinator", "the nodes' partial signatures", "is ignored"
     ),
     Kind.COSIGNED: _rule(Cosigned, 140 * 1024, "client", "nothing", "the stored state of that request"),
-    Kind.STATUS_QUERY: _rule(StatusQuery, _SMALL, "client person viewer", "nothing", "the newest state"),
+    Kind.STATUS_QUERY: _rule(
+        StatusQuery, _SMALL, "client person viewer receiver", "nothing", "the newest state"
+    ),
     Kind.STATUS: _rule(Status, _LARGE, "coordinator", "the request", "replaces the older one"),
     Kind.KEYGEN_REQUEST: _rule(
         KeygenRequest, _MEDIUM, "client", "nothing", "the stored state of that keygen"
@@ -491,13 +493,13 @@ KINDS: dict[Kind, KindRule] = {
         ChannelPayload, _LARGE, "node", "entries, verdicts and openings", "is ignored"
     ),
     Kind.CHANNEL_REQUEST: _rule(
-        ChannelPayload, 260 * 1024, "client", "nothing", "the status of the channels"
+        ChannelPayload, 260 * 1024, "client receiver", "nothing", "the status of the channels"
     ),
     Kind.CHANNEL_STATUS: _rule(
         ChannelPayload, _LARGE, "coordinator", "the request", "replaces the older one"
     ),
     Kind.CHANNEL_PAYMENTS: _rule(
-        ChannelPayload, _LARGE, "client", "nothing", "the news of the same payments or invoices"
+        ChannelPayload, _LARGE, "client receiver", "nothing", "the news of the same payments or invoices"
     ),
     Kind.CHANNEL_NEWS: _rule(ChannelPayload, _LARGE, "coordinator", "payments and invoices", "is ignored"),
     Kind.CHANNEL_FELLOW: _rule(

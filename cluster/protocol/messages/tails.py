@@ -181,6 +181,12 @@ READS_RECEIVABLE = Field(421, "ChannelPayload", "reads_receivable", bool)
 Its revision would not tell, since a client's processes and its standby greet under one key.
 """
 
+OneWallet = tuple[str, bytes]
+"""A channel wallet's name, and the digest of its first charter."""
+MEMBER_RECEIVES: Field[OneWallet] = Field(500, "Member", "receives_for", tuple[str, bytes])
+SEAT_RECEIVES: Field[OneWallet] = Field(502, "Seat", "receives_for", MEMBER_RECEIVES.type)
+"""These make a viewer a receiver, which sees only that wallet and may ask its host for unstored invoices."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -222,6 +228,8 @@ FIELDS: tuple[Field[Any], ...] = (
     PAID_RATE,
     DRAFT_DAYS,
     READS_RECEIVABLE,
+    MEMBER_RECEIVES,
+    SEAT_RECEIVES,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

@@ -213,6 +213,9 @@ def own_entry(roster: Roster, part: PublicPart) -> Reachable:
     entry = entry_of(part)
     if entry in roster.everyone:
         return entry
+    receiver = roster.receiver(part.identity)
+    if receiver and entry == Reachable(receiver.name, receiver.identity, receiver.transport):
+        return receiver
     if any(other.identity == part.identity for other in roster.everyone):
         raise RosterError(
             f"the roster's entry for {part.name} differs from its public part; rebuild the roster"

@@ -128,6 +128,18 @@ class PersonEntry(Reachable, frozen=True):
     roles: Annotated[tuple[Name, ...], Meta(max_length=MAX_ROLES)]
 
 
+class ReceiverEntry(Reachable, frozen=True):
+    """A viewer that sees one channel wallet, and may ask its host for unstored invoices.
+
+    `wallet` and `charter_digest` are from its link. `wallet_id` is None unless this device has that wallet, and the
+    receiver counts in it.
+    """
+
+    wallet: Name
+    charter_digest: Bytes32
+    wallet_id: Bytes32 | None = None
+
+
 E = TypeVar("E", bound=Entry)
 
 
@@ -162,7 +174,7 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def viewers(self) -> tuple[Reachable, ...]:
-        """The parties that may read balance and history, and do nothing else."""
+        """The parties that may read balance and history, and cannot pay. The receivers are among them."""
         return ()
 
     @property
@@ -260,8 +272,18 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         """Return the coordinator with this identity key, or None."""
         return _find_entry(self.coordinators, identity)
 
+    def receiver(self, identity: bytes) -> ReceiverEntry | None:
+        """Return the receiver with this identity key, or None."""
+        entry = _find_entry(self.viewers, identity)
+        return entry if isinstance(entry, ReceiverEntry) else None
+
+    def issuers(self, wallet_id: bytes) -> tuple[Reachable, ...]:
+        """Return the parties that may have invoices of a channel wallet: the clients, and its receivers."""
+        own = (it for it in self.viewers if isinstance(it, ReceiverEntry) and it.wallet_id == wallet_id)
+        return (*self.clients, *own)
+
     def role_of(self, identity: bytes) -> str:
-        """Return the role of an identity key: `node`, `coordinator`, `client`, `person`, `viewer`, or "" if none."""
+        """Return `node`, `coordinator`, `client`, `person`, `receiver` or `viewer`, or "" for a stranger's key."""
         if self.node(identity):
             return "node"
         if self.coordinator(identity):
@@ -270,6 +292,8 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
             return "client"
         if self.person(identity):
             return "person"
+        if self.receiver(identity):
+            return "receiver"
         return "viewer" if _find_entry(self.viewers, identity) else ""
 
 
@@ -297,6 +321,8 @@ class LaterRoster(Roster, frozen=True):
 
     def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
         """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""
+        if receiver := self.receiver(identity):
+            return receiver.wallet_id == wallet_id
         is_excluded = any(key == identity and wallet_id in {wallet, NO_ID} for wallet, key in self.excluded)
         return bool(self.role_of(identity)) and not is_excluded
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TypeVar
 
-from cluster.features.channels.host import resting
+from cluster.features.channels.host import receiver_requests, resting
 from cluster.features.channels.host.client_states import ClientStates
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.invoice_fetcher import InvoiceFetcher
@@ -20,7 +20,13 @@ from cluster.features.channels.host.troubles import Trouble, Violation, unexpect
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.group import group_of, successor_of
 from cluster.features.channels.protocol.kept import keep_shares
-from cluster.features.channels.protocol.payments import AskInvoices, AskReceipts, FetchInvoice, PaymentRequest
+from cluster.features.channels.protocol.payments import (
+    AskInvoices,
+    AskReceipts,
+    FetchInvoice,
+    PaymentRequest,
+    SignInvoices,
+)
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import BookPiece, Query, Request
 from cluster.protocol.machine.step import Notice
@@ -116,6 +122,9 @@ class Host:
         if wallet is None:
             return
         self._context.enter(turn)
+        if self._context.roster.receiver(header.sender):
+            self._serve_receiver(wallet, message, turn)
+            return
         if header.kind is Kind.CHANNEL_ADDRESSES:
             wallet.addresses.take(message, wallet.parts.group)
             return
@@ -250,6 +259,21 @@ class Host:
         return actions
 
     # Internals.
+
+    def _serve_receiver(self, wallet: HostedWallet, message: Message, turn: Turn) -> None:
+        header = message.header
+        if not self._context.roster.counts_in(header.sender, header.wallet_id):
+            return
+        if header.kind is Kind.CHANNEL_REQUEST:
+            request = _read(message, Request)
+            with self._contained():
+                self._reply(message, receiver_requests.answer_request(wallet, request, header.sender), turn)
+        elif header.kind is Kind.CHANNEL_PAYMENTS:
+            payment_request = _read(message, PaymentRequest)
+            if isinstance(payment_request.asks, SignInvoices):
+                self._due_ms, self._has_news = 0, True
+            with self._contained():
+                receiver_requests.answer_payments(wallet, payment_request, message)
 
     def _reply(self, message: Message, answer: Value | None, turn: Turn) -> None:
         if answer is not None:

@@ -56,7 +56,9 @@ class Unstored:
 
         Without this check anybody could pay to a lock that does not open, which closes the channel.
         """
-        for client in (entry.identity for entry in self._wallet.context.roster.clients):
+        for client in (
+            entry.identity for entry in self._wallet.context.roster.issuers(self._wallet.group.wallet_id)
+        ):
             if hmac.compare_digest(secret, self._secret(client, payment_hash, metadata)):
                 return Issued(
                     _terms(UnstoredInvoice(payment_hash, metadata)), client, secret, "", metadata=metadata

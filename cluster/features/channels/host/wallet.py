@@ -43,11 +43,13 @@ from cluster.features.channels.host.suspended_clients import SuspendedClients
 from cluster.features.channels.host.trial import Trials
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.host.visits import Visits
+from cluster.features.channels.protocol.abilities import receivable_of
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.claims import ClaimLeader
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
 from cluster.features.channels.protocol.payments import AskForwards, AskReceipts, FetchInvoice, PaymentAsks
+from cluster.features.channels.protocol.receivable import Receivable
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import (
     BookPiece,
@@ -222,6 +224,11 @@ class HostedWallet:
         if self.parts.log.leads and READS_RECEIVABLE.get(cast(ChannelPayload, message.body)):
             status = self.accounts.with_receivable(status, self.money.sales())
         return replace(status, book_bytes=book_bytes, refused=refused)
+
+    def receivable(self) -> Receivable:
+        """Return what the channels can receive now."""
+        self.visits.follow()
+        return receivable_of(self.money.hints.abilities().values())
 
     def _status_for(self, client: bytes) -> Status:
         self.accounts.follow(at_once=True)

@@ -207,7 +207,11 @@ class ChannelHandler:
 
     def _suspended(self) -> tuple[bytes, ...]:
         """Return the suspended keys. A removed client stays among them, or its invoices would be payable again."""
-        keys = sorted(self._judge.suspensions.keys, key=lambda key: (self._roster.client(key) is None, key))
+        roster = self._roster
+        keys = sorted(
+            self._judge.suspensions.keys,
+            key=lambda key: (roster.role_of(key) not in {"client", "receiver"}, key),
+        )
         return tuple(keys[:MAX_SUSPENDED])
 
     def _with_versions(self, member: Member, report: Report) -> Report:

@@ -221,7 +221,7 @@ class Judging:
 
     def _opening(self, proposal: Proposal, client: bytes) -> Opening:
         roster, dealer, bounds = self._membership.roster, proposal.book.dealer, proposal.bounds
-        is_trusted = roster.role_of(dealer) and not self._judge.suspensions.fault(
+        is_trusted = roster.role_of(dealer) not in {"", "receiver"} and not self._judge.suspensions.fault(
             dealer, self._membership.wallet_id
         )
         return Opening(

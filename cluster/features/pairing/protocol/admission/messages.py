@@ -18,6 +18,7 @@ from cluster.features.pairing.protocol.plan import could_be_words
 from cluster.protocol.members.statements import Member, MemberKind, NewNode
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.members import Statement
+from cluster.protocol.messages.tails import MEMBER_RECEIVES, SEAT_RECEIVES, TAIL_REVISION, Extensible
 from cluster.protocol.messages.types import LISTED_KEYS, Bytes32, Bytes33, Bytes64
 from cluster.protocol.roster.public_part import PublicPart
 from cluster.protocol.roster.roster import MAX_ROLES, Name, NameOrNone, NodeEntry
@@ -38,7 +39,7 @@ Ending = Literal["", "rejected", "expired", "cancelled", "declined"]
 """Why the inviter has given up, or "" if it has not."""
 
 
-class Seat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Seat(Extensible, frozen=True):
     """A place in the roster that is offered to the newcomer: a `Member` or a node without its keys.
 
     A node's only item in `roles` is its role.
@@ -55,7 +56,7 @@ class Seat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         """Return the member that holds this seat with these keys. Raise ValueError if it is a node's."""
         if self.kind == "node":
             raise ValueError("a node must have the first seat of a device, in a change of nodes")
-        return Member(
+        member = Member(
             self.kind,
             self.name,
             keys.identity,
@@ -65,6 +66,13 @@ class Seat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
             self.endpoint,
             self.replaces,
         )
+        wallet = SEAT_RECEIVES.get(self)
+        return member if wallet is None else MEMBER_RECEIVES.put(member, wallet, [TAIL_REVISION])
+
+    @property
+    def role(self) -> str:
+        """Its `kind`, or `receiver`."""
+        return "receiver" if SEAT_RECEIVES.get(self) else self.kind
 
     def node(self, keys: SeatKeys, policy: bytes) -> NewNode:
         """Return the node that holds this seat with these keys and policy digest. Raises ValueError."""
