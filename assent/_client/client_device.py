@@ -16,6 +16,7 @@ from cluster.protocol.roster.serving_client import clients_called, paired_client
 __all__ = [
     "client_device",
     "first_client",
+    "is_receiver",
     "reject_node",
     "reject_viewer",
     "roster_of_node",
@@ -55,8 +56,22 @@ def _advice_if_suspended(datadir: DataDir) -> str:
     return ""
 
 
+def is_receiver(datadir: DataDir) -> bool:
+    """Return True if this is the data directory of a receiver that has become a member."""
+    if read_config(datadir).role != "viewer":
+        return False
+    with opened(datadir, "client") as party:
+        return party.receiver is not None
+
+
 def reject_viewer(party: Party, action: str = "do that") -> None:
     """Raise ConfigError if the roster lists this party as a viewer."""
+    if party.receiver:
+        raise ConfigError(
+            f"{party.config.name} is a receiver, which only takes payments at its public routes; "
+            f"it cannot {action}, so use an owner's device",
+            code="wrong-role",
+        )
     if party.is_viewer:
         raise ConfigError(
             f"{party.config.name} is a viewer, which only reads the wallet and hands out addresses; "

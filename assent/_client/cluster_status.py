@@ -79,7 +79,7 @@ class ClusterStatus(Struct, frozen=True, omit_defaults=True):
 def cluster_status(client: ClientSession, *, with_channels: bool = False) -> tuple[ClusterStatus, str]:
     """Return the cluster's status, and a warning if this machine's clock is wrong (else "").
 
-    `with_channels` also asks the host of each channel wallet, which answers no viewer.
+    `with_channels` also asks the host of each channel wallet, which answers no viewer but a receiver.
 
     Raises:
         PeerError: no coordinator replies.
@@ -105,7 +105,7 @@ def cluster_status(client: ClientSession, *, with_channels: bool = False) -> tup
             nodes=[
                 node_report(roster.name_of(identity), node, wall_ms - clocks.own_ms, wallet_names)
                 for identity, node in view.nodes.items()
-                if roster.node(identity) is not None
+                if roster.node(identity) is not None and not client.party.receiver  # it gets no heartbeats
             ],
             wallets=[
                 ClientWallet(
@@ -118,14 +118,14 @@ def cluster_status(client: ClientSession, *, with_channels: bool = False) -> tup
             ],
             wallets_to_take=len(search.listed - client.book.by_id.keys()),
             clock_off_ms=clocks.own_ms,
-            channels=_channels(client, connection) if with_channels and not client.party.is_viewer else (),
+            channels=_channels(client, connection) if with_channels else (),
         )
     return status, str(clocks) if clocks.own_ms else ""
 
 
 def _channels(client: ClientSession, connection: ClientConnection) -> tuple[ChannelHealth, ...]:
     entries = [entry for entry in client.book.wallets.values() if is_channel_wallet(entry.charter)]
-    if not entries:
+    if not entries or (client.party.is_viewer and not client.party.receiver):
         return ()
     from assent._client.channels.health import ask_health
 

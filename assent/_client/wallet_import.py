@@ -16,7 +16,9 @@ from cluster.devices.taking import Read, find_by_name, import_records, is_common
 from cluster.devices.wallet_search import WalletSearch
 from cluster.errors import ConfigError, PeerError, Refused, UsageError
 from cluster.process.device_connection import now
-from cluster.protocol.roster.roster import Roster
+from cluster.process.party import Party
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.backup import BackupError
 from cluster.protocol.wallets.charter_summary import participant_names
 from cluster.protocol.wallets.wallet import Wallet
@@ -104,7 +106,7 @@ def import_wallets(
     client.party.load_roster()  # the search may have brought links that name later holders
     chosen = _choose(client, missing, name)
     client.party.leave()
-    if chosen and not confirm([wallet for _, wallet in chosen]):
+    if chosen and not client.party.receiver and not confirm([wallet for _, wallet in chosen]):
         raise Refused("no wallet was imported; nothing was changed", code="not-confirmed")
     used = {wallet.wallet_id: search.used(wallet.charter) for _, wallet in chosen}
     names = _store(client, chosen, used)
@@ -121,13 +123,14 @@ def import_wallets(
 def take_common_wallets(client: ClientSession) -> list[str]:
     """Import the wallets that every node of the roster has acknowledged, and return their names.
 
-    Nobody is asked, since one honest node rules out a false wallet. Other wallets need `import_wallets`.
+    Nobody is asked, since one honest node rules out a false wallet. Other wallets need `import_wallets`. A receiver
+    takes the one whose charter its link names.
     """
     search, missing = _search(client, needs_used=not client.party.is_viewer)
     chosen = [
         (backup, wallet)
         for backup, wallet in unambiguous(client.book, missing)
-        if is_common(wallet, search.board)
+        if client.party.receiver or is_common(wallet, search.board)
     ]
     names = _store(client, chosen, {wallet.wallet_id: search.used(wallet.charter) for _, wallet in chosen})
     return [names[wallet.wallet_id] for _, wallet in chosen]
@@ -184,7 +187,7 @@ def _search(client: ClientSession, *, needs_used: bool = True) -> tuple[WalletSe
         missing = []
         for backup, wallet in search.found(client.book.by_id):
             try:
-                if lacks(client.book, backup, wallet) and (wallet.may_receive or not client.party.is_viewer):
+                if _may_take(client.party, wallet) and lacks(client.book, backup, wallet):
                     missing.append((backup, wallet))
             except BackupError as error:
                 client.progress(WalletInvalid(str(error)))
@@ -194,6 +197,12 @@ def _search(client: ClientSession, *, needs_used: bool = True) -> tuple[WalletSe
                 FURTHER_REPLIES_S,
             )
     return search, missing
+
+
+def _may_take(party: Party, wallet: Wallet) -> bool:
+    if party.receiver and party.receiver.charter_digest != digest(encode(wallet.first_charter)):
+        return False
+    return wallet.may_receive or not party.is_viewer
 
 
 def _choose(client: ClientSession, missing: list[Read], name: str) -> list[Read]:

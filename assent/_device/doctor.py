@@ -19,6 +19,7 @@ from assent._client.backups.copies import (
     no_copy_warning,
     old_shares_warning,
 )
+from assent._client.client_device import is_receiver
 from assent._client.held_programs import HoldReason
 from assent._client.hold.notices import held_wallets
 from assent._client.keeping import may_drive
@@ -95,6 +96,8 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
             f"{datadir.path}: this is a {config.role}'s data directory; run this command on a node or a client",
             code="wrong-role",
         )
+    if is_receiver(datadir):
+        return _receiver_problems(datadir, config, progress)
     problems: list[Problem] = []
     if config.role == "node":
         problems += _check_anchor(datadir, config)
@@ -122,6 +125,16 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         problems += _check_backend(client, progress)
     problems += (Problem(_CHECKLIST_CODES[step], text, fix) for step, text, fix in open_checks(datadir))
     return problems
+
+
+def _receiver_problems(datadir: DataDir, config: Config, progress: Progress) -> list[Problem]:
+    """Return the problems of a receiver, which has no payments and needs no chain backend."""
+    return [
+        *client_problems(datadir),
+        *_check_service_settings(datadir),
+        *_check_service(datadir, datadir, progress),
+        *_check_members(datadir, config),
+    ]
 
 
 def lacks_wallet(datadir: DataDir) -> bool:

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import click
 
+from assent._client.client_device import is_receiver
 from assent._device.locating import find_lone_oracle
 from assent._device.pending import runs_while_pending
 from assent._device.processes.processes import in_background, is_service_running, log_file, stop_device
@@ -102,7 +103,7 @@ def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
         else:
             purpose = "payments finish by themselves" if roles == ["client"] else "this device can sign"
             if read_config(datadir).role == "viewer":
-                purpose = "deposits are reported"
+                purpose = "buyers get invoices" if is_receiver(datadir) else "deposits are reported"
             if datadir.pending_file.exists() and "node" in roles:
                 purpose = (
                     "it joins, and gets its share, once the owners have approved and the delay has passed"

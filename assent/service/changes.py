@@ -50,9 +50,12 @@ class LogWatch:
                 self._note_roster(party)
                 wallets = wallets_of_client(party).by_id
                 before, self.wallet_ids = self.wallet_ids, set(wallets)
-                wallets = {} if party.is_viewer else wallets  # a host answers no viewer
+                if party.is_viewer and not party.receiver:  # a host answers no other viewer
+                    wallets = {}
                 self.channel_wallet_ids = {id_ for id_, w in wallets.items() if is_channel_wallet(w.charter)}
             changed |= self.wallet_ids - before if has_new_wallet else self.wallet_ids
+        if party.receiver:  # it has no on-chain work, and so needs no chain backend
+            changed = set()
         self._party, self._stamp = party, stamp
         return changed
 

@@ -41,8 +41,9 @@ from cluster.protocol.roster.roster import Roster
 
 if TYPE_CHECKING:
     from assent._client.channels.invoices.receipts import ReceiptWatch
+    from assent.service.receiver import ReceiverWorker
 
-__all__ = ["ChannelWorker", "drive_channels"]
+__all__ = ["ChannelWorker", "drive_channels", "worker_for"]
 
 _BUSY_PAUSE_S, _IDLE_PAUSE_S = 0.03, 0.1
 """The shortest pause between rounds. What arrives meanwhile shares the next round's commits."""
@@ -176,6 +177,21 @@ class ChannelWorker:
             self._suspended.withdraw(self._ledger.state_of(*ids))
 
 
+def worker_for(
+    client: ClientSession,
+    wallet: SyncedWallet,
+    line: NewsLine,
+    desk: OfferDesk | None = None,
+    is_checking: Callable[[], bool] = lambda: False,
+) -> ChannelWorker | ReceiverWorker:
+    """Return the worker of a client or of a receiver."""
+    if client.party.receiver is None:
+        return ChannelWorker(client, wallet, line, desk, is_checking)
+    from assent.service.receiver import ReceiverWorker
+
+    return ReceiverWorker(client, wallet, line, desk)
+
+
 def drive_channels(
     progress: Progress,
     datadir: DataDir,
@@ -199,7 +215,7 @@ def drive_channels(
         with open_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
             before = files()
             with news_line(client, wallet.known.wallet) as line:
-                worker = ChannelWorker(client, wallet, line, desk, is_checking)
+                worker = worker_for(client, wallet, line, desk, is_checking)
                 while files() == before:
                     pause_s = worker.busy_pause_s if worker.step() else _IDLE_PAUSE_S
                     watch.wait(pause_s, worker.rests_until(), line.connection.pollables, gather_s=_GATHER_S)

@@ -8,7 +8,7 @@ from threading import Thread
 from assent._client.addresses.lane_request import fetch_lanes
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
-from assent._client.wallet_import import complete_wallets
+from assent._client.wallet_import import complete_wallets, take_common_wallets
 from assent.events import Progress, ignore
 from assent.service.events import ServiceTrouble, WalletCompleted
 from assent.service.retrying import Retry
@@ -45,6 +45,8 @@ def _try_once(progress: Progress, datadir: DataDir, keys: Keys) -> bool:
         incomplete = [wallet for wallet in book.by_id.values() if not wallet.may_receive]
         party.leave()
         client = ClientSession(progress, party, keys, book)
+        if party.receiver and not book.by_id:  # more of the wallet's nodes may have had to approve it
+            return bool(take_common_wallets(client))
         completed = complete_wallets(client) if incomplete else []
         has_lanes = fetch_lanes(replace(client, progress=ignore))
     for name in completed:

@@ -1,5 +1,6 @@
 """The guides' commands lead from an open channel to a paid page, and to connected apps. Only addresses are replaced."""
 
+import os
 import re
 import shlex
 from contextlib import ExitStack
@@ -11,17 +12,31 @@ from e2e import warm
 from e2e.terminals import PROGRAM
 from e2e.test_newcomers import Office, compare, fingerprint_on, invitation_on
 from losses.page import policy, section, steps
+from worlds.btcd import FAUCET
 from worlds.caddy import CADDYFILE
+from worlds.channel_accounts import CHANNELS, rows_of
 from worlds.channel_cluster import channel_cluster
 from worlds.lightning_apps import missing, running_app, running_reader
 from worlds.publisher import ARTICLE, hash_of, publisher
 from worlds.waiting import polls
 
+from assent._client.channels.host_link import host_link
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
 from assent.demo.local_cluster import CLIENT
+from assent.events import ignore
+from cluster.features.channels.protocol.accepting import AcceptChannels
+from cluster.features.channels.protocol.host_requests import SetAddress
+from cluster.features.channels.protocol.requests import CloseChannel, Request
+from cluster.io.storage.datadir import DataDir
+from cluster.process.device_connection import now
+from cluster.process.party import opened, unseal_seed
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.skipif(bool(missing()), reason=missing())]
 
 SELL, CONNECT, SITE = "sell-a-page", "connect-an-app", "https://news.example"
+APPROVERS = "office", "cloud"
+"""With the inviter, these are three of the four nodes."""
 
 
 class Owner(Office):
@@ -48,7 +63,8 @@ class Owner(Office):
 
 @pytest.fixture(scope="module")
 def world(btcd, shop, tmp_path_factory):
-    with channel_cluster(tmp_path_factory.mktemp("cluster"), btcd) as made:
+    with channel_cluster(tmp_path_factory.mktemp("cluster"), btcd, threshold=3, members=4) as made:
+        made.cluster.make_wallet("vault", 3)
         shop.fund(2_000_000)
         made.deal(1)
         made.accept_from(shop, 1_000_000, 500_000)
@@ -63,46 +79,98 @@ def owner(world):
         yield Owner(world.cluster, stack)
 
 
-def add_web_client(owner, backend, file):
-    add, join, approve, take, chain, set_policy = steps(SELL, "2.", 6)
+def add_receiver(owner):
+    add, join, approve = steps(SELL, "1.", 3)
     assert join.startswith("join INVITATION") and approve.startswith("member approve")
     inviter = owner.starts("home", add)
     compare(inviter, newcomer := owner.joins("web", invitation_on(inviter)))
     owner.unlocks("home", inviter)
     fingerprint = fingerprint_on(newcomer)
     assert inviter.end() == 0, inviter.screen
-    owner.approves("office", fingerprint)
+    assert "add receiver web, which can only receive in wallet channels" in inviter.screen
+    for name in APPROVERS:
+        owner.approves(name, fingerprint)
     owner.until(lambda: all(owner.shown(name).epoch == 2 for name in owner.cluster.nodes))
-    owner.runs("web", take)
-    owner.runs("web", chain.replace("URL", backend))
-    added = yaml.safe_load(policy(SELL, "2.").replace("laptop", CLIENT))
-    for name in owner.cluster.nodes:
-        [rules] = (yaml.safe_load(each.text) for each in owner.cluster.node(name).policies() if each.wallet)
-        file.write_text(yaml.safe_dump(rules | added | {"channels": rules["channels"] | added["channels"]}))
-        owner.runs(name, set_policy.replace(file.name, str(file)))
+
+
+def test_the_guide_needs_at_most_ten_commands():
+    typed = re.findall(r"^    \$ ", "".join(section(SELL, f"{step}.") for step in (1, 2, 3)), re.MULTILINE)
+    assert len(typed) + len(APPROVERS) - 1 <= 10
 
 
 def test_a_web_server_that_cannot_spend_sells_a_page_and_has_an_address(owner, world, shop, tmp_path):
-    owner.runs(CLIENT, *steps(SELL, "1.", 1))
-    add_web_client(owner, world.btcd.where, tmp_path / "channels.yaml")
-    configure, start = steps(SELL, "3.", 2)
+    policies = [owner.cluster.node(name).policies() for name in owner.cluster.nodes]
+    add_receiver(owner)
+    configure, start = steps(SELL, "2.", 2)
+    told = owner.runs("web", configure.replace(SITE, "http://127.0.0.1:1"))
     with publisher(tmp_path, world, "web") as site:
-        assert str(site.settings) in owner.runs("web", configure.replace(SITE, site.url))
-        site.configure(**yaml.safe_load(policy(SELL, "3."))["public"])
+        assert str(site.settings) in told
+        site.configure(**yaml.safe_load(policy(SELL, "2."))["public"])
         owner.runs("web", start)
-        [install] = steps(SELL, "4.", 1)
+        [install] = steps(SELL, "3.", 1)
         assert CADDYFILE.read_text() in warm.run([*PROGRAM, *install.partition("|")[0].split()]).stdout
-        [path] = re.findall(rf"\$ curl -i {SITE}(\S+)", section(SELL, "4."))
+        [path] = re.findall(rf"\$ curl -i {SITE}(\S+)", section(SELL, "3."))
         assert site.get(path).status == 402
         with running_reader(tmp_path, site.port, shop) as reader:
             status, text, header = reader("get", site.url + path)
         assert (status, text) == (200, ARTICLE)
-        site.check_booked(sha256(bytes.fromhex(header[-64:])).hexdigest(), 500_000, "l402:/paid")
         shop.pay(tip := site.get("/.well-known/lnurlp/tips?amount=2000000")["pr"])
-        site.check_booked(hash_of(tip), 2_000_000, "address:tips")
-        assert all(row["kind"] != "unexplained" for row in site.rows())
-    theft = world.cluster.run("web", "pay", shop.invoice(1_000), "--yes", passphrase=True)
-    assert theft.code == 4 and "policy-deny" in str(theft.facts), theft
+        sold = {
+            sha256(bytes.fromhex(header[-64:])).hexdigest(): (500_000, "l402:/paid"),
+            hash_of(tip): (2_000_000, "address:tips"),
+        }
+        world.until("both have their events", lambda: len(site.receipts()) == 2)
+        for listed in (site.receipts(), site.run("invoice", "list")["invoices"]):
+            assert {it["payment_hash"]: (it["amount_msat"], it["note"]) for it in listed} == sold
+        assert world.cluster.run("web", "doctor").need()["problems"] == []
+        print(owner.runs("web", "status"))
+    check_owners_books(world, sold)
+    assert [owner.cluster.node(name).policies() for name in owner.cluster.nodes] == policies
+
+
+def check_owners_books(world, sold):
+    file = world.cluster.root / "owner.csv"
+    world.listing()
+    world.cluster.run(CLIENT, "export", "--out", str(file), *CHANNELS, passphrase=True).need()
+    rows = rows_of(file.read_text())
+    assert {it["id"]: (int(it["channel_msat"]), it["note"]) for it in rows if it["id"] in sold} == sold
+    assert all(row["kind"] != "unexplained" for row in rows)
+
+
+def test_its_files_and_passphrase_pay_nobody_change_nothing_and_fetch_no_savings(world, shop):
+    """Its thief first uses the commands, and then a program that takes the receiver for a client."""
+    before, bill = world.listing(), shop.invoice(1_000)
+    [channel] = before["channels"]
+    commands = (
+        ("pay", bill, "--yes"),
+        ("pay", FAUCET, "0.001BTC", "--yes"),
+        ("invoice", "create", "1000sat"),
+        ("channel", "list"),
+        ("channel", "accept", "--off"),
+        ("channel", "address", channel["id"], "127.0.0.1:1"),
+        ("channel", "close", channel["id"], "--force", "--yes"),
+    )
+    for words in commands:
+        done = world.cluster.run("web", *words, passphrase=True)
+        assert (done.code, done.facts["code"]) == (3, "wrong-role"), done
+    assert world.cluster.run("web", "wallet", "take", "vault", passphrase=True).code == 2
+    datadir = DataDir(world.cluster.datadir("web"), "regtest")
+    with opened(datadir) as party:
+        keys = party.keys(unseal_seed(datadir, b"the passphrase of web"))
+        client = ClientSession(ignore, party, keys, wallets_of_client(party))
+        [wallet] = client.book.by_id.values()
+        with host_link(client, wallet) as link:
+            channel_id = bytes.fromhex(channel["id"])
+            assert link.ask(Request(AcceptChannels("", "")), os.urandom(32)).refused
+            assert link.ask(Request(CloseChannel(channel_id, True)), os.urandom(32)).refused
+            assert link.ask_about_host(SetAddress(channel_id, "127.0.0.1:1")).refused
+            search, step = link.connection.client.look_for_wallets(now(), os.urandom(32))
+            link.connection.send(step)
+            assert link.connection.wait(lambda: search.answered, 30) and search.listed == {wallet.wallet_id}
+    assert world.cluster.run(CLIENT, "wallet", "show", "--wallet", "vault").code == 0
+    after = world.listing()
+    assert not shop.is_settled(bill) and after["listens"] == before["listens"]
+    assert [(it["phase"], it["address"]) for it in after["channels"]] == [("open", channel["address"])]
 
 
 def test_lnbits_and_a_phone_are_connected_and_the_phone_is_revoked(owner, world, shop, tmp_path):

@@ -1,4 +1,4 @@
-"""What the client of a web server can do under the ready policy with the rules of the guide to a paid page."""
+"""What the client of a web server can do under the ready policy, with the rules that release 14 advised for it."""
 
 import json
 from contextlib import contextmanager
@@ -8,7 +8,6 @@ from unittest.mock import Mock, patch
 
 import pytest
 import yaml
-from losses.page import policy
 from msgspec.structs import replace
 from worlds.channel_changes import Changing
 from worlds.channel_members import HOST, Nodes, fresh, made
@@ -36,6 +35,8 @@ from taproot import Payment, WalletPath, build_psbt
 pytestmark = pytest.mark.slow
 
 READY = Path(__file__).parents[2] / "configs" / "channels.yaml"
+DENIED = {"name": "web-server", "when": {"asked_by": ["client"]}}
+OWNERS_ONLY = {"opened_by": ["laptop"], "closed_by": ["laptop"]}
 
 
 class TwoClients(Nodes):
@@ -66,8 +67,7 @@ class Site(Changing):
 def site():
     send_terms(site := Site().accept())
     ready = yaml.safe_load(READY.read_text().partition("\ntests:")[0])
-    added = yaml.safe_load(policy("sell-a-page", "2.").replace("[web]", "[client]"))
-    text = json.dumps(ready | added | {"channels": ready["channels"] | added["channels"]}, indent=1)
+    text = json.dumps(ready | {"deny": [DENIED], "channels": ready["channels"] | OWNERS_ONLY}, indent=1)
     for name in site.node_names:
         kept = site.node(name).policies.profiles.adopt(
             Texts(text), site.wallet.wallet_id, at_ms=site.now.wall_ms, policy_ms=site.now.wall_ms

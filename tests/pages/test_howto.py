@@ -54,7 +54,7 @@ def mentioned(page: str) -> list[str]:
 
 
 # test_policy_recipes.py and test_public_settings.py put these pages' excerpts into a ready policy, and run them.
-MERGED = "write-a-policy.md", "sell-a-page.md"
+MERGED = ("write-a-policy.md",)
 PROFILES = [(page, text) for page in PAGES if page not in MERGED for text in blocks(page, "yaml")]
 
 

@@ -32,7 +32,7 @@ from assent._client.stamps import log_stamp
 from assent._client.state import KnownWallet, open_wallet
 from assent.cli.commands import run
 from assent.events import ignore
-from assent.service.channels import ChannelWorker
+from assent.service.channels import worker_for
 from cluster.features.channels.protocol.payments import News
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
@@ -228,7 +228,7 @@ class Purse:
         """Run the wallet service's worker until `until(wallet)` is true. It steps only when its thread would wake."""
         end_ms = self.cluster.now.monotonic_ms + ms
         with self.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:
-            worker = ChannelWorker(client, wallet, line)
+            worker = worker_for(client, wallet, line)
             inbox, files, until_s, self.rounds = self.cluster.inboxes[-1], None, 0.0, 0
             while not until(wallet):
                 assert self.cluster.now.monotonic_ms < end_ms

@@ -32,6 +32,11 @@ def receiving_lane(party: Party, entry: Proposed) -> Lane:
 
     Keep the data directory locked until the address is recorded.
     """
+    if party.receiver:
+        raise StateError(
+            f"{party.config.name} is a receiver, which hands out no on-chain addresses; use an owner's device",
+            code="no-address-lane",
+        )
     history, me = stored_history(party), party.part.identity
     if lane := own_lane(history, me) or entry.lane:
         return lane

@@ -102,7 +102,8 @@ class CapacityWatch:
 
 
 def _store(wallet: SyncedWallet, status: Status, asked_ms: int) -> None:
-    if status.refused is None:
+    party = wallet.ledger.party
+    if status.refused is None and not (party and party.receiver):  # its status has no channels
         store_accounts(wallet.ledger, status, asked_ms)
         store_capacity(wallet.ledger, totals_of(status, group_of(wallet.known.wallet).w))
         wallet.channels_asked_ms = wallet.ledger.now_ms()

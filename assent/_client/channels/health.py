@@ -47,7 +47,7 @@ from lightning.log.capacity import is_small
 from lightning.log.state import Channel, Stage
 from lightning.views import ChannelView, Ending
 
-__all__ = ["ask_health", "free_coins_sats", "health_of", "without_host"]
+__all__ = ["ask_health", "free_coins_sats", "health_of", "receiver_health", "without_host"]
 
 
 _ANSWER_S = 5.0
@@ -62,6 +62,10 @@ def ask_health(client: ClientSession, connection: ClientConnection, entry: Propo
     try:
         status = link.demand()
     except (PeerError, NoQuorum, Refused):
+        status = None
+    if client.party.receiver:
+        return receiver_health(known.wallet, status, sales)
+    if status is None:
         return without_host(known.wallet, None, sales)
     with suppress(StateError), stored_wallet(client.party.datadir, known) as stored:
         coins_sats = free_coins_sats(stored, status.tip)
@@ -130,6 +134,12 @@ def health_of(
     health = with_abilities(_with_findings(health, group, status, coins_sats), status)
     receivable = receivable_of(abilities_of(status, group.w).values())
     return with_sales(health, receivable, _all_sales(sales, status.sales))
+
+
+def receiver_health(wallet: Wallet, status: Status | None, sales: Sequence[Sale]) -> ChannelHealth:
+    """Return what a receiver can find, which is whether its `sales` can be paid. `status` is None without a host."""
+    receivable = status.receivable if status is not None and status.receivable else _HOST_AWAY
+    return with_sales(ChannelHealth(wallet.charter.name, 0, 0, 0), receivable, sales)
 
 
 def _all_sales(own: Sequence[Sale], asked: Sequence[Sale]) -> list[Sale]:

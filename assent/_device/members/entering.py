@@ -89,13 +89,14 @@ def applicant_at(datadir: DataDir) -> Applicant | None:
         (datadir if config.role == "coordinator" else datadir.beside("coordinator")).database
     )
     board = plan.board(own_identity_beside(datadir.database))
+    role = next((member.role for member in edits.added if member.identity == board.me), config.role)
     address = next(
         (str(CoordinatorAddress(m.endpoint, m.transport)) for m in edits.added if m.identity == own), ""
     )
     return Applicant(
         datadir,
         config.name,
-        config.role,
+        role,
         plan.proposal_id.hex(),
         tuple(lines(plan.proposal.edits, board)),
         pending.fingerprint(),
@@ -170,7 +171,7 @@ def _await_welcome(line: Line, invitation: MemberInvitation) -> Welcome:
 
 def offered(welcome: Welcome) -> Offered:
     """Return the event that shows an offer."""
-    seats = tuple(f"{seat.kind} {showable(seat.name, '')}".strip() for seat in welcome.seats)
+    seats = tuple(f"{seat.role} {showable(seat.name, '')}".strip() for seat in welcome.seats)
     return Offered(showable(welcome.inviter, "a member"), welcome.network, seats)
 
 

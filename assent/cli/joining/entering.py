@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from assent._client.client_device import is_receiver
 from assent._device.members.entering import Applicant, EnterOptions, applicant_at, enter_cluster
 from assent._device.pending import require_member
 from assent.cli.call import Call
@@ -23,6 +24,7 @@ _FIRST_COMMAND = {
     "person": "`assent pending` lists what waits for your answer",
     "client": "`assent wallet take` fetches the wallets",
     "viewer": "`assent receive` shows an address",
+    "receiver": "`assent service configure --public URL` begins its settings (`assent pages sell-a-page`)",
     "node": (
         "it gets its share by itself. Once `assent member list` says so, print its sheet from `assent backup show "
         "--sheet sheet.html` and keep that with its seed phrase, which no older backup serves"
@@ -79,7 +81,8 @@ def show_again(call: Call, datadir: DataDir) -> None:
         return
     config = read_config(datadir)
     facts = {"member": True, "name": config.name, "network": datadir.network, "datadir": str(datadir.path)}
-    call.output.give(facts, f"{config.name} is now a member; {_FIRST_COMMAND[config.role]}")
+    role = "receiver" if is_receiver(datadir) else config.role
+    call.output.give(facts, f"{config.name} is now a member; {_FIRST_COMMAND[role]}")
 
 
 def _phone_steps(datadir: DataDir) -> str:
@@ -118,7 +121,7 @@ def _show(output: Output, applicant: Applicant) -> None:
         running = _NODE_RUNS if process_at(datadir.control_socket) else _NODE_STOPPED
     output.talk(
         f"\n{running}This device is a member once the owners have approved and any delay has passed; then "
-        f"{_FIRST_COMMAND[read_config(datadir).role]}. Until then, `assent join` shows this again."
+        f"{_FIRST_COMMAND[applicant.kind]}. Until then, `assent join` shows this again."
     )
     if applicant.has_channel_policy and not read_config(datadir).chain:
         output.talk(_NEEDS_CHAIN)

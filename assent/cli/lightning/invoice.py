@@ -142,7 +142,7 @@ def status(call: Call, *, name: str, wallet: str, wait: str | None) -> None:
       assent invoice status order-1042 --wait 10m
     """
     wait_s = 0 if wait is None else duration_s(wait, "--wait", zero=True)
-    with _opened(call, wallet) as command:
+    with _opened(call, wallet, only_reads=True) as command:
         if may_be_unfetched(command.wallet, name):
             refresh_invoices(command.unlock(), command.wallet)
         shown = once_kept(command.wallet, find_invoice(command.wallet, name))
@@ -192,7 +192,7 @@ def listed(call: Call, *, wallet: str, most: int) -> None:
 
     The passphrase is needed only without the wallet service, if one is unpaid or you have public routes.
     """
-    with _opened(call, wallet) as command:
+    with _opened(call, wallet, only_reads=True) as command:
         if command.wallet.ledger.index.invoices.watched(0, 1) and not has_service(command.wallet):
             try:
                 refresh_invoices(command.unlock(), command.wallet)
@@ -225,9 +225,11 @@ def _check_paid(shown: OwnInvoice) -> None:
 
 
 @contextmanager
-def _opened(call: Call, name: str) -> Iterator[PaymentCommand]:
+def _opened(call: Call, name: str, *, only_reads: bool = False) -> Iterator[PaymentCommand]:
     from assent.cli.channel.options import known_channel_wallet
     from assent.cli.money.paying import unlockable
 
-    with unlockable(call, known_channel_wallet(call, name), "make or see invoices") as command:
+    known = known_channel_wallet(call, name)
+    action = "see invoices" if only_reads else "make or cancel invoices"
+    with unlockable(call, known, action, reads_receipts=only_reads) as command:
         yield command

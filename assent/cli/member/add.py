@@ -17,15 +17,21 @@ __all__ = ["add"]
     "--as",
     "added_as",
     required=True,
-    type=click.Choice(["person", "treasurer", "client", "viewer", "coordinator", "node"]),
+    type=click.Choice(["person", "treasurer", "client", "viewer", "receiver", "coordinator", "node"]),
     metavar="KIND",
-    help="A person (who approves), treasurer (a person with that role), client, viewer, coordinator or node.",
+    help=(
+        "A person (who approves), treasurer (a person with that role), client, viewer, receiver (a web server that "
+        "can only take Lightning payments), coordinator or node."
+    ),
 )
 @click.option(
     "--role", "roles", multiple=True, metavar="ROLE", help="A person's role in the policies. Repeatable."
 )
 @click.option(
     "--person", default="", metavar="NAME", help="The person who uses a client, and cannot approve for it."
+)
+@click.option(
+    "--wallet", default="", metavar="NAME", help="A receiver's channel wallet (default: the only one)."
 )
 @newcomer_options
 @click.argument("name")
@@ -38,9 +44,10 @@ def add(
     added_as: str,
     roles: tuple[str, ...],
     person: str,
+    wallet: str,
     options: NewcomerOptions,
 ) -> None:
-    """Invite a person, client, viewer, coordinator or nodes, and propose to add them.
+    """Invite a person, client, viewer, receiver, coordinator or nodes, and propose to add them.
 
     The newcomer runs `assent join` with the invitation, and each of you types the other's confirmation code. The other
     owners then run `assent member approve`.
@@ -52,16 +59,24 @@ def add(
     Examples:
       assent member add cara --as treasurer
       assent member add till --as viewer
+      assent member add web --as receiver
       assent member add office shop --as node --threshold 3
       assent member add relay --as coordinator --listen 192.168.1.30:7711
     """
+    if added_as != "receiver":
+        refuse_given({"--wallet": wallet}, "is only for a receiver")
     if added_as == "node":
         refuse_given({"--role": roles, "--person": person}, "is not for a node, whose role is its name")
         _add_nodes(call, (name, *more_names), options)
     else:
         options.check_not_for_nodes()
         refuse_given({"a second name": more_names}, "is only for nodes")
-        _add_member(call, name, added_as, roles, person, options)
+        if added_as == "receiver":
+            given = {"--role": roles, "--person": person, "--listen": options.listen}
+            refuse_given(given, "is not for a receiver")
+            _add_receiver(call, name, wallet, options)
+        else:
+            _add_member(call, name, added_as, roles, person, options)
 
 
 def _add_nodes(call: Call, names: tuple[str, ...], options: NewcomerOptions) -> None:
@@ -72,6 +87,13 @@ def _add_nodes(call: Call, names: tuple[str, ...], options: NewcomerOptions) -> 
     invite_nodes(call, lambda voter: node_addition(voter, names, for_nodes), options)
 
 
+def _add_receiver(call: Call, name: str, wallet: str, options: NewcomerOptions) -> None:
+    from assent._device.members.receivers import receiver_addition
+    from assent.cli.member.invitation import invite
+
+    invite(call, lambda shown, board: receiver_addition(name, wallet, board), options)
+
+
 def _add_member(
     call: Call, name: str, added_as: str, roles: tuple[str, ...], person: str, options: NewcomerOptions
 ) -> None:
@@ -79,4 +101,4 @@ def _add_member(
     from assent.cli.member.invitation import invite
 
     vacancy = addition(name, added_as, roles, person, options.listen)
-    invite(call, lambda shown: vacancy, options)
+    invite(call, lambda shown, board: vacancy, options)

@@ -29,15 +29,22 @@ from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.steps import Compare
 from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.process.config import read_config
+from cluster.protocol.members.board import Board
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.wallets.backup_paper import qr_text
 
 __all__ = ["FolderHost", "TerminalHost", "invite", "next_steps"]
 
-_KNOWS_FOR_EVER = (
-    "a viewer cannot spend, but it learns the wallets' descriptors: it can see all past and future payments for ever, "
-    "even after its removal"
-)
+_KNOWS_FOR_EVER = {
+    "viewer": (
+        "a viewer cannot spend, but it learns the wallets' descriptors: it can see all past and future payments for "
+        "ever, even after its removal"
+    ),
+    "receiver": (
+        "a receiver cannot spend, but it learns its wallet's descriptor: it can see that wallet's on-chain "
+        "transactions for ever, even after its removal"
+    ),
+}
 
 _FOR_PHONES = (
     "If any member is a phone, add --phone there. The app's address that it asks for must be the "
@@ -113,7 +120,9 @@ class FolderHost(TerminalHost):
         self.relay.start(self._exchange)
 
 
-def invite(call: Call, vacancy_of: Callable[[MembersShown], Vacancy], options: NewcomerOptions) -> None:
+def invite(
+    call: Call, vacancy_of: Callable[[MembersShown, Board], Vacancy], options: NewcomerOptions
+) -> None:
     """Check and show a change, invite its newcomer, and propose it."""
     datadir = call.locate()
     if read_config(datadir).role == "person":
@@ -121,7 +130,7 @@ def invite(call: Call, vacancy_of: Callable[[MembersShown], Vacancy], options: N
     open_voter = partial(as_voter, call, needs_coordinator=not options.listen)
     with open_voter() as voter:
         shown, board = voter.shown(), voter.board()
-        vacancy = dataclasses.replace(vacancy_of(shown), spares=spare_keys(shown, options.spares))
+        vacancy = dataclasses.replace(vacancy_of(shown, board), spares=spare_keys(shown, options.spares))
         gateway = _gateway(call, vacancy, options.phone_link) if options.is_phone else None
         edits = vacancy.trial_edits()
         voter.check(edits)
@@ -130,8 +139,9 @@ def invite(call: Call, vacancy_of: Callable[[MembersShown], Vacancy], options: N
             raise UsageError("this command needs a terminal, for the confirmation code", code="no-terminal")
         call.output.talk("\n".join(("you propose to", *(f"  {one_line(line)}" for line in reviewed.lines))))
         show_review(call.output, reviewed)
-        if any(seat.kind == "viewer" for seat in vacancy.seats):
-            call.output.talk(_KNOWS_FOR_EVER, Level.WARNING)
+        for seat in vacancy.seats:
+            if seat.role in _KNOWS_FOR_EVER:
+                call.output.talk(_KNOWS_FOR_EVER[seat.role], Level.WARNING)
         if is_interactive(call, yes=False):
             vacancy = dataclasses.replace(vacancy, spares=with_offered_spares(call, voter, edits).spares)
     call.output.interruption_advice = "`assent member list` shows whether the change was proposed"

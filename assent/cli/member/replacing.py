@@ -9,6 +9,7 @@ from assent._client.members.boards import known_board
 from assent._device.members.devices import node_named
 from assent._device.members.node_changes import exit_of
 from assent._device.members.node_vacancies import Offer, node_replacement, renewed_node
+from assent._device.members.receivers import keeping_wallet
 from assent._device.members.vacancies import replacement
 from assent._device.members.voters import Voter
 from assent._device.renewal.client_plan import planning_client, read_plan
@@ -145,8 +146,8 @@ def _replace_member(call: Call, wish: Replacement, options: NewcomerOptions) -> 
     options.check_not_for_nodes()
     refuse_given({"--retire": wish.retire}, "is only for a node")
 
-    def vacancy_of(shown: MembersShown) -> Vacancy:
-        vacancy = replacement(shown, wish.names, wish.successor, options.listen)
+    def vacancy_of(shown: MembersShown, board: Board) -> Vacancy:
+        vacancy = keeping_wallet(replacement(shown, wish.names, wish.successor, options.listen), board)
         if wish.stolen:
             advice = f"run `assent member suspend {' '.join(wish.names)}` on every node now (on a phone, use Members)"
             call.output.talk(f"warning: the thief can act until this change counts; {advice}", Level.WARNING)

@@ -77,6 +77,7 @@ def _member_row(member: MemberShown, width: int, *, is_me: bool = False, is_memb
         ", ".join(member.roles) if member.roles != (member.name,) else "",
         member.person and f"of {member.person}",
         one_line(member.endpoint),
+        member.receives_for and f"can only receive in wallet {member.receives_for}",
         member.left,
         f"share of {', '.join(member.holds)}" if member.holds else "",
         "this device" if is_me else "",
@@ -84,7 +85,8 @@ def _member_row(member: MemberShown, width: int, *, is_me: bool = False, is_memb
         *(f"does not count in wallet {wallet} yet" for wallet in member.not_counted_in),
         *(f"STILL COUNTS in wallet {wallet}" for wallet in member.kept_in),
     )
-    return f"  {member.name:<{width}}  {member.kind:<11}  {'; '.join(filter(None, notes))}".rstrip()
+    kind = "receiver" if member.receives_for else member.kind
+    return f"  {member.name:<{width}}  {kind:<11}  {'; '.join(filter(None, notes))}".rstrip()
 
 
 def change_text(change: MemberChange, *, with_advice: bool = True) -> str:

@@ -89,11 +89,16 @@ def unlockable(
     confirms: bool = False,
     needs_passphrase: bool = False,
     payment: str | None = None,
+    reads_receipts: bool = False,
 ) -> Iterator[PaymentCommand]:
-    """Yield a command as `paying` does, whose errors get no facts. `action` is what a viewer is told it cannot do."""
+    """Yield a command as `paying` does, whose errors get no facts. `action` is what a viewer is told it cannot do.
+
+    A receiver may run a command that only `reads_receipts`.
+    """
     with opened(client_datadir(call), "client") as party:
         party.need_roster()
-        reject_viewer(party, action)
+        if not (reads_receipts and party.receiver):
+            reject_viewer(party, action)
         book = wallets_of_client(party)
         known = wallet_with_payment(party, book, wallet, payment) if isinstance(wallet, str) else wallet
         with open_wallet(call.output.report, party.datadir, known, party) as opened_wallet:

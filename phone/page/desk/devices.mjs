@@ -48,6 +48,7 @@ export async function members(app) {
   const shown = await app.ask({ do: "members" });
   const nodes = ofKind(shown, "node"), nodeNames = new Set(nodes.map(({ name }) => name));
   const payers = ofKind(shown, "client").filter(({ name }) => !nodeNames.has(asker(name)));
+  const viewers = ofKind(shown, "viewer");
   const group = (key, all, ...more) =>
     all.length > 0 && card(el("h2", {}, t(`desk.members.${key}`)), el("p", { class: "soft" }, t(`desk.members.${key}.lead`)), list(app, shown, all), more);
   return {
@@ -55,7 +56,8 @@ export async function members(app) {
     body: [
       shown.changes.map((one) => changeBanner(app, one)),
       el("div", { class: "groups" },
-        group("nodes", nodes, check(app)), group("people", ofKind(shown, "person")), group("clients", payers), group("viewers", ofKind(shown, "viewer"))),
+        group("nodes", nodes, check(app)), group("people", ofKind(shown, "person")), group("clients", payers),
+        group("viewers", viewers.filter((one) => !one.receives_for)), group("receivers", viewers.filter((one) => one.receives_for))),
       app.state.role !== "viewer" && el("div", {}, el("p", { class: "soft" }, t("desk.members.how")), command("assent member --help")),
     ],
   };

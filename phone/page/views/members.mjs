@@ -29,7 +29,8 @@ export function memberNews(app, shown) {
 }
 
 // What a member may do, as a sentence.
-export function roleOf({ kind, roles = [] }) {
+export function roleOf({ kind, roles = [], receives_for: wallet }) {
+  if (wallet) return t("members.role.receiver", { wallet });
   if (kind !== "person") return t(`members.role.${kind}`);
   return roles.join() === "treasurer" ? t("members.role.treasurer") : t(roles.length ? "members.role.roles" : "members.role.person", { roles: names(roles) });
 }

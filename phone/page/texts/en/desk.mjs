@@ -223,6 +223,8 @@ export default {
   "desk.members.people.lead": "They approve, refuse and freeze. They hold no key share.",
   "desk.members.clients": "Devices that only request",
   "desk.members.clients.lead": "They can ask for payments. They hold no key share.",
+  "desk.members.receivers": "Receivers",
+  "desk.members.receivers.lead": "Each takes Lightning payments for one wallet, and sees no other. They cannot send.",
   "desk.members.viewers": "Viewers",
   "desk.members.viewers.lead": "They see the wallet and receive. They cannot send.",
   "desk.members.how": "A change of members is proposed in a terminal, and so is a suspension.",

@@ -11,6 +11,7 @@ export default {
   "members.role.node": "Holds a key share, and signs payments.",
   "members.role.client": "Can ask for payments.",
   "members.role.coordinator": "Passes messages between the devices.",
+  "members.role.receiver": "Can only take Lightning payments for the wallet {wallet}. It cannot ask for or approve payments.",
   "members.role.viewer": "Can look, but cannot ask for or approve payments.",
   "members.role.treasurer": "Treasurer: approves payments, and holds no key share.",
   "members.role.roles": "Approves payments as {roles}, and holds no key share.",
