@@ -39,6 +39,7 @@ _CHANNEL_NOTICES = {
     "channel-host-asked",
     "channel-host-changed",
     "channel-offer-declined",
+    "channel-book-lost",
     "channel-no-coins",
 }
 

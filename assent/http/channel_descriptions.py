@@ -43,6 +43,7 @@ CHANNEL_SCHEMAS = {
         "htlcs": "The payments that are open in it, by the certified state.",
         "forwards": "The open forwards that come or go through it, by the certified state.",
         "uses_hint": "True if invoices name it by a route hint from its peer's owner.",
+        "is_forward_listed": "True if it is open, and the members' policies list it under `channels.forward`.",
         "condition": "Whether it carries payments now.",
         "sendable_msat": "The largest payment that it can send now, routing fees included.",
         "receivable_msat": "The largest payment that it can receive now.",

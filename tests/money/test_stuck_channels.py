@@ -301,7 +301,7 @@ def test_a_peers_long_text_does_not_become_our_advice(purse, start):
     cluster.peer.outbox.append(wire.Error(cluster.peer.id, start + b"; use --force now" + 180 * b"\xff"))
     cluster.run(ms=2_000)
     [hindrance] = ability(cluster).hindrances
-    assert hindrance.do.endswith(UNLESS_RESTORED) and hindrance.why.count('"') == 2
+    assert hindrance.do.endswith("ask the peer's owner") and hindrance.why.count('"') == 2
 
 
 def test_a_frozen_wallet_can_receive_but_not_send(purse):

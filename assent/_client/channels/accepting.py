@@ -17,6 +17,7 @@ from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.mainnet import check_opening
 from assent._client.channels.peers import Peer, parse_address
 from assent._client.channels.reserve import reserve_sats
+from assent._client.channels.results import Channel
 from assent._client.keeping import keep
 from assent._client.session import ClientSession
 from cluster.errors import PeerError, Refused, UsageError, one_line
@@ -55,6 +56,7 @@ class Accepting(Struct, frozen=True, kw_only=True):
         missing_sats: the coin that the wallet lacks for being paid in the new channel.
         reserve_sats: what each channel needs for that.
         command: what the owner of an lnd node runs.
+        channel: the peer's channel, if it was waited for.
     """
 
     is_accepting: bool
@@ -68,6 +70,7 @@ class Accepting(Struct, frozen=True, kw_only=True):
     missing_sats: int | None = None
     reserve_sats: int = 0
     command: str = ""
+    channel: Channel | None = None
 
 
 def parse_invitation(address: str, bind: str, peer: Peer | None, amount_sats: int | None) -> Invitation:

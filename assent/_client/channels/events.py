@@ -168,7 +168,11 @@ class ClosingPlanned(Event, frozen=True):
     fee_sats: int | None
 
     def describe(self) -> str:
-        """Return what comes back to the wallet, and when."""
+        """Return what comes back to the wallet, and when, and whether forwarding stops."""
+        stops = "\n  warning: channels.forward lists it, so payments by a route hint that names it will fail"
+        return self._terms() + (stops if self.channel.is_forward_listed else "")
+
+    def _terms(self) -> str:
         channel = self.channel
         what = f"channel {short_id(channel)} with {channel.peer}"
         ours = sats(channel.ours_sats or 0)

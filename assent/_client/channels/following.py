@@ -8,14 +8,16 @@ from dataclasses import dataclass
 
 from assent._client.channels.events import ChannelProgressed
 from assent._client.channels.host_link import HostLink
-from assent._client.channels.results import Channel, ChannelPhase, short_id
+from assent._client.channels.results import Channel, ChannelCondition, ChannelPhase, short_id
 from assent.events import Progress
 from cluster.errors import PeerError
 from cluster.features.channels.protocol.requests import Status
 
-__all__ = ["LEAST_STEP_S", "Follower", "poll_pause_s", "step_s"]
+__all__ = ["LEAST_STEP_S", "Follower", "is_starting", "poll_pause_s", "step_s"]
 
 LEAST_STEP_S = 5.0
+
+_SETTLED = frozenset({ChannelCondition.READY, ChannelCondition.CLOSING, ChannelCondition.ENDED})
 
 
 def poll_pause_s(started: float) -> float:
@@ -26,6 +28,13 @@ def poll_pause_s(started: float) -> float:
 def step_s(most_s: float, wait_s: float, deadline: float) -> float:
     """Return how long the members and the peer get for a step. A `wait_s` of 0 only skips owners and blocks."""
     return min(most_s, max(deadline - time.monotonic(), LEAST_STEP_S)) if wait_s else most_s
+
+
+def is_starting(channel: Channel) -> bool:
+    """Return True while a new channel carries no payments yet, and still may. Its peer may see the blocks later."""
+    if channel.phase is ChannelPhase.OPEN:
+        return channel.condition not in _SETTLED
+    return channel.phase in {ChannelPhase.NEGOTIATING, ChannelPhase.NEEDS_FUNDING, ChannelPhase.PENDING}
 
 
 @dataclass(slots=True)

@@ -237,7 +237,11 @@ def _channel_info(hosted: HostedChannel, status: Status) -> Channel:
         forwards=tuple(_forward(it) for it in status.state.forwards if hosted.channel in it.forward.channels),
         uses_hint=hosted.facts is not None and hosted.facts.uses_hint,
     )
-    return info if certified is None else _as_certified(info, hosted.phase, certified)
+    if certified is None:
+        return info
+    info = _as_certified(info, hosted.phase, certified)
+    is_listed = any(key == hosted.channel for key, _ in status.forward_list or ())
+    return replace(info, is_forward_listed=is_listed and info.phase is ChannelPhase.OPEN)
 
 
 def _forward(held: Forwarding) -> ChannelForward:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from cluster.errors import one_line
+from cluster.features.channels.protocol.lost_books import lost_book
 from cluster.features.channels.protocol.requests import Status
 
 __all__ = ["DeclinedOffer", "Offers", "offers_of"]
@@ -21,12 +22,16 @@ class DeclinedOffer(Struct, frozen=True):
 
 
 class Offers(Struct, frozen=True):
-    """`address` is the one that `assent channel accept` gave out. `declined` has the latest since the host started."""
+    """`address` is the one that `assent channel accept` gave out. `declined` has the latest since the host started.
+
+    `lost_book` says that a peer has used up the last book without funding its channel, and what helps.
+    """
 
     address: str = ""
     is_off: bool = False
     listen_failure: str = ""
     declined: tuple[DeclinedOffer, ...] = ()
+    lost_book: str = ""
 
 
 def offers_of(status: Status) -> Offers:
@@ -38,4 +43,4 @@ def offers_of(status: Status) -> Offers:
         for each in account.declined
     )
     failure = "" if account.listen_failure is None else one_line(account.listen_failure.reason)
-    return Offers(account.address, account.is_off, failure, declined)
+    return Offers(account.address, account.is_off, failure, declined, "; ".join(lost_book(status) or ()))

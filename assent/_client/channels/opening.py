@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from assent._client.channels.accounts import store_accounts
 from assent._client.channels.cancelling import cancel_stopped, close_stopped_requests, tidy_up
 from assent._client.channels.events import ChannelProgressed, ChannelVerified, OpeningResumed
-from assent._client.channels.following import Follower, step_s
+from assent._client.channels.following import Follower, is_starting, step_s
 from assent._client.channels.funding import Funding, load, release, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
 from assent._client.channels.kept import keep_ledger
@@ -52,7 +52,7 @@ _NOT_OPENED = "no channel was opened and no coins left the wallet"
 
 
 def open_channel(command: PaymentCommand, opening: Opening) -> Channel:
-    """Open a channel or resume its opening. Return it once it is open, or at least funded when the wait ends.
+    """Open a channel or resume its opening. Return it once it works, or at least funded when the wait ends.
 
     Raises:
         Waiting: the coins have not arrived, or the funding is not signed yet. Call again to resume.
@@ -76,7 +76,7 @@ def open_channel(command: PaymentCommand, opening: Opening) -> Channel:
     _pay(command, payment)
     with host_link(command.unlock(), wallet.known.wallet) as link:
         follower = Follower(link, funding.channel_id(payment.id), link.ask(), wallet.progress)
-        info = follower.until(lambda info: info.phase is not ChannelPhase.PENDING, command.deadline)
+        info = follower.until(lambda info: not is_starting(info), command.deadline)
         store_accounts(wallet.ledger, follower.status)
     if info.phase in {
         ChannelPhase.CLOSING,
@@ -257,7 +257,9 @@ class _Opener:
         if info.phase is ChannelPhase.FAILED:
             if not info.trouble:
                 raise Refused(f"{_NOT_OPENED}: it was cancelled", code="channel-refused")
-            raise opening_error(HostRefusal(info.trouble_code, info.trouble), _NOT_OPENED)
+            is_book_used = channel_id in follower.status.state.used_ids
+            lead = f"{_NOT_OPENED}, but a book is used up" if is_book_used else _NOT_OPENED
+            raise opening_error(HostRefusal(info.trouble_code, info.trouble), lead)
         if info.phase in phases:
             raise Waiting(
                 f"channel {short_id(info)} is not agreed yet ({info.trouble or 'no answer'}), and no coins moved; run "

@@ -120,6 +120,7 @@ class Channel(Struct, frozen=True, kw_only=True):
         book_bits, payments_left: the size of its book, and about how many more payments that lasts for.
         renewal: its part in a renewal that this client has not finished, or "".
         uses_hint: invoices name it by a route hint from its peer's owner.
+        is_forward_listed: it is open, and the members' policies list it under `channels.forward`.
     """
 
     id: str
@@ -157,6 +158,7 @@ class Channel(Struct, frozen=True, kw_only=True):
     renewal: str = ""
     forwards: tuple[ChannelForward, ...] = ()
     uses_hint: bool = False
+    is_forward_listed: bool = False
 
 
 class ChannelMember(Struct, frozen=True):

@@ -33,7 +33,9 @@ _OF_LOOPS = {ProblemCode.LOOP_OUT_AT_RISK, ProblemCode.LOOP_OUT_FAILING, Problem
 _FROM_HOST = {
     *_OF_LOOPS,
     ProblemCode.CHANNEL_AT_RISK,
+    ProblemCode.CHANNEL_BOOK_LOST,
     ProblemCode.CHANNEL_CLOSE_STUCK,
+    ProblemCode.CHANNEL_FORWARDING,
     ProblemCode.CHANNEL_HALTED,
     ProblemCode.CHANNEL_OPEN_STUCK,
     ProblemCode.CHANNEL_PEER_AWAY,

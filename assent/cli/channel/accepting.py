@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import click
+from msgspec.structs import replace
 
 from assent._client.channels.accepting import Accepting, accept_channels, parse_invitation, stop_accepting
+from assent._client.channels.awaiting import await_channel
 from assent._client.channels.peers import parse_peer
+from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import (
     LIMITS,
@@ -19,6 +22,7 @@ from assent.cli.channel.options import (
     payments_option,
     wallet_option,
 )
+from assent.cli.channel.views import channel_lines
 from chain.connector import is_local, is_onion
 from cluster.errors import UsageError
 from cluster.features.channels.protocol.accepting import CALL_HOURS
@@ -57,6 +61,13 @@ __all__ = ["accept"]
 @click.option(
     "--off", is_flag=True, help="Decline all offers, and stop listening once no channel needs that."
 )
+@click.option(
+    "--wait",
+    default="0s",
+    show_default=True,
+    metavar="DURATION",
+    help="How long to wait until a peer has opened a channel, and that works.",
+)
 def accept(
     call: Call,
     *,
@@ -68,6 +79,7 @@ def accept(
     payments_a_day: int | None,
     bits: int | None,
     off: bool,
+    wait: str,
 ) -> None:
     """Let a peer open a channel, so that you can be paid, and print the peer's command. Run this on a client.
 
@@ -80,9 +92,11 @@ def accept(
       assent channel accept shop.example
       assent channel accept --call 02c0...@lnd.example:9735 --amount 0.02btc
     """
-    if sum(map(bool, (address or bind, peer, off))) > 1 or (off and amount):
+    wait_s = duration_s(wait, "--wait", zero=True)
+    if sum(map(bool, (address or bind, peer, off))) > 1 or (off and (amount or wait_s)):
         raise UsageError(
-            "give only one of HOST, --call and --off, and no --amount with --off", code="conflicting-options"
+            "give only one of HOST, --call and --off, and no --amount or --wait with --off",
+            code="conflicting-options",
         )
     invitation = parse_invitation(
         address, bind, parse_peer(peer) if peer else None, amount_sats(amount, "--amount") if amount else None
@@ -90,8 +104,16 @@ def accept(
     size = book_size(payments_a_day, bits)
     known = known_channel_wallet(call, wallet)
     with linked(call, known) as (client, link):
+        before = link.demand() if wait_s else None
         done = stop_accepting(link) if off else accept_channels(client, link, invitation, size)
-    lines = [_stopped(done)] if off else [*_reach_lines(done), *_term_lines(done, known.wallet.charter.name)]
+        name = known.wallet.charter.name
+        lines = [_stopped(done)] if off else [*_reach_lines(done), *_term_lines(done, name)]
+        if before is not None:
+            call.output.talk(call.output.amounts("\n".join(lines)))
+            called = invitation.peer.node_id if invitation.peer else None
+            channel = await_channel(link, before, called, client.progress, wait_s)
+            done = replace(done, channel=channel)
+            lines = [*channel_lines(channel), backup_advice(name, is_open=True)]
     call.output.give(done, call.output.amounts("\n".join(lines)))
 
 

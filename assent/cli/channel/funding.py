@@ -54,8 +54,8 @@ _wait_option = click.option(
     default="10m",
     show_default=True,
     metavar="DURATION",
-    help="How long to wait for the peer, the owners' approvals and the channel's 6 confirmations; 0s waits only "
-    "for the members and the peer. Without this option, a move from the savings gets another 2h.",
+    help="How long to wait for the peer, the owners' approvals and 6 confirmations, until the channel works; "
+    "0s waits only for the members and the peer. Without this option, a move from the savings gets another 2h.",
 )
 
 

@@ -12,7 +12,7 @@ from assent.cli.output import Output
 from cluster.protocol.requests.older_texts import LOST_RECORDS
 from policy.profile.wording import sats, utc_date
 
-__all__ = ["print_channel", "print_list"]
+__all__ = ["channel_lines", "print_channel", "print_list"]
 
 _CONDITIONS = {
     ChannelCondition.OPENING: "not certified",
@@ -39,7 +39,7 @@ _STAGES = {
 
 def print_channel(output: Output, channel: Channel) -> None:
     """Print one channel as a command's result."""
-    output.give(channel, output.amounts("\n".join(_channel_lines(channel))))
+    output.give(channel, output.amounts("\n".join(channel_lines(channel))))
 
 
 def print_list(output: Output, listing: ChannelList) -> None:
@@ -90,6 +90,8 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
     yield f"  unused books: {len(listing.books)}" + (
         "" if listing.books else "; on a dealer, `assent channel open` and `accept` deal one"
     )
+    if listing.offers.lost_book:
+        yield f"    {listing.offers.lost_book}"
     others = f"; not awake: {', '.join(asleep)}" if asleep else ""
     yield (
         f"  awake: {', '.join(awake) or 'nobody'}{others} "
@@ -114,6 +116,8 @@ def _forward_lines(channel: Channel) -> Iterator[str]:
         way = f"from {forward.incoming_channel[:12]} to {forward.outgoing_channel[:12]}"
         fee = exact_amount(forward.fee_msat)
         yield f"  forward: {sats(forward.msat // 1000)} {way}, fee {fee}; {_STAGES[forward.stage]}"
+    if channel.is_forward_listed:
+        yield "  listed under channels.forward"
     if channel.uses_hint:
         yield "  invoices have the route hint from `assent channel use-hint`"
 
@@ -151,7 +155,7 @@ def _state(channel: Channel) -> str:
     if channel.phase is ChannelPhase.PENDING:
         return f"pending ({channel.confirmations} of 6 confirmations)"
     if channel.phase is ChannelPhase.FAILED:
-        return "never funded"
+        return "never funded" if channel.we_fund else "never funded (used up a book)"
     if channel.phase is ChannelPhase.OPEN and channel.condition in _CONDITIONS:
         return f"open ({_CONDITIONS[channel.condition]})"
     is_away = (
@@ -162,7 +166,8 @@ def _state(channel: Channel) -> str:
     return f"{channel.phase} (not connected)" if is_away else channel.phase
 
 
-def _channel_lines(channel: Channel) -> Iterator[str]:
+def channel_lines(channel: Channel) -> Iterator[str]:
+    """Yield the lines that describe one channel."""
     yield f"channel {channel.id}: {_state(channel)}"
     yield f"  peer: {channel.peer}{f'@{channel.address}' if channel.address else ''}"
     yield f"  capacity: {sats(channel.sats)}, funded by {'us' if channel.we_fund else 'the peer'}"

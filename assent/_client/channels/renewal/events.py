@@ -7,7 +7,7 @@ from typing import ClassVar
 from assent.events import Event, Level
 from policy.profile.wording import sats
 
-__all__ = ["InvoicesRerouted", "RenewalPlanned", "RenewalWaits"]
+__all__ = ["ForwardingMoved", "ForwardingUnknown", "InvoicesRerouted", "RenewalPlanned", "RenewalWaits"]
 
 
 class RenewalPlanned(Event, frozen=True, kw_only=True):
@@ -25,6 +25,7 @@ class RenewalPlanned(Event, frozen=True, kw_only=True):
     is_open: bool
     opened: str
     """The short id of the successor, if that is already open."""
+    is_forward_listed: bool = False
 
     def describe(self) -> str:
         """Return what can be received afterwards, and then the steps."""
@@ -48,7 +49,39 @@ class RenewalPlanned(Event, frozen=True, kw_only=True):
         if self.opened:
             start = f"its successor {self.opened} of {sats(self.amount_sats)} is already open"
         lines.append(f"replace channel {self.channel} with {self.peer}\n  {start}\n  {end}")
+        if self.is_forward_listed:
+            lines.append(
+                "  channels.forward lists the old one, so it stays open until the policies also list the successor; "
+                "that waits for their cooldown, and payees then need a new route hint"
+            )
         return "\n".join(lines)
+
+
+class ForwardingMoved(Event, frozen=True):
+    """A channel that forwards is about to close, and its `successor` forwards."""
+
+    level: ClassVar[Level] = Level.WARNING
+    successor: str
+
+    def describe(self) -> str:
+        """Return what the payees need."""
+        return (
+            "warning: route hints that name the old channel stop working now; give the payee the one from "
+            f"`assent channel hint {self.successor}`, and new ones to payees whose payments came in through it"
+        )
+
+
+class ForwardingUnknown(Event, frozen=True):
+    """The wallet forwards, and its host is too old to say through which channels."""
+
+    level: ClassVar[Level] = Level.WARNING
+
+    def describe(self) -> str:
+        """Return what to check."""
+        return (
+            "warning: the host is too old to say whether channels.forward lists this channel; if it does, forwarding "
+            "stops at the close, so first upgrade the host"
+        )
 
 
 class InvoicesRerouted(Event, frozen=True):

@@ -23,8 +23,15 @@ from assent._client.channels.offers import offers_of
 from assent._client.channels.opening import open_channel
 from assent._client.channels.peers import Peer
 from assent._client.channels.preparing import ReserveShort
-from assent._client.channels.renewal.events import InvoicesRerouted, RenewalPlanned, RenewalWaits
+from assent._client.channels.renewal.events import (
+    ForwardingMoved,
+    ForwardingUnknown,
+    InvoicesRerouted,
+    RenewalPlanned,
+    RenewalWaits,
+)
 from assent._client.channels.renewal.open_invoices import in_words, naming, others_until_s
+from assent._client.channels.renewal.readiness import why_not_forwarding, why_not_ready
 from assent._client.channels.renewal.request import Renewal, check_fits
 from assent._client.channels.results import Channel, ChannelCondition, ChannelPhase, short_id
 from assent._client.channels.successors.finding import (
@@ -35,11 +42,11 @@ from assent._client.channels.successors.finding import (
     is_over,
 )
 from assent._client.channels.successors.plans import Plan, PlanFile
-from assent._client.channels.warnings import ChannelWarningCode
 from assent._client.payments.command import PaymentCommand
 from cluster.errors import ClusterError, Refused, UsageError, Waiting
 from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
 from cluster.features.channels.protocol.books import Taker
+from cluster.features.channels.protocol.lost_books import lost_book
 from curve import tagged_hash
 from policy.judging import channel_tags
 from policy.profile.wording import sats
@@ -51,9 +58,6 @@ _PEER_FEE_SATS = 7_220
 
 _LOOK_EVERY_S = 3.0
 _BOTH_COUNT = (channel_tags.TOTAL, channel_tags.EXIT_COIN, channel_tags.DEALER)
-_UNROUTABLE = frozenset(
-    {ChannelWarningCode.NO_HINT, ChannelWarningCode.DISABLED, ChannelWarningCode.REORGANISED}
-)
 
 
 class Renewed(Struct, frozen=True):
@@ -121,6 +125,8 @@ class _Renewer:
                 both = ", and counts beside its successor" if is_shared else ""
                 error.args = (f"channel {short_id(self.old)} stays open{both}: {error}",)
             raise
+        if self.old.is_forward_listed and self._new is not None:
+            self._wallet.progress(ForwardingMoved(short_id(self._new)))
         # From here on the channel takes no new payment, and the host signs its close once those in flight have ended.
         wait_s = max(0.0, self._command.deadline - time.monotonic())
         old = close_channel(
@@ -248,8 +254,11 @@ class _Renewer:
             now_sats=self._listing.receivable_msat // 1000,
             is_open=old.phase is ChannelPhase.OPEN,
             opened=short_id(new) if new and new.phase is ChannelPhase.OPEN else "",
+            is_forward_listed=old.is_forward_listed,
         )
         self._wallet.progress(plan)
+        if self._status.forwards is not None and self._status.forward_list is None:
+            self._wallet.progress(ForwardingUnknown())
 
     def _book(self) -> BookSize:
         size, old_bits = self._renewal.book, self.old.book_bits
@@ -325,14 +334,15 @@ class _Renewer:
             raise Refused("its successor has failed; run this command again", code="channel-ended")
         if new.phase in ENDING:
             raise _ended(self._successor)
-        if not (new.is_certified and new.condition is ChannelCondition.READY):
-            return f"its successor {short_id(new)} does not work yet ({new.trouble or 'it needs 6 confirmations'})"
-        faults = (warning.message for warning in new.warnings if warning.code in _UNROUTABLE)
-        return next((f"its successor {short_id(new)} cannot be paid yet ({fault})" for fault in faults), "")
+        # The owner learns of both at once, so that the policies' cooldown can run while the funding confirms.
+        reasons = why_not_ready(new), why_not_forwarding(self._status, self._listing, self.old, new)
+        return "; ".join(filter(None, reasons))
 
     def _why_not_offered(self) -> str:
         if self._peer_command is None:
             raise Refused("its successor has failed; run this command again", code="channel-ended")
+        if (lost := lost_book(self._status, bytes.fromhex(self.old.peer))) is not None:
+            raise Waiting(f"{lost.why}; run this command again to deal another", code="channel-waiting")
         reason = f"the peer's owner must run `{self._peer_command}`"
         if smaller := self._invitations.offered(self._status, self._listing.channels):
             return f"{reason}, or give {sats(smaller[0].sats)} as AMOUNT to take its channel {short_id(smaller[0])}"

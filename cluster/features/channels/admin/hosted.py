@@ -12,6 +12,7 @@ from cluster.features.channels.admin.findings import CRITICAL
 from cluster.features.channels.admin.sales import with_sales
 from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.host.forward_screening import forward_list
 from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
 from cluster.features.channels.protocol.exits import HELD_ADVICE, HELD_REASON
 
@@ -33,7 +34,12 @@ def hosted_health(coordinator: Coordinator) -> Iterator[ChannelHealth]:
             name, parts.group.t, parts.group.w, len(parts.records.state.channels), findings=held
         )
         if wallet.accounts.is_following:
-            status = replace(wallet.accounts.status(), refused_forwards=wallet.money.refused_forwards())
+            status = replace(
+                wallet.accounts.status(),
+                refused_forwards=wallet.money.refused_forwards(),
+                acceptance=wallet.inviter.account(),
+                forward_list=forward_list(parts),
+            )
             receivable = receivable_of(abilities_of(status, parts.group.w).values())
             yield with_sales(with_abilities(health, status), receivable, wallet.money.sales())
         elif held:

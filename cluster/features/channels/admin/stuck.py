@@ -10,8 +10,10 @@ from cluster.admin.channel_replies import ChannelFigures, ChannelFinding, Channe
 from cluster.errors import one_line
 from cluster.features.channels.admin.figures import spare_with_room
 from cluster.features.channels.admin.findings import CRITICAL, INFO, SEVERITIES, WARNING, low_disks
+from cluster.features.channels.admin.forwarding import forwarding_findings
 from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
 from cluster.features.channels.protocol.ability import Ability, Condition, Limit
+from cluster.features.channels.protocol.lost_books import BOOK_LOST, lost_book
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
 from lightning.log.validator import RULES
 from policy.profile.wording import sats
@@ -40,6 +42,9 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
         found = [finding for finding in found if finding.code not in _ABOUT_MEMBERS]
         recent = [finding for finding in recent if finding.code not in _ABOUT_MEMBERS]
     found += _of_coins(live.values(), status.missing_sats)
+    found += forwarding_findings(status, abilities, health.must_stay_on)
+    if (lost := lost_book(status)) is not None:
+        found.append(ChannelFinding(BOOK_LOST, WARNING, lost.why, lost.do))
     findings = dict.fromkeys((*health.findings, *found, *_of_machines(status, has_channels=bool(live))))
     return replace(
         health,

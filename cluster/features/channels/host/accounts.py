@@ -12,7 +12,7 @@ from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import overdue_funding
 from cluster.features.channels.host.status import lasting_trouble, live_channel, status_of, uncovered_channels
 from cluster.features.channels.host.timeline import Timeline
-from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, shown
+from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
 from cluster.features.channels.protocol.ability import Ability, Condition, ability_of, condition_of
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
@@ -32,8 +32,7 @@ UNANSWERED_MS = 60_000
 _IN_TRANSIT = (Condition.OPENING, Condition.CLOSING)
 
 _UNANSWERED = Refusal(
-    Trouble.PEER_UNREACHABLE,
-    f"the peer is connected, but does not answer the channel's last update; if that lasts, close it {WITH_FORCE}",
+    Trouble.PEER_UNREACHABLE, "the peer is connected, but does not answer the channel's last update"
 )
 
 

@@ -21,6 +21,7 @@ from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.htlc_facts import htlc_facts
 from cluster.features.channels.host.jobs import Action, Job, Worker
 from cluster.features.channels.host.negotiation import interrupted
+from cluster.features.channels.host.offers import tell_book_lost
 from cluster.features.channels.host.peers import Talk
 from cluster.features.channels.host.rollback import RollbackWatch
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
@@ -73,6 +74,8 @@ class ChannelWorkers:
                     mutual_tx=b"",
                     exit_tx=b"",
                 )
+                if not (was_funded or note.we_fund):
+                    tell_book_lost(wallet, note)
             return
         funding = None if channel.terms is None else (channel.terms.txid, channel.terms.vout)
         hosted.amend(view=wallet.members.view(hosted.id) or note.view, funding=funding, ended=None)

@@ -10,6 +10,7 @@ from cluster.features.channels.host.rounds import Answers
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.forwards import (
     MAX_EXPIRY_BLOCKS,
+    ForwardList,
     ForwardTerms,
     check_expiries,
     exposure_of,
@@ -97,6 +98,17 @@ def unlisted(wallet: WalletParts, *channels: bytes) -> str:
     if absent := [i for i in range(wallet.group.n) if i not in members.reports()]:
         remedies.append(f"start {', '.join(map(members.name, absent))}")
     return "; ".join(["too few members allow it" if terms else "forwarding is off", *remedies])
+
+
+def forward_list(wallet: WalletParts) -> ForwardList:
+    """Return the channels that w members list, or would if the absent ones do. No f members can add one."""
+    group, listers = wallet.group, dict[bytes, list[int]]()
+    for member, terms in sorted(_terms(wallet).items()):
+        for channel_id in dict.fromkeys(each.id for each in terms.rule.channels):
+            listers.setdefault(channel_id, []).append(member)
+    absent = group.n - len(wallet.members.reports())
+    least = max(group.f + 1, group.w - absent)
+    return tuple((key, tuple(members)) for key, members in listers.items() if len(members) >= least)
 
 
 def _terms(wallet: WalletParts) -> dict[int, ForwardTerms]:

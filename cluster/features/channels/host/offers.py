@@ -8,8 +8,10 @@ from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.negotiation import decline
 from cluster.features.channels.host.peers import Talk
+from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
 from cluster.features.channels.protocol.accepting import MAX_DECLINED, Declined, OfferRule
+from cluster.features.channels.protocol.lost_books import BOOK_LOST
 from cluster.protocol.machine.step import Notice
 from lightning.log.state import Proposal
 from lightning.values import MAX_CHANNELS, Refusal
@@ -56,6 +58,16 @@ def members_obstacle(wallet: WalletParts) -> Refusal | None:
         reason = f"fewer than {wallet.group.w} members let peers open channels"
         return Refusal(Trouble.NO_OFFERS, f"{reason}; add channels.accept to their policies")
     return None
+
+
+def tell_book_lost(wallet: WalletParts, note: Note) -> None:
+    """Log that a peer's opening has ended unfunded. Each takes a book, which bounds these lines."""
+    context, wallet_id = wallet.context, wallet.group.wallet_id
+    text = (
+        f"{note.peer.hex()} never funded channel {note.channel.hex()[:12]}, which used up a book; "
+        "`assent channel accept` deals another if none is left"
+    )
+    context.turn.notify(Notice(wallet_id, context.desk.wallet(wallet_id).charter.name, text, BOOK_LOST))
 
 
 class DeclinedOffers:

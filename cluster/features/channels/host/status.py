@@ -222,8 +222,7 @@ def _obstacle(workers: ChannelWorkers) -> Refusal | None:
 def _above_cap(hosted: Hosted) -> Refusal | None:
     if (refusal := excess(hosted.channel)) is None:
         return None
-    advice = f"the channel waits for a lower rate, so ask the peer's owner, or close it {WITH_FORCE}"
-    return Refusal(Trouble.FEE_CAP, f"{refusal.reason}; {advice}")
+    return Refusal(Trouble.FEE_CAP, f"{refusal.reason}, so the channel waits for a lower rate")
 
 
 def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:

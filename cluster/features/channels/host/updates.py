@@ -11,7 +11,7 @@ from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.jobs import Action, Job
 from cluster.features.channels.host.log_leader import LAST_WAIT_MS
 from cluster.features.channels.host.peers import Talk
-from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, Violation, blaming_peer
+from cluster.features.channels.host.troubles import Trouble, Violation, blaming_peer
 from lightning.log import queries
 from lightning.log.sessions import terms_of, verification_nonce
 from lightning.log.state import Add, Fail, SetFee, Settle, Stage, Update
@@ -40,8 +40,7 @@ def take_reestablish(hosted: Hosted, talk: Talk, message: wire.ChannelReestablis
     try:
         queries.to_resend(channel, message.next_commitment, message.next_revocation)
     except Refusal as refusal:
-        advice = f"if the peer does not recover, close the channel {WITH_FORCE}"
-        raise Violation(f"{refusal.reason}; {advice}", Trouble.PEER_STATE) from None
+        raise Violation(refusal.reason, Trouble.PEER_STATE) from None
     talk.their_nonce = _nonce_in(hosted, message)
     talk.next_commitment, talk.next_revocation = message.next_commitment, message.next_revocation
     talk.was_greeted = talk.is_live = True

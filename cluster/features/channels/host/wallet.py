@@ -16,6 +16,7 @@ from cluster.features.channels.host.aliases import AliasKeeper
 from cluster.features.channels.host.announcements import Announcements
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.forward_screening import forward_list
 from cluster.features.channels.host.handover import HandoverLeader
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.inviting import Inviter
@@ -47,6 +48,7 @@ from cluster.features.channels.protocol.abilities import receivable_of
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.claims import ClaimLeader
+from cluster.features.channels.protocol.forwards import FORWARD_LIST_REVISION
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
 from cluster.features.channels.protocol.payments import AskForwards, AskReceipts, FetchInvoice, PaymentAsks
 from cluster.features.channels.protocol.receivable import Receivable
@@ -241,6 +243,8 @@ class HostedWallet:
             forwards=self.money.earnings.account(),
             refused_forwards=self.money.refused_forwards(),
         )
+        if status.forwards and self.parts.context.versions.revision(client) >= FORWARD_LIST_REVISION:
+            status = replace(status, forward_list=forward_list(self.parts))
         end = self.money.invoices.receipts.end(client)
         return replace(status, addresses=addresses, receipts_end=end)
 

@@ -112,6 +112,14 @@ _WORDS = {
         "wait, or see `assent channel close --help` for a higher fee",
     ),
 }
+_WAIT = "wait a moment, and if it lasts, ask the peer's owner"
+_AT_FIRST = {
+    Condition.PEER_AWAY: "wait for it, or if it has moved, run `assent channel address`",
+    Condition.NOT_RESUMED: _WAIT,
+    Condition.HALTED: _WAIT,
+}
+"""The advice until a fault has lasted. Most end within seconds, and a forced close cannot be undone."""
+
 _NO_HINT = Hindrance(
     Limit.NO_HINT,
     "the peer has not sent its forwarding terms, so only the peer itself can pay an invoice through this channel",
@@ -150,8 +158,11 @@ def ability_of(channel: Channel, facts: ChannelFacts, tip: int = 0) -> Ability:
     is_resuming = condition is Condition.NOT_RESUMED and seconds < BRIEF_S and blocks < LONG_BLOCKS
     if condition is Condition.NOT_RESUMED or facts.stuck_blocks >= SLOW_CLOSE_BLOCKS:
         seconds, blocks = facts.stuck_s, facts.stuck_blocks
-    is_long = seconds >= LONG_S or blocks >= LONG_BLOCKS
-    return Ability(condition, hindrances, is_long, seconds, is_resuming=is_resuming)
+    return Ability(condition, hindrances, _is_long(seconds, blocks), seconds, is_resuming=is_resuming)
+
+
+def _is_long(seconds: int, blocks: int) -> bool:
+    return seconds >= LONG_S or blocks >= LONG_BLOCKS
 
 
 def condition_of(channel: Channel, facts: ChannelFacts) -> Condition:
@@ -211,12 +222,18 @@ def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | No
     is_only_disk = facts.silence == facts.no_room and facts.cause in (None, facts.no_room)
     if condition is Condition.MEMBERS_ASLEEP and facts.no_room is not None and is_only_disk:
         return _told(Limit.DISK_LOW, facts.no_room)
-    usual = Hindrance(condition, *_WORDS[condition])
+    usual = _usual_hindrance(condition, facts)
     if facts.cause is None:
         is_timely = condition is Condition.CLOSING and facts.stuck_blocks < SLOW_CLOSE_BLOCKS
         return None if is_timely or condition is Condition.OPENING else usual
     why, do = why_and_advice(one_line(facts.cause.reason))
     return Hindrance(condition, why, do or usual.do, one_line(facts.cause.tag))
+
+
+def _usual_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance:
+    why, do = _WORDS[condition]
+    has_lasted = _is_long(facts.stuck_s, facts.stuck_blocks)
+    return Hindrance(condition, why, do if has_lasted else _AT_FIRST.get(condition, do))
 
 
 def _further_hindrances(
@@ -226,7 +243,7 @@ def _further_hindrances(
     may_force = facts.cause is None or facts.cause.tag not in AGAINST_FORCE
     is_away = not (facts.is_connected or facts.is_peer_untried)
     if condition in (Condition.HALTED, Condition.MEMBERS_ASLEEP) and is_away and may_force:
-        yield Hindrance(Condition.PEER_AWAY, *_WORDS[Condition.PEER_AWAY])
+        yield _usual_hindrance(Condition.PEER_AWAY, facts)
     if condition is Condition.READY and facts.silence is not None and facts.silence != facts.no_room:
         yield _told(Condition.MEMBERS_ASLEEP, facts.silence)
     if condition is Condition.READY and facts.few_exits is not None:

@@ -9,13 +9,22 @@ from msgspec import Meta
 from lightning.log.capacity import their_next_balances
 from lightning.log.receiving import REACH_BLOCKS, active_channel
 from lightning.log.state import Forward, Forwarding, ForwardStage, State
-from lightning.values import U32, Bytes32, Refusal, Sats, Text, Value
+from lightning.values import MAX_MEMBERS, U32, Bytes32, Member, Refusal, Sats, Text, Value
 from policy.judging.channel_tags import ROUTING_IN_TIME
 from policy.judging.forwards import Exposure
 from policy.profile.routing import MAX_FORWARD_CHANNELS, BalanceRange, ForwardRule
 
 MAX_EXPIRY_BLOCKS = 2_016
 """How far from its expiry the incoming HTLC of a forward may be."""
+
+
+FORWARD_LIST_REVISION = 10
+
+ForwardList = Annotated[
+    tuple[tuple[Bytes32, Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)]], ...],
+    Meta(max_length=MAX_MEMBERS * MAX_FORWARD_CHANNELS),
+]
+"""Each channel id that may forward, with the reporting members whose policies list it."""
 
 
 class AskForward(Value, frozen=True, tag="ask-forward"):

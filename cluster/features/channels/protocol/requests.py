@@ -13,6 +13,7 @@ from cluster.features.channels.protocol.addresses import SignedAddresses
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.closes import CloseProgress
+from cluster.features.channels.protocol.forwards import ForwardList
 from cluster.features.channels.protocol.host_requests import HostAsks
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.pieces import AskPieces
@@ -244,6 +245,8 @@ class Status(Value, frozen=True):
     refused_forwards: RefusedForwards | None = None
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""
+    forward_list: ForwardList | None = None
+    """The members' `channels.forward`, for a client of `FORWARD_LIST_REVISION` or later, if `forwards` is set."""
     receivable: Receivable | None = None
     """Only the wallet's host sends this and `sales`, and only in answer to a request with `READS_RECEIVABLE`."""
     sales: Sales = ()

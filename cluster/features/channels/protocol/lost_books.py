@@ -1,0 +1,39 @@
+"""Reads from a host's status that a peer has used up the last book, with an opening that it never funded."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from cluster.errors import one_line
+from cluster.features.channels.protocol.books import Taker
+from cluster.features.channels.protocol.requests import Phase, Status
+from cluster.protocol.requests.older_texts import why_and_advice
+
+BOOK_LOST = "channel-book-lost"
+
+
+class LostBook(NamedTuple):
+    """What happened, escaped, and what helps."""
+
+    why: str
+    do: str = "run `assent channel accept` to deal another, or add --off if you want no more channels"
+
+
+def lost_book(status: Status, peer: bytes | None = None) -> LostBook | None:
+    """Return the loss until a book is ready for an offer, of `peer` if that is given, or another opening begins."""
+    if not status.channels or (status.acceptance is not None and status.acceptance.is_off):
+        return None
+    last = status.channels[-1]
+    if last.we_fund or last.phase is not Phase.FAILED or _has_book(status, peer or last.peer):
+        return None
+    reason = "" if last.trouble is None else f" ({why_and_advice(one_line(last.trouble.reason))[0]})"
+    return LostBook(
+        f"peer {last.peer.hex()[:16]} began channel {last.channel.hex()[:12]} and never funded it{reason}, which used "
+        "up the last book, so further offers are declined"
+    )
+
+
+def _has_book(status: Status, peer: bytes) -> bool:
+    reserved = {each.book: each.peer for each in status.reserved_books}
+    accepted = (book for book in status.books if status.dealers is None or book.dealer in status.dealers)
+    return any(Taker(peer, we_fund=False).may_take(book, reserved) for book in accepted)

@@ -1,0 +1,113 @@
+"""A channel under `channels.forward` stays until its successor is listed, and its loss is reported."""
+
+import pytest
+from money.test_renewing_channels import WAITS, empty, theirs  # noqa: F401
+from money.test_stuck_channels import findings, host_status
+from msgspec.structs import replace
+from worlds.forwarding_host import Forwarding, Router
+from worlds.homely import PASS
+
+from assent._client.channels.host_link import HostLink
+from cluster.features.channels.protocol.forwards import ForwardTerms
+from lightning.values import encode
+
+pytestmark = pytest.mark.slow
+
+CODE, OTHER_ID = "channel-forwarding", b"o" * 32
+
+
+def allow(cluster, *ids):
+    cluster.edit_policies = lambda edit: Forwarding.edit_policies(cluster, edit)
+    Forwarding.allow(cluster, ids=[bytes.fromhex(key) for key in ids])
+
+
+def about(cluster, channel_id):
+    """Return the host's finding that starts with this channel, if any."""
+    [health] = host_status(cluster).channels
+    about_it = (it for it in health.findings if it.code == CODE and channel_id[:16] in it.text)
+    return next(about_it, None)
+
+
+@pytest.fixture
+def user(theirs):  # noqa: F811
+    allow(theirs.cluster, theirs.old, OTHER_ID.hex())
+    return theirs
+
+
+def test_a_renewal_keeps_a_listed_channel_until_its_successor_is_listed(user):
+    cluster = user.cluster
+    assert user.channel("list")["channels"][0]["is_forward_listed"] and "channels.forward" in user.listed()
+    user.renew(fails=WAITS)
+    assert "stays open until the policies also list the successor" in user.said
+    user.peer_opens()
+    pending = user.renew(fails=WAITS)
+    assert f"add {pending['successor']} beside it" in pending["text"] and "6 confirmations" in pending["text"]
+    new = user.confirm()
+    assert f"add {new} beside it" in user.renew("--wait", "10s", fails=WAITS)["text"]
+    assert user.phases() == ["open", "open"]
+    assert about(cluster, user.old).severity == "info" and new in about(cluster, user.old).do
+
+    allow(cluster, user.old, new, OTHER_ID.hex())
+    assert about(cluster, user.old) is None
+    assert user.renew()["old"]["closing_txid"] and f"assent channel hint {new[:12]}" in user.said
+    assert about(cluster, user.old).severity == "info" and "remove it" in about(cluster, user.old).do
+
+
+def test_a_close_warns_and_the_finding_names_a_successor_that_is_not_listed(user):
+    cluster = user.cluster
+    cluster.upload(1)
+    user.peer_opens()
+    new = user.confirm()
+    user.printed("channel", "close", user.old, "--fee", "2sat/vB", "--wait", "0s", *PASS)
+    assert "channels.forward lists it" in user.said
+    for _ in range(2):  # while it closes, and afterwards
+        finding = about(cluster, user.old)
+        assert finding.severity == "warning" and f"list {new} under" in finding.do
+        user.mine()
+        user.skip(6)
+        cluster.run(ms=2_000)
+    assert "remove it" in about(cluster, OTHER_ID.hex()).do and findings(cluster)[CODE].severity == "warning"
+    allow(cluster)
+    assert CODE not in findings(cluster)
+
+
+def test_a_listed_channel_that_will_close_by_itself_is_reported_early(user, monkeypatch):
+    assert about(user.cluster, user.old) is None
+    monkeypatch.setattr(
+        "cluster.features.channels.protocol.ability.book_outlook", lambda *_: "its book is low"
+    )
+    finding = about(user.cluster, user.old)
+    assert finding.severity == "warning" and f"assent channel renew {user.old[:12]}" in finding.do
+
+
+def test_a_host_of_release_14_cannot_say_what_is_listed_so_the_renewal_warns(user, monkeypatch):
+    ask = HostLink.ask
+    monkeypatch.setattr(HostLink, "ask", lambda *given: replace(ask(*given), forward_list=None))
+    user.renew(fails=WAITS)
+    assert "the host is too old to say" in user.said
+
+
+def test_a_client_of_release_14_gets_no_field_that_it_cannot_read(user, monkeypatch):
+    cluster = user.cluster
+    assert b"forward_list" in encode(cluster.status())
+    monkeypatch.setattr(type(cluster.coordinator.presence), "revision", lambda *_: 9)
+    assert b"forward_list" not in encode(cluster.status())
+
+
+def test_one_member_lists_no_channel_and_an_absent_one_removes_none():
+    world = Router(3, 4)
+
+    def lists(members, ids):
+        def tamper(member, order, reply):
+            if order is not None or member not in members:
+                return reply
+            return replace(reply, forward_terms=ForwardTerms(tuple((key, 0, 1) for key in ids), 1, 1, 1))
+
+        world.tamper = tamper
+        world.run(ms=20_000)
+        return {key for key, _ in world.status().forward_list}
+
+    assert lists({0}, [OTHER_ID] * 4) == set(world.ids.values())
+    assert lists({0, 1}, [OTHER_ID]) == set()
+    world.stop("node3")
+    assert lists({0}, []) == set(world.ids.values())
