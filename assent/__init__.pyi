@@ -32,6 +32,7 @@ from assent._client.payment_state.event_log import (
     WalletEvent,
 )
 from assent._client.payment_state.model import InvoiceStage, Status
+from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.results import (
     AttemptInfo,
     ChannelPayment,
@@ -90,6 +91,7 @@ __all__ = [
     "OutputInfo",
     "AttemptInfo",
     "InvoiceProgress",
+    "PayeeTexts",
     "Outcome",
     "NodeVerdict",
     "InvoiceReceipt",

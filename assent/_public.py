@@ -32,6 +32,7 @@ from assent._client.payment_state.event_log import (
     WalletEvent,
 )
 from assent._client.payment_state.model import InvoiceStage, Status
+from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.output_info import OutputInfo
 from assent._client.payments.results import (
     AttemptInfo,
@@ -106,6 +107,7 @@ __all__ = [
     "OutputInfo",
     "AttemptInfo",
     "InvoiceProgress",
+    "PayeeTexts",
     "Outcome",
     "NodeVerdict",
     "InvoiceReceipt",

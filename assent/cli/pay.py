@@ -27,6 +27,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, choose_half, pay_over_lightning
 from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
+from assent.cli.money.payee_texts import showing_delivered
 from assent.cli.money.paying import approving_here, paying, read_with_names, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.cli.one_passphrase import OnePassphrase
@@ -225,6 +226,7 @@ def _is_at_terminal(call: Call) -> bool:
 def _pay_here(call: Call, typed: _Typed, order: Order, options: InvoiceOptions, wait_s: int) -> None:
     confirms, signs = not typed.yes and not typed.dry_run, typed.sign_intent and not typed.dry_run
     with (
+        showing_delivered(call.output),
         paying(
             call, options.wallet, wait_s=wait_s, confirms=confirms, needs_passphrase=signs, key=typed.key
         ) as command,

@@ -222,6 +222,12 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "refund_height": "The height from which the coins can be refunded.",
         "preimage": "The receipt, once the invoice is paid.",
     },
+    "PayeeTexts": {
+        "": "What the server of a Lightning address or an LNURL sent with its invoice. All of it is unverified text.",
+        "description": "What the payment is for, or empty.",
+        "message": "What the payee tells whoever has paid, such as a code. Empty until the invoice is paid.",
+        "url": "A link that goes with `message`, also empty until then. It is unchecked, so show it only as text.",
+    },
     "PaymentCondition": {
         "": "`held`: it may be paid already. `not_kept`: the state store lacks it. `only_delay`: nobody must act. "
         "`no_quorum`: a needed node has refused or is suspended. "
@@ -282,6 +288,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "perhaps_paid": "True if it has failed, but the bill may be paid elsewhere. Ask the payee first.",
         "equal_elsewhere": "While it is open, the txid of another client's transaction that pays the same.",
         "condition": "What `status` leaves open, or null.",
+        "payee_texts": "What the server of a Lightning address or an LNURL sent with the invoice, or null.",
     },
     "PaymentKind": {"": "What a payment is for. Those of this API are `pay` or `invoice`."},
     "PaymentList": {

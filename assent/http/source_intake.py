@@ -137,9 +137,9 @@ class SourceIntake:
         if (lnurl := source.lnurl) is not None:
             from assent._client.lightning.lnurl_fetching import fetch_invoice  # it loads channel code
 
-            fetch = partial(fetch_invoice, lnurl, bill.source.msat, network, wallet.socks)
-        else:
-            assert source.offer is not None
-            desk = self._desk_of(wallet.ledger.wallet_id)
-            fetch = partial(offer_invoice, source.offer, bill.source.msat, network, desk.fetch)
-        return _Fetch(lnurl.host if lnurl else source.name, lambda: with_fetched(bill, source, fetch()))
+            ask_server = partial(fetch_invoice, lnurl, bill.source.msat, network, wallet.socks)
+            return _Fetch(lnurl.host, lambda: with_fetched(bill, source, *ask_server()))
+        assert source.offer is not None
+        desk = self._desk_of(wallet.ledger.wallet_id)
+        ask_issuer = partial(offer_invoice, source.offer, bill.source.msat, network, desk.fetch)
+        return _Fetch(source.name, lambda: with_fetched(bill, source, ask_issuer()))

@@ -28,6 +28,7 @@ from assent._client.payments.starting import PaymentPlanner
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.phone.allowance import Allowance
+from assent.phone.payee_texts import described
 from assent.phone.reports import HERE, is_own, short, shown_info, shown_payment
 from assent.phone.shared_cancelling import is_shared_withdrawal
 from assent.phone.tokens import Tokens
@@ -175,7 +176,7 @@ class DeviceInstructions:
         plan = draft.plan
         attempt = plan.transaction if has_transaction else None
         token = _CANCEL_PREFIX + os.urandom(12) if isinstance(draft.wish, DraftCancel) else b""
-        return Drafted(
+        drafted = Drafted(
             # A new payment's id is its token, so that a replay is recognised after a restart too.
             token=self._drafts.issue(wallet, device, draft, plan.payment.id if plan.is_new else token),
             psbt=b"" if attempt is None else attempt.psbt,
@@ -184,6 +185,7 @@ class DeviceInstructions:
             deadline_s=0 if attempt is None else attempt.deadline_ms // 1000,
             notices=tuple(short(notice.describe()) for notice in plan.notices),
         )
+        return described(drafted, plan.order)
 
 
 def _repeats(planner: PaymentPlanner) -> bool:

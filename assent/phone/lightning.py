@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -23,6 +24,7 @@ from assent._client.channels.payments.intake import CHANNEL_INTAKE, invoice_of
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.receivable import theft_warning
 from assent._client.held_programs import hold_of
+from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
@@ -35,6 +37,7 @@ from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import ignore
 from assent.phone.allowance import MAX_UNSIGNED_PER_HOUR
+from assent.phone.payee_texts import described, texts_shown
 from assent.phone.reports import HERE, failed, is_own, short
 from assent.phone.sources import confirmed_order, fetched_order
 from assent.phone.tokens import Tokens
@@ -43,7 +46,13 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import CHANNEL_PERHAPS_PAID, SHOWN_ADDRESS, TAIL_REVISION, marked
+from cluster.protocol.messages.tails import (
+    CHANNEL_PERHAPS_PAID,
+    HAS_PAYEE_TEXTS,
+    SHOWN_ADDRESS,
+    TAIL_REVISION,
+    marked,
+)
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.requests import invoice_payloads as payloads
@@ -51,7 +60,14 @@ from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 from cluster.protocol.requests.wallet_payloads import Failed, Payload
 
-__all__ = ["DeviceLightning", "Fetched", "InvoiceAnswer", "InvoiceQuestion", "answer_dashboard"]
+__all__ = [
+    "DeviceLightning",
+    "Fetched",
+    "InvoiceAnswer",
+    "InvoiceQuestion",
+    "QuotedWithTexts",
+    "answer_dashboard",
+]
 
 _MOST_SEARCHED = 200
 """How many of the newest payments are searched for a device's unpaid ones."""
@@ -59,8 +75,18 @@ _MOST_SEARCHED = 200
 _MOST_BYTES = MAX_RELAYED_BYTES - 4096
 """What the overviews of all wallets may take of one signed answer."""
 
-Fetched = tuple[payloads.QuoteSource, str] | None
-"""The request and the invoice that a quote fetched, so that a device cannot pass another off as the source's."""
+_MOST_ADDRESS_CHARS = 230
+"""What a Lightning address may take of a tail. Its end has the domain."""
+
+
+class _Quoted(NamedTuple):
+    asked: payloads.QuoteSource
+    invoice: str
+    texts: PayeeTexts | None
+
+
+Fetched = _Quoted | None
+"""What a quote fetched, so that a device cannot pass another invoice off as the source's."""
 
 
 class InvoiceQuestion(Payload, frozen=True):
@@ -69,10 +95,17 @@ class InvoiceQuestion(Payload, frozen=True):
     wish: payloads.InvoiceWishWithoutOwner
 
 
+class QuotedWithTexts(Payload, frozen=True, tag="quoted-with-texts"):
+    """A quote with all that its server sent, because the dashboard stores its payment itself. No page gets `texts`."""
+
+    found: payloads.FetchedInvoice
+    texts: payloads.PayeeTextsShown
+
+
 class InvoiceAnswer(Payload, frozen=True):
     """The wallet service's answer to the dashboard on its own device."""
 
-    result: payloads.InvoiceResult | Failed
+    result: payloads.InvoiceResult | QuotedWithTexts | Failed
 
 
 def answer_dashboard(datadir: DataDir, keys: ConnectionKeys, name: str, wish_hex: str) -> bytes:
@@ -81,14 +114,21 @@ def answer_dashboard(datadir: DataDir, keys: ConnectionKeys, name: str, wish_hex
         wish = decode(bytes.fromhex(wish_hex), InvoiceQuestion).wish
     except ValueError:
         raise UsageError("the wallet service has no such request", code="unknown-verb") from None
-    return encode(InvoiceAnswer(DeviceLightning(datadir, keys).answer(name, wish)))
+    lightning = DeviceLightning(datadir, keys)
+    result = lightning.answer(name, wish)
+    found = result.found if isinstance(result, payloads.SourceQuoted) else None
+    if isinstance(found, payloads.FetchedInvoice) and (texts := lightning.texts.get(found.token)):
+        whole = payloads.PayeeTextsShown(texts.description, texts.message, texts.url)
+        return encode(InvoiceAnswer(QuotedWithTexts(found, whole)))
+    return encode(InvoiceAnswer(result))
 
 
 @dataclass(frozen=True, slots=True)
 class DeviceLightning:
     """Answers one `device`. `check` raises unless the device may make its request of a channel wallet.
 
-    `tokens` keeps a request that was held back from paying later. The dashboard on this device needs none.
+    `tokens` keeps a request that was held back from paying later. The dashboard on this device needs none, and
+    uses `texts` to carry what an LNURL's server sent from a quote to its payment, by the quote's token.
     """
 
     datadir: DataDir
@@ -96,6 +136,7 @@ class DeviceLightning:
     device: str = HERE
     check: Callable[[SyncedWallet], None] = lambda wallet: None
     tokens: Tokens[Fetched] | None = None
+    texts: dict[bytes, PayeeTexts | None] = field(default_factory=dict)
 
     def answer(self, name: str, wish: payloads.InvoiceWishes) -> payloads.InvoiceResult | Failed:
         """Answer a request that came by the wallet `name`."""
@@ -117,6 +158,8 @@ class DeviceLightning:
                 case payloads.GetChannelPayment():
                     info = payment_with_id(wallet, bytes.fromhex(wish.payment))
                     return self._payment_shown(info)
+                case payloads.GetPayeeTexts():
+                    return texts_shown(wallet, wish)
                 case payloads.MakeInvoice():
                     if theft := theft_warning(wallet):  # the answer has no place for a warning
                         raise Refused(theft, code="wallet-unsafe")
@@ -159,10 +202,13 @@ class DeviceLightning:
         if isinstance(order, payloads.EqualPayment):
             return order
         text = invoice_of(order).text
-        quoted = self._quote(name, order, (wish, text))
-        return payloads.FetchedInvoice(
+        quoted = self._quote(name, order, _Quoted(wish, text, order.payee_texts))
+        if self.tokens is None:
+            self.texts[quoted.token] = order.payee_texts
+        fetched = payloads.FetchedInvoice(
             quoted.holder, quoted.token, quoted.fee_msat, quoted.max_fee_msat, text, held
         )
+        return described(fetched, order)
 
     def _check_any(self, *holders: str) -> None:
         """Raise Refused unless the device may pay from one of these wallets. No other may have a payee contacted."""
@@ -195,6 +241,7 @@ class DeviceLightning:
                 info = payment_with_id(wallet, stored)
                 if info.channel is not None and info.channel.invoice == wish.invoice:
                     return self._payment_shown(info)
+        texts = self.texts.get(wish.token)
         try:
             order = Order(
                 PaymentKind.INVOICE,
@@ -207,11 +254,11 @@ class DeviceLightning:
             if self.tokens is not None and wallet.ledger.index.with_key(key) is None:
                 fetched = self.tokens.find(wallet, self.device, wish.token)
                 self.tokens.discard(wallet, self.device, wish.token)  # a refusal is final
-                if isinstance(wish, payloads.PaySource) and fetched != (wish.asked, wish.invoice):
-                    raise StalePlan("this is not the invoice that was quoted; enter the payment again")
+                if isinstance(wish, payloads.PaySource):
+                    texts = _quoted_texts(fetched, wish)
                 self._check_allowance(wallet)
             if isinstance(wish, payloads.PaySource):
-                order = confirmed_order(wallet, order, wish)
+                order = confirmed_order(wallet, order, wish, texts)
             else:
                 order = channel_order(order, wish.invoice, wallet.book.wallet.network, wish.max_fee_msat)
         except ClusterError as error:
@@ -256,8 +303,9 @@ class DeviceLightning:
             number=info.number if is_own(info, self.device) else None,
         )
         shown = marked(shown, CHANNEL_PERHAPS_PAID, is_set=info.perhaps_paid)
+        shown = marked(shown, HAS_PAYEE_TEXTS, is_set=info.payee_texts is not None)
         if info.source and not info.source.startswith("offer:"):
-            return SHOWN_ADDRESS.put(shown, info.source, [TAIL_REVISION])
+            return SHOWN_ADDRESS.put(shown, info.source[-_MOST_ADDRESS_CHARS:], [TAIL_REVISION])
         return shown
 
     @contextmanager
@@ -271,6 +319,12 @@ class DeviceLightning:
             with open_wallet(ignore, self.datadir, known, party) as wallet:
                 party.leave()
                 yield client, wallet
+
+
+def _quoted_texts(fetched: Fetched, wish: payloads.PaySource) -> PayeeTexts | None:
+    if fetched is None or (fetched.asked, fetched.invoice) != (wish.asked, wish.invoice):
+        raise StalePlan("this is not the invoice that was quoted; enter the payment again")
+    return fetched.texts
 
 
 def _fitting(shown: payloads.LightningWalletShown, most_bytes: int) -> payloads.LightningWalletShown:

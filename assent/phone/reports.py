@@ -26,7 +26,7 @@ from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import PAID_RATE, TAIL_REVISION
+from cluster.protocol.messages.tails import HAS_PAYEE_TEXTS, PAID_RATE, TAIL_REVISION, marked
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.journal import FinalRecord
@@ -187,6 +187,7 @@ def _shown(info: PaymentInfo, device: str) -> PaymentShown:
     rates_kvb = (attempt.paid_rate_kvb or 0 for attempt in visible.attempts)
     attempts = (PAID_RATE.put(*pair, [TAIL_REVISION]) for pair in zip(shown.attempts, rates_kvb, strict=True))
     shown = replace(shown, attempts=tuple(attempts))
+    shown = marked(shown, HAS_PAYEE_TEXTS, is_set=info.payee_texts is not None)
     return with_condition(shown, info.condition, perhaps_paid=info.perhaps_paid)
 
 

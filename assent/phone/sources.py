@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.payments.sources import source_bill, sourced_order, with_fetched
+from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payment_state.sources import was_payee_name
 from assent._client.payments.bills import Match
 from assent._client.payments.command import PaymentCommand
@@ -45,7 +46,7 @@ def check_not_a_name(wallet: SyncedWallet, source: Source) -> None:
             raise unclear_name(name, "was the name of a Bitcoin address in an earlier payment")
 
 
-def confirmed_order(wallet: SyncedWallet, order: Order, wish: PaySource) -> Order:
+def confirmed_order(wallet: SyncedWallet, order: Order, wish: PaySource, texts: PayeeTexts | None) -> Order:
     """Return `order` for the invoice that was quoted. Raise StalePlan if an equal payment has started since."""
     asked = wish.asked
     source = read_source(asked.source, wallet.book.wallet.network)
@@ -53,7 +54,7 @@ def confirmed_order(wallet: SyncedWallet, order: Order, wish: PaySource) -> Orde
     bill = source_bill(order, source, asked.amount_msat, wish.max_fee_msat)
     if _equal_payment(wallet, bill, asked.after) is not None:
         raise StalePlan("an equal payment has started since this one was reviewed; nothing more was paid")
-    return with_fetched(bill, source, read_invoice(wish.invoice))
+    return with_fetched(bill, source, read_invoice(wish.invoice), texts)
 
 
 def _equal_payment(wallet: SyncedWallet, bill: Order, after: str | None) -> EqualPayment | None:

@@ -13,7 +13,7 @@ from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
 from cluster.protocol.requests.channel_payloads import GetAbilities, GetChannelFunds, GetChannels
 from cluster.protocol.requests.conditions import PaymentCondition
-from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, OwnInvoiceShown
+from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, GetPayeeTexts, OwnInvoiceShown
 from cluster.protocol.requests.list_payloads import ListWish
 from cluster.protocol.requests.payment_tails import is_perhaps_paid, with_condition
 from cluster.protocol.requests.phone_requests import Result, Wish
@@ -22,6 +22,7 @@ __all__ = ["held_answer"]
 
 _NeverWaiting = (
     payloads.GetPrice | payloads.QuoteFees | ListWish | GetNodeAlarms | GetChannels | GetAbilities | GetChannelFunds
+    | GetPayeeTexts
 )  # fmt: skip
 """The requests whose answers acknowledge nothing. Any other waits, also one that is added later."""
 

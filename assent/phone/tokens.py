@@ -10,7 +10,7 @@ from typing import Generic, TypeVar
 from assent._client.payments.plan import StalePlan
 from assent._client.state import SyncedWallet
 
-__all__ = ["Tokens"]
+__all__ = ["MAX_TOKENS", "Tokens"]
 
 T = TypeVar("T")
 

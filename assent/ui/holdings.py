@@ -22,6 +22,7 @@ from cluster.admin.refusals import OwnView
 from cluster.errors import ClusterError, PeerError
 from cluster.features.phone.device.first_device import (
     OverviewRecord,
+    fields_of,
     leaf_facts,
     overview_facts,
     payment_facts,
@@ -29,11 +30,12 @@ from cluster.features.phone.device.first_device import (
 from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.features.phone.device.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import LEAF_WARNINGS, named_fields
+from cluster.protocol.messages.tails import HAS_PAYEE_TEXTS, LEAF_WARNINGS, named_fields
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     GetAbilities,
 )
+from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, PayeeTextsShown
 from cluster.protocol.requests.leaf_tails import openings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
@@ -97,10 +99,12 @@ class Holdings:
             raise PeerError("the first device answered about another payment", code="malformed-reply")
         payment = found[0]
         is_own = self.device == HERE or (payment.origin, payment.device) == ("device", self.device)
-        return {
-            **payment_facts(payment),
-            **payment_options(payment, self.service.wallet(name), is_own=is_own),
-        }
+        wallet = self.service.wallet(name)
+        facts = {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
+        if HAS_PAYEE_TEXTS.get(payment):
+            texts = ask(self.service, name, GetPayeeTexts(wallet.charter.name, payment_id), PayeeTextsShown)
+            facts |= {"payee_texts": fields_of(texts)}
+        return facts
 
     def coins(self, name: str, skip: int) -> Facts:
         """Fetch one page of the coins, largest first."""

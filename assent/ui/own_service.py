@@ -16,6 +16,7 @@ from assent._client.client_device import reject_viewer
 from assent._client.coordinator import require_coordinator
 from assent._client.keeping import NotKept, keep_all, kept_client
 from assent._client.payment_state.model import LONG_LIFE_MS
+from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.payments.plan import Plan
@@ -31,10 +32,12 @@ from assent.phone import reports
 from assent.phone.books import BooksParts
 from assent.phone.channels import unanswered
 from assent.phone.instructions import DeviceInstructions, is_cancellation
-from assent.phone.lightning import DeviceLightning, InvoiceAnswer, InvoiceQuestion
+from assent.phone.lightning import DeviceLightning, InvoiceAnswer, InvoiceQuestion, QuotedWithTexts
 from assent.phone.lists import listed
+from assent.phone.payee_texts import texts_shown
 from assent.phone.reports import HERE
 from assent.phone.store_waits import held_answer
+from assent.phone.tokens import MAX_TOKENS
 from assent.ui.passphrase import Owner
 from cluster.devices.activity import ListedRequest
 from cluster.errors import ClusterError, PeerError, UsageError
@@ -49,7 +52,7 @@ from cluster.protocol.requests.channel_payloads import (
     GetAbilities,
     GetChannels,
 )
-from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted
+from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, InvoiceWishes, PayQuoted, SourceQuoted
 from cluster.protocol.requests.list_payloads import GetCoins, GetNames
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.wallets.wallet import Wallet
@@ -76,6 +79,7 @@ class OwnService:
     _instructions: DeviceInstructions = field(default_factory=DeviceInstructions)
     _books: BooksParts = field(default_factory=BooksParts)
     _others: dict[bytes, tuple[float, tuple[ListedRequest, ...]]] = field(default_factory=dict)
+    _texts: dict[bytes, PayeeTexts | None] = field(default_factory=dict)
     _instructing: threading.Lock = field(default_factory=threading.Lock)
     _store: StoreGate = field(init=False)
     _log: object = None
@@ -162,6 +166,9 @@ class OwnService:
             return self._channels()
         if isinstance(wish, GetAbilities):
             return self._abilities()
+        if isinstance(wish, GetPayeeTexts):  # a swap needs no running wallet service
+            with self._opened(wish.holder) as (party, wallet):
+                return party.part.identity, texts_shown(wallet, wish)
         if isinstance(wish, InvoiceWishes):
             return self._lightning(name, wish, owner)
         # The terminal shows how a long sync goes. The page says all that concerns a payment.
@@ -200,10 +207,19 @@ class OwnService:
                 raise viewer_has_no_channels()
         if isinstance(wish, PayQuoted):
             assert owner is not None  # `pay` takes the passphrase
-            return identity, DeviceLightning(self.datadir, owner.client).answer(name, wish)
+            return identity, DeviceLightning(self.datadir, owner.client, texts=self._texts).answer(name, wish)
         request = {"do": "invoices", "wallet": name, "wish": encode(InvoiceQuestion(wish)).hex()}
         answer = control_call(self.datadir.control_socket, request, _HOST_S)["answer"]
-        return identity, decode(bytes.fromhex(str(answer)), InvoiceAnswer).result
+        result = decode(bytes.fromhex(str(answer)), InvoiceAnswer).result
+        return identity, self._keep_texts(result) if isinstance(result, QuotedWithTexts) else result
+
+    def _keep_texts(self, quoted: QuotedWithTexts) -> SourceQuoted:
+        """Keep a quote's texts until it is paid, and return the quote without them. Only the newest can be paid."""
+        texts = quoted.texts
+        self._texts[quoted.found.token] = PayeeTexts(texts.description, texts.message, texts.url)
+        for old in list(self._texts)[:-MAX_TOKENS]:
+            self._texts.pop(old, None)
+        return SourceQuoted(quoted.found)
 
     def _answer(self, party: Party, wallet: SyncedWallet, wish: Wish, owner: Owner | None) -> Result:
         match wish:

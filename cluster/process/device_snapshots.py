@@ -25,6 +25,7 @@ from cluster.protocol.records.payments import (
     AppRequestRecord,
     AttemptRecord,
     IntentRecord,
+    PayeeTextsRecord,
     PaymentLinkRecord,
     PaymentRecord,
     QueuedRecord,
@@ -62,6 +63,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | PaymentReleased
         | PaymentRecord
         | PaymentLinkRecord
+        | PayeeTextsRecord
         | QueuedRecord
         | AttemptRecord
         | AnswersRecord

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 from worlds.channel_client import Purse, lay_down
 from worlds.http_api import ApiClient, new_token
-from worlds.lnurl_server import lnurl_server
+from worlds.lnurl_server import SOLD, UNPAID, lnurl_server
 from worlds.onion_relays import Shop
 from worlds.served import FRIEND
 from worlds.waiting import PATIENCE_S
@@ -114,6 +114,13 @@ def until_called(owner, name):
         patch.setattr(owner, name, lambda *args: called.set() or method(*args))
         yield
         assert called.wait(PATIENCE_S)
+
+
+def test_a_program_gets_what_the_payee_delivers_once_it_is_paid(api):
+    api.server.sell()
+    assert api.pay("locker")["payment"]["payee_texts"] == UNPAID
+    api.settle()
+    assert api.pay("locker")["payment"]["payee_texts"] == api.payments()[0]["payee_texts"] == SOLD
 
 
 def test_an_invoice_that_is_paid_elsewhere_has_no_outcome(api):

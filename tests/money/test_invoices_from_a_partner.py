@@ -4,7 +4,7 @@ import pytest
 from money.test_from_a_partner import Partner
 from money.test_invoices import fresh, home, mined, pocket, provider, shop  # noqa: F401
 from msgspec.structs import replace
-from worlds.lnurl_server import lnurl_server
+from worlds.lnurl_server import SOLD, lnurl_server
 
 from chain.source import ChainTx
 from cluster.admin.sessions import Sessions
@@ -52,6 +52,18 @@ def test_a_forged_receipt_is_not_believed(partner):
     partner.lies(GetStanding, forged)
     failed = partner("pay", fresh(), fails=7)
     assert (failed["error"]["code"], failed["outcome"]) == ("malformed-reply", "pending")
+
+
+def test_a_partner_sees_what_an_address_sells_and_delivers(partner, pocket, provider):
+    with lnurl_server(lambda _: fresh()) as server:
+        server.sell()
+        words = "pay", server.address, "50000sat"
+        partner(*words, "--key", "locker", fails=5)
+        assert SOLD["description"] in partner.said and SOLD["message"] not in partner.said
+        pocket.node.confirm(ChainTx.read(provider.claim(mined(pocket), shop)))
+        pocket("swap", "list")
+        replies = partner(*words, fails=11), partner(*words, "--key", "locker"), partner("payments", "locker")
+        assert [reply["payment"]["payee_texts"] for reply in replies] == [SOLD] * 3
 
 
 def test_a_lightning_address_is_paid_once_and_only_its_amount(partner, pocket, provider):

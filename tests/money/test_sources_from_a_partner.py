@@ -10,6 +10,7 @@ from handset.sources import settle
 from money.test_one_bill_one_payment import ADDRESS, FEE, made, purse, refusal, times_paid  # noqa: F401
 from money.test_paying_sources import AMOUNT, MSAT, PAID, link_of, payee, recover, server, shop  # noqa: F401
 from msgspec.structs import replace
+from worlds.lnurl_server import SOLD
 from worlds.offers import Issuer
 
 from assent._client.relayed.connection import RelayError, ServiceConnection
@@ -18,7 +19,7 @@ from assent.phone.reports import failed
 from assent.phone.wallet_service import PhoneWalletService
 from cluster.errors import ClusterError
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, SourceQuoted
+from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, PayeeTextsShown, SourceQuoted
 from cluster.protocol.requests.phone_requests import PhoneRequest
 from cluster.protocol.requests.wallet_payloads import Standing
 
@@ -76,6 +77,17 @@ def test_an_offer_that_a_link_has_only_named_is_not_called_paid(purse, partner, 
 
 def lost(_):
     raise RelayError("no answer", code="service-busy")
+
+
+def test_a_partner_gets_what_the_payee_delivers_or_a_warning(purse, partner, server):
+    server.sell()
+    assert partner(server.lnurl, AMOUNT, "--dry-run")["description"] == SOLD["description"]
+    assert partner(server.lnurl, AMOUNT, "--key", "locker")["payment"]["payee_texts"] == SOLD
+    assert partner(server.lnurl, AMOUNT, fails=11)["payment"]["payee_texts"] == SOLD
+    assert SOLD["message"] in purse.said
+    partner.lies[PayeeTextsShown] = lost
+    assert partner(server.lnurl, AMOUNT, "--key", "locker")["outcome"] == "already_paid"
+    assert "could not be fetched" in purse.said
 
 
 def test_again_pays_anew_unless_it_repeats_a_command_that_missed_its_receipt(purse, partner, payee):

@@ -2,13 +2,21 @@
 
 # ruff: noqa: F811
 
+from pathlib import Path
+
 import pytest
-from money.test_invoices import fresh, home, mined, pocket, provider, shop  # noqa: F401
-from worlds.lnurl_server import lnurl_server
+from money.test_invoices import SWAPS, fresh, home, mined, pocket, provider, shop  # noqa: F401
+from ui.test_acts import Page
+from worlds.homely import PASS
+from worlds.lnurl_server import SOLD, UNPAID, lnurl_server
 from worlds.offers import Issuer, blinded_invoice
+from worlds.phone_app import PhoneApp
+from worlds.provider import Provider
 
 from assent._client.payments import command
+from assent.cli.commands import run
 from chain.source import ChainTx
+from cluster.io.storage.datadir import DataDir
 
 
 @pytest.fixture
@@ -38,6 +46,33 @@ def test_a_repeat_follows_the_swap_to_its_receipt(pocket, provider, server, pay)
     for _ in range(2):
         pay("--again", fails=5)
     assert (len(server.invoices), len(pocket.node.pool)) == (3, 1)
+
+
+def test_what_the_payee_delivers_is_shown_only_with_the_receipt(pocket, provider, server, pay):
+    server.sell()
+    assert pay("--key", "locker", fails=5)["payment"]["payee_texts"] == UNPAID
+    lockup = mined(pocket)
+    assert pay(fails=5)["payment"]["payee_texts"] == UNPAID
+    pocket.node.confirm(ChainTx.read(provider.claim(lockup, shop)))
+    assert pay()["payment"]["payee_texts"] == pay(fails=11)["payment"]["payee_texts"] == SOLD
+    for words in (("payments", "locker"), ("pay", server.address, "50000sat", "--key", "locker", *PASS)):
+        assert run([*words, "--datadir", "client"]) == 0
+        assert f"“{SOLD['message']}” (unverified)" in pocket.capsys.readouterr().out
+    paid = pocket("payments", "locker")["payment"]["id"]
+    assert (
+        Page(DataDir(Path("client").absolute(), pocket.home.datadir.network))(
+            "payment", wallet="vault", payment=paid
+        )["payee_texts"]
+        == SOLD
+    )
+
+
+def test_a_phone_reads_the_texts_of_a_swap(tmp_path, monkeypatch, capsys, server):
+    app = PhoneApp.make(tmp_path, monkeypatch, capsys, policy=SWAPS)
+    server.sell()
+    with Provider(lambda: app.pocket.node.follow().height) as swaps:
+        paying = app.pocket("pay", server.address, "50000sat", "--provider", swaps.url, fails=5)["payment"]
+    assert app.act("payment", wallet="vault", payment=paying["id"])["payee_texts"] == UNPAID
 
 
 def test_another_invoice_is_fetched_only_once_the_refund_is_final(pocket, server, pay):

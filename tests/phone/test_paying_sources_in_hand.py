@@ -19,6 +19,7 @@ from money.test_one_bill_one_payment import SATS, made, purse, times_paid  # noq
 from money.test_paying_sources import MSAT, link_of, recover, server, shop  # noqa: F401
 from msgspec import to_builtins
 from ui.test_bookkeeping import look
+from worlds.lnurl_server import SOLD
 from worlds.offers import invoice_error
 
 from assent.ui.server import DashboardServer, page_files
@@ -228,3 +229,17 @@ def test_the_quote_of_a_refused_offer_does_not_offer_the_links_address(at, shop)
     enters(at.phone, link_of(shop.offer()))
     at.phone.at("pay-invoice")
     assert "Pay the Bitcoin address instead" not in at.phone.text
+
+
+def test_a_phone_shows_what_an_address_sells_and_its_link_only_as_text(at, purse, server, looked):
+    phone = at.phone
+    server.sell()
+    enters(phone, server.address, str(SATS))
+    phone.reads(f"For “{SOLD['description']}”")
+    assert SOLD["message"] not in phone.text
+    phone.press("Pay")
+    phone.at("channel-payment")
+    in_turn(settle, purse)
+    phone.reads(f"The payee's message (unverified): “{SOLD['message']}”")
+    assert SOLD["url"] in phone.text and not phone.run("document.querySelectorAll('main a').length")
+    looked(phone, "address-delivered")

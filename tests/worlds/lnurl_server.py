@@ -15,6 +15,15 @@ from taproot import bolt11
 
 WELL_KNOWN = "/.well-known/lnurlp/shop"
 
+SOLD = {
+    "description": "Locker for one day",
+    "message": "Locker 7, code 4821",
+    "url": "https://shop.example/7",
+}
+"""What `LnurlServer.sell` makes a server send, as a payment's `payee_texts`."""
+
+UNPAID = SOLD | {"message": "", "url": ""}
+
 
 def encoded(url: str) -> str:
     """Return a URL as an LNURL."""
@@ -42,6 +51,12 @@ class LnurlServer(ThreadingTCPServer):
             "maxSendable": 10**10,
             "metadata": '[["text/plain", "A shop"]]',
         }
+        self.action = None
+
+    def sell(self) -> None:
+        """Describe what is sold, and deliver a code and a link with each invoice (LUD-09)."""
+        self.terms["metadata"] = json.dumps([["text/plain", SOLD["description"]]])
+        self.action = {"tag": "url", "description": SOLD["message"], "url": SOLD["url"]}
 
     def answer(self, target: str) -> tuple[int, dict[str, str], object]:
         self.asked.append(target)
@@ -54,7 +69,7 @@ class LnurlServer(ThreadingTCPServer):
         if isinstance(made, dict):
             return 200, {}, made
         self.invoices.append(made)
-        return 200, {}, {"pr": made, "routes": []}
+        return 200, {}, {"pr": made, "routes": [], "successAction": self.action}
 
 
 class _Handler(BaseHTTPRequestHandler):

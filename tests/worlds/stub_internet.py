@@ -46,7 +46,7 @@ class StubInternet:
         self.ports |= {("127.0.0.1", port): port for port in ports}
 
     def fetch(self, msat=21_000, text=f"shop@{DOMAIN}", network=Network.MAINNET, socks=""):
-        return fetch_invoice(read_lnurl(text), msat, network, socks)
+        return fetch_invoice(read_lnurl(text), msat, network, socks)[0]
 
 
 def mainnet_invoice(msat):

@@ -7,9 +7,12 @@ import re
 import time
 from contextlib import suppress
 from functools import partial
+from typing import NamedTuple
 from urllib.parse import quote, urljoin
 
+from assent._client.lightning.lnurl_texts import read_texts
 from assent._client.lightning.public_hosts import connect_public
+from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.wording import msats
 from assent._client.web import get, parse_url
 from chain.connector import LOCAL_HINT, Connector, is_onion
@@ -31,33 +34,44 @@ _PROXY_TIMEOUT_S = 40.0
 _MAX_REDIRECTS = 3
 
 
-def fetch_invoice(lnurl: Lnurl, msat: int | None, network: Network, socks: str) -> Invoice:
-    """Return a new invoice for exactly `msat`, or with None for the payee's price, which a person must confirm.
+class _Reply(NamedTuple):
+    """A server's JSON object. `fields` has only its texts and numbers, as text."""
+
+    fields: dict[str, str]
+    whole: dict[str, object]
+
+
+def fetch_invoice(
+    lnurl: Lnurl, msat: int | None, network: Network, socks: str
+) -> tuple[Invoice, PayeeTexts | None]:
+    """Return a new invoice for exactly `msat`, and its texts. None means the payee's price, which a person confirms.
 
     Raises:
         UsageError: the payee does not take this amount, or the LNURL is not for paying.
-        PeerError: the payee gave no such invoice.
+        PeerError: the payee gave no such invoice, or delivers in a form that cannot be shown.
     """
     # An onion service must not learn our IP address by naming a callback outside Tor.
     connector = Connector(socks or Connector().proxy_for(lnurl.host))
     timeout_s = _PROXY_TIMEOUT_S if connector.proxy_for(lnurl.host) else TIMEOUT_S
     ask = partial(_ask, connector, network, time.monotonic() + timeout_s)
     try:
-        terms = ask(lnurl.url)
+        terms, first = ask(lnurl.url)
         check_kind(terms.get("tag", ""))
         if terms.get("tag") != "payRequest" or not terms.get("callback"):
             raise ValueError("the reply is not a request for payment; check the address")
         msat, callback = _amount(lnurl, terms, msat), _linked(lnurl.url, terms["callback"]).rstrip("?&")
-        text = ask(f"{callback}{'&' if '?' in callback else '?'}amount={msat}").get("pr", "")
+        reply = ask(f"{callback}{'&' if '?' in callback else '?'}amount={msat}")
+        text = reply.fields.get("pr", "")
         if not re.match(r"(?i)\s*(lightning:)?ln(bc|tb)", text):
             raise ValueError("the reply has no BOLT 11 invoice")
         invoice = read_invoice(text, network)
         _check_amount(invoice, msat)
+        texts = read_texts(first.get("metadata"), reply.whole.get("successAction"))
     except ValueError as problem:
         reason = str(problem).removesuffix(LOCAL_HINT.lower())
         advice = "" if ";" in reason else "; try later, or ask the payee for an invoice"
         raise PeerError(f"no invoice from {lnurl.shown}: {reason}{advice}", code="no-invoice") from None
-    return invoice
+    return invoice, texts
 
 
 def _check_amount(invoice: Invoice, msat: int) -> None:
@@ -80,7 +94,7 @@ def _amount(lnurl: Lnurl, terms: dict[str, str], msat: int | None) -> int:
     return msat
 
 
-def _ask(connector: Connector, network: Network, end_s: float, link: str) -> dict[str, str]:
+def _ask(connector: Connector, network: Network, end_s: float, link: str) -> _Reply:
     connect = partial(connect_public, connector, allows_loopback=network is Network.REGTEST)
     for _ in range(1 + _MAX_REDIRECTS):
         if (url := parse_url(link)) is None:
@@ -89,7 +103,7 @@ def _ask(connector: Connector, network: Network, end_s: float, link: str) -> dic
             raise ValueError(f"anybody on the network could change a reply from http://{url.host}")
         status, location, body = get(url, connect, end_s - time.monotonic())
         if not (300 <= status < 400 and location):
-            return _fields(status, body)
+            return _reply(status, body)
         link = _linked(link, location)
     raise ValueError(f"the server redirects more than {_MAX_REDIRECTS} times")
 
@@ -100,8 +114,8 @@ def _linked(base: str, link: str) -> str:
     return ""
 
 
-def _fields(status: int, body: bytes) -> dict[str, str]:
-    """Return a reply's texts and numbers, as text. LUD-01 gives the status no meaning."""
+def _reply(status: int, body: bytes) -> _Reply:
+    """Parse a reply that reports no error. LUD-01 gives the status no meaning."""
     reply = None
     with suppress(ValueError, RecursionError):
         reply = json.loads(body, parse_int=str, parse_float=str, strict=False)
@@ -111,4 +125,4 @@ def _fields(status: int, body: bytes) -> dict[str, str]:
     if fields.get("status", "").upper() == "ERROR":
         reason = shown(fields.get("reason", ""), 200)[:201].replace('"', "'")
         raise ValueError(f'its server says "{reason}"')
-    return fields
+    return _Reply(fields, reply)

@@ -12,6 +12,7 @@ from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_a
 from assent._client.payment_state.intents import INTENT_TABLE, index_intent
 from assent._client.payment_state.links import LINK_TABLE, index_link
 from assent._client.payment_state.model import fingerprint
+from assent._client.payment_state.payee_texts import TEXTS_TABLE, index_texts
 from assent._client.payment_state.sources import SOURCE_TABLE, index_source
 from assent._client.payment_state.unrecorded import Fact, index_fact
 from cluster.io.walletdb.labels import index_label, mark_labels_unrecorded
@@ -35,6 +36,7 @@ from cluster.protocol.records.payments import (
     AttemptRecord,
     ChannelOrderRecord,
     IntentRecord,
+    PayeeTextsRecord,
     PaymentKind,
     PaymentLinkRecord,
     PaymentRecord,
@@ -101,6 +103,7 @@ TABLES = (
     + _SWAP_PSBTS
     + ADDRESS_KEY_TABLE
     + LINK_TABLE
+    + TEXTS_TABLE
     + SOURCE_TABLE
     + INTENT_TABLE
     + doubts.DOUBT_TABLES
@@ -119,6 +122,7 @@ _REBUILT = (
         "own_invoice",
         "cancelled_invoice",
         "payment_link",
+        "payee_texts",
         "payment_intent",
         "retry_elsewhere",
         "payment_doubt",
@@ -141,7 +145,7 @@ _PAYMENT_KINDS = frozenset(
 
 INDEXED_KINDS = _PAYMENT_KINDS | {
     *("payment-link", "payment-queued", "payment-renewed", "payment-settled", "request", "closed"),
-    *("address", "address-key", "label", "used", *TOKEN_KINDS, *CHANNEL_KINDS, *FACT_KINDS),
+    *("payment-texts", "address", "address-key", "label", "used", *TOKEN_KINDS, *CHANNEL_KINDS, *FACT_KINDS),
 }
 
 
@@ -217,6 +221,8 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored
                 _index_stop(db, stop, encode(stop), is_restored=is_restored)
         case PaymentLinkRecord():
             index_link(db, entry)
+        case PayeeTextsRecord():
+            index_texts(db, entry)
         case MissedSpend():
             doubts.index_missed(db, entry, body)
         case PaymentReleased():

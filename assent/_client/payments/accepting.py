@@ -367,7 +367,7 @@ class _Intake:
         self._records += (
             payment,
             self._authority.sign(payment, queued),
-            *order.link_records(payment),
+            *order.bill_records(payment),
             *intents,
         )
         self._hashes.update(invoice.payment_hash for invoice in order.invoices)

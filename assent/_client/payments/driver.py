@@ -23,14 +23,15 @@ from assent._client.payments.drafting import (
 )
 from assent._client.payments.events import BatchReplaced, BatchSplit, PaymentRedrafted
 from assent._client.payments.intending import verified_intent
-from assent._client.payments.origins import origin_name
 from assent._client.payments.plan import superseding
 from assent._client.payments.queued import draft_one
 from assent._client.payments.replacing import draft_cancel
+from assent._client.payments.request_notes import note_text, origin_name
 from assent._client.payments.requesting import awaits_next_key
 from assent._client.signing.forbidden import forbidden_scripts
 from assent._client.state import SyncedWallet
 from cluster.errors import Refused, Waiting
+from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from cluster.protocol.requests.notes import write_note
@@ -138,7 +139,11 @@ class Driver:
             return
         self.authority.check(payment, attempt.record)
         subject = read_payment(
-            self.wallet, attempt.record.psbt, attempt.record.leaf, note_of(payment, attempt), attempt.intent
+            self.wallet,
+            attempt.record.psbt,
+            attempt.record.leaf,
+            note_of(self.wallet.book, payment, attempt),
+            attempt.intent,
         )
         try:
             if not conforms(payment.record, attempt.record, subject.spend):
@@ -181,7 +186,7 @@ def _sweeps_more(payment: Payment, displaced: Attempt, draft: Draft) -> bool:
     return is_sweep and sum(coin.amount_sats for coin in draft.coins) > agreed_sats
 
 
-def note_of(payment: Payment, attempt: Attempt) -> str:
+def note_of(book: WalletDb, payment: Payment, attempt: Attempt) -> str:
     """Return the note for an attempt's request: the payment's note, its payees' names and its origin."""
     record = payment.record
     if not attempt.pays:
@@ -189,4 +194,4 @@ def note_of(payment: Payment, attempt: Attempt) -> str:
     # A transaction has the payment's outputs in order, and then the change.
     outputs = zip(record.outputs, attempt.record.outputs, strict=False)
     names = {index: o.name for index, (o, (script, _)) in enumerate(outputs) if o.name and o.script == script}
-    return write_note(record.note, names, origin_name(record))
+    return write_note(note_text(book, record), names, origin_name(record))

@@ -9,16 +9,19 @@ from dataclasses import dataclass, field, replace
 from assent._client.fees import Fee
 from assent._client.payees import Payee
 from assent._client.payment_state.model import LONG_LIFE_MS, fingerprint
+from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payment_state.sources import SourceBill
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import parse_invoice, read_destination
 from cluster.protocol.inputs.sources import Source, linked_source
 from cluster.protocol.messages.tails import FRONT_END, PAYMENT_LIFE, PAYMENT_SOURCE, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS, SignedMessage
+from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import (
     MAX_KEY_CHARS,
     MAX_NAME_CHARS,
     Origin,
+    PayeeTextsRecord,
     PaymentKind,
     PaymentLinkRecord,
     PaymentOutput,
@@ -82,6 +85,7 @@ class Order:
         source: the offer, Lightning address or LNURL that the order pays, or that its only link also names.
         is_key_random: the key only names one confirmation, so an equal payment to the source is still a repeat.
         ignores_links: pay the invoice or the source, although another part of a link that named it was paid.
+        payee_texts: what an LNURL's server sent with the invoice, if anything.
     """
 
     kind: PaymentKind
@@ -112,6 +116,7 @@ class Order:
     is_key_random: bool = False
     ignores_links: bool = False
     usual_life_ms: int = 0
+    payee_texts: PayeeTexts | None = None
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".
@@ -145,6 +150,12 @@ class Order:
     def source_name(self) -> str:
         """The name of the source from which the order's invoice is fetched, or "" for any other order."""
         return "" if self.source is None else self.source.name
+
+    @property
+    def description(self) -> str:
+        """What the payee says that `invoice` is for: in the invoice, or else through its server."""
+        words = "" if self.invoice is None else self.invoice.words
+        return words or ("" if self.payee_texts is None else self.payee_texts.description)
 
     @property
     def fingerprint(self) -> bytes:
@@ -182,13 +193,20 @@ class Order:
                 return replace(order, links=(Link(place.script, place.invoice.amount_sats, place.invoice),))
         return order
 
-    def link_records(self, payment: PaymentRecord) -> list[PaymentLinkRecord]:
+    def bill_records(self, payment: PaymentRecord) -> list[Body]:
         """Return the records to store with a new payment. An output of less than an invoice does not settle it."""
-        return [
+        records: list[Body] = [
             PaymentLinkRecord(payment.at_ms, payment.id, link.invoice.payment_hash, link.script, link.sats)
             for link in self.links
             if not 0 < link.sats < link.invoice.amount_msat // 1000
         ]
+        if (texts := self.payee_texts) is not None:
+            records.append(
+                PayeeTextsRecord(
+                    payment.at_ms, payment.reference, texts.description, texts.message, texts.url
+                )
+            )
+        return records
 
     def record(
         self, payment_id: bytes, at_ms: int, rate_kvb: int, deadline_ms: int, replaces: bytes = b""

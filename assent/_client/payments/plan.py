@@ -162,7 +162,7 @@ def commit(
         if plan.order is not None:  # the revision does not show the payments of other wallets
             with all_wallets(ledger) as wallets:
                 check_unpaid(wallets, plan.order, plan.payment.replaces)
-            records += plan.order.link_records(plan.payment)
+            records += plan.order.bill_records(plan.payment)
         if plan.leaves_batch:  # before the old batch's stop, which then reaches only this member
             records += batch_without(ledger, authority, plan.payment.id)
         records += () if plan.adopted is None else (plan.adopted,)

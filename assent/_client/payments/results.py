@@ -13,6 +13,7 @@ from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, Payment, Status
+from assent._client.payment_state.payee_texts import PayeeTexts, texts_of
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.sources import source_name
 from assent._client.payments.output_info import OutputInfo
@@ -132,6 +133,7 @@ class PaymentInfo(Struct, frozen=True):
         condition: what `status` leaves open. It is `held` if this client may have paid it already, `not_kept` until
             the state store has it, and `ruled_out` if only a reorganisation lets the stopped payment be mined.
             An open request may have `only_delay` left, or `no_quorum`.
+        payee_texts: what the server of a Lightning address or an LNURL sent with the invoice, if anything.
     """
 
     id: str
@@ -166,6 +168,7 @@ class PaymentInfo(Struct, frozen=True):
     perhaps_paid: bool = False
     equal_elsewhere: str | None = None
     condition: PaymentCondition | None = None
+    payee_texts: PayeeTexts | None = None
 
 
 class PaymentResult(Struct, frozen=True):
@@ -249,6 +252,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         invoice=None if stage is None else _invoice_progress(payment, stage),
         batch=payment.batch_id.hex() or None,
         source=source_name(record),
+        payee_texts=_shown_texts(ledger, payment, stage),
         members=len(payment.members),
         retried_by=None if retry is None else retry.hex(),
     )
@@ -334,10 +338,16 @@ def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel
         invoice=_invoice_progress(payment, channel_stage(channel)),
         retried_by=None if retry is None else retry.hex(),
         source=source_name(record),
+        payee_texts=_shown_texts(ledger, payment, channel_stage(channel)),
         channel=ChannelPayment(
             order.invoice, payee, order.description, order.amount_msat, order.max_fee_msat, channel.fee_msat
         ),
     )
+
+
+def _shown_texts(ledger: Ledger, payment: Payment, stage: InvoiceStage | None) -> PayeeTexts | None:
+    texts = texts_of(ledger.book, payment.record)
+    return texts and texts.shown(is_paid=stage is InvoiceStage.PAID)
 
 
 def _retry(ledger: Ledger, payment: Payment) -> bytes | None:

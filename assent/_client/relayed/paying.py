@@ -9,10 +9,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import ClassVar
 
+from assent._client.channels.payments.events import InvoiceDescribed
 from assent._client.dry_run import Preview
 from assent._client.events import ConfirmationAwaited, report_payment
 from assent._client.pauses import pause_after
 from assent._client.payment_state.model import HOLDING, Status
+from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.events import WithdrawalPlanned
 from assent._client.payments.needs import report_needs
 from assent._client.payments.order import Order
@@ -20,7 +22,7 @@ from assent._client.payments.results import Outcome, PaymentResult, outcome_of
 from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.checks import check_lockup, check_receipt, check_relayed_bump
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
-from assent._client.relayed.views import info_of, result_of
+from assent._client.relayed.views import fetch_texts, info_of, result_of
 from assent._client.signing.events import (
     ActsAwaited,
     ApprovalAwaited,
@@ -39,6 +41,7 @@ from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Wai
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.tails import PAYEE_DESCRIPTION
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
@@ -80,6 +83,17 @@ class FirstDeviceNotice(Event, frozen=True):
     def describe(self) -> str:
         """Return the line, escaped and marked as the first device's."""
         return f"the first device says: {one_line(self.text)}"
+
+
+class TextsNotFetched(Event, frozen=True):
+    """An invoice is paid, but the first device has not sent what its payee may have delivered."""
+
+    level: ClassVar[Level] = Level.WARNING
+    payment: str
+
+    def describe(self) -> str:
+        """Return the command that shows it."""
+        return f"the payee's message could not be fetched; see `assent payments {self.payment}` on the first device"
 
 
 @dataclass(slots=True)
@@ -175,7 +189,7 @@ class RelayedCommand:
         try:
             yield
         except ClusterError as error:
-            info = None if self.payment is None else info_of(self.payment)
+            info = None if self.payment is None else info_of(self.payment, self._delivered(self.payment))
             if isinstance(error, AlreadyPaid):
                 outcome: Outcome | None = Outcome.ALREADY_PAID
             elif error.code == "perhaps-paid":
@@ -255,6 +269,8 @@ class RelayedCommand:
                 check_relayed_cancel(self.service.node, subject, drafted)
             if order is None or drafted.payment is None or drafted.payment.status != "signed":
                 check_fee(subject.spend, wish.rate_kvb)
+            if description := PAYEE_DESCRIPTION.get(drafted):
+                self.progress(InvoiceDescribed(description))
             self._show(subject, order, drafted.psbt)
         elif drafted.payment is None:
             raise PeerError("the first device sent an empty draft", code="invalid-draft")
@@ -300,7 +316,7 @@ class RelayedCommand:
                 self._report(ConfirmationAwaited())
                 return None
             outcome = outcome_of(info_of(payment), was_broadcast=self._was_broadcast)
-            return result_of(self.service.wallet.charter.name, standing, outcome)
+            return result_of(self.service.wallet.charter.name, standing, outcome, self._delivered(payment))
         needs_people = payment.request_id and any(
             said.decision in ("ask", "wait") or wait_left(said.codes) for said in payment.approvals
         )
@@ -312,6 +328,18 @@ class RelayedCommand:
             f"`assent cancel {short_id}` stops it, on the device that started it"
         )
         raise error_of(unsent.kind, f"{unsent.text}; {advice}", unsent.code)
+
+    def _delivered(self, payment: PaymentShown) -> PayeeTexts | None:
+        """Fetch the payee's texts of a paid invoice. A failure only warns, or the payment would seem to have failed."""
+        if payment.invoice is None or not payment.invoice.preimage:
+            return None
+        try:
+            return fetch_texts(
+                payment, self.service.wallet.charter.name, lambda wish: self.service.call(wish)[1]
+            )
+        except ClusterError:
+            self._report(TextsNotFetched(payment.id[:12]))
+            return None
 
     def _report(self, *events: Event) -> None:
         for event in events:

@@ -12,7 +12,7 @@ from assent._client.books.channels import ChannelFunds
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment, Utxo
 from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
-from assent._client.relayed.views import info_of
+from assent._client.relayed.views import fetch_texts, info_of
 from cluster.errors import PeerError, UsageError, one_line
 from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
@@ -132,7 +132,9 @@ def fetch_payments(service: ServiceConnection, name: str, most: int) -> tuple[li
     said = service.ask(GetPayments(name, min(most, MAX_LISTED), sync=True), PaymentList)
     if name and len(said.payments) != 1:
         raise PeerError("the first device did not answer with one payment", code="malformed-reply")
-    return [info_of(payment) for payment in said.payments], said.trouble
+    holder = service.wallet.charter.name
+    texts = fetch_texts(said.payments[0], holder, lambda wish: service.call(wish)[1]) if name else None
+    return [info_of(payment, texts) for payment in said.payments], said.trouble
 
 
 def newest_signed(service: ServiceConnection) -> str:

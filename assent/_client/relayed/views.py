@@ -2,25 +2,39 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TypeVar
 
 from msgspec import ValidationError, convert
 from msgspec.structs import replace
 
+from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.errors import PeerError, one_line
 from cluster.io.walletdb.states import OnChain
-from cluster.protocol.messages.tails import PAID_RATE
+from cluster.protocol.messages.tails import HAS_PAYEE_TEXTS, PAID_RATE
+from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, PayeeTextsShown
 from cluster.protocol.requests.payment_tails import condition_of, is_perhaps_paid
+from cluster.protocol.requests.phone_requests import Result, expect
 from cluster.protocol.requests.wallet_payloads import PaymentShown, Standing, VerdictShown
 
-__all__ = ["info_of", "result_of"]
+__all__ = ["fetch_texts", "info_of", "result_of"]
 
 T = TypeVar("T")
 
 
-def info_of(shown: PaymentShown) -> PaymentInfo:
+def fetch_texts(
+    shown: PaymentShown, wallet: str, call: Callable[[GetPayeeTexts], Result]
+) -> PayeeTexts | None:
+    """Ask the first device what an LNURL's server sent with a payment's invoice, if it has anything."""
+    if not HAS_PAYEE_TEXTS.get(shown):
+        return None
+    texts = expect(call(GetPayeeTexts(wallet, shown.id)), PayeeTextsShown)
+    return PayeeTexts(one_line(texts.description), one_line(texts.message), one_line(texts.url))
+
+
+def info_of(shown: PaymentShown, texts: PayeeTexts | None = None) -> PaymentInfo:
     """Return a payment that the first device reported, with the texts that commands print unquoted escaped."""
     escaped = replace(
         shown.with_json_stage(),
@@ -36,11 +50,15 @@ def info_of(shown: PaymentShown) -> PaymentInfo:
         for attempt, sent in zip(info.attempts, shown.attempts, strict=True)
     )
     return replace(
-        info, attempts=attempts, condition=condition_of(shown), perhaps_paid=is_perhaps_paid(shown)
+        info,
+        attempts=attempts,
+        condition=condition_of(shown),
+        perhaps_paid=is_perhaps_paid(shown),
+        payee_texts=texts,
     )
 
 
-def result_of(wallet: str, standing: Standing, outcome: Outcome) -> PaymentResult:
+def result_of(wallet: str, standing: Standing, outcome: Outcome, texts: PayeeTexts | None) -> PaymentResult:
     """Return the result of a command from the first device's last report."""
     return PaymentResult(
         wallet=wallet,
@@ -49,7 +67,7 @@ def result_of(wallet: str, standing: Standing, outcome: Outcome) -> PaymentResul
         sent_sats=standing.sent_sats,
         fee_sats=standing.fee_sats,
         verdicts=_converted(_escaped(standing.verdicts), tuple[NodeVerdict, ...]),
-        payment=info_of(standing.payment),
+        payment=info_of(standing.payment, texts),
         outcome=outcome,
     )
 

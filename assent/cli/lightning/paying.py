@@ -29,6 +29,7 @@ from assent._client.payments.wording import msats
 from assent.cli.call import Call
 from assent.cli.channel_wallets import only_payer
 from assent.cli.money.over_lightning import check_options, print_quote
+from assent.cli.money.payee_texts import receipt_text
 from assent.cli.money.results import print_preview
 from assent.cli.output import Output
 from cluster.errors import ClusterError, UsageError
@@ -176,7 +177,7 @@ def _print_receipt(output: Output, result: PaymentResult, *, is_link: bool) -> N
         "payment": payment,
         "outcome": result.outcome,
     }
-    output.give(facts, f"paid; the receipt (preimage): {preimage}")
+    output.give(facts, receipt_text(payment, preimage))
 
 
 def _by_swap(call: Call, command: PaymentCommand, payment: InvoicePayment, *, dry_run: bool) -> None:
@@ -191,4 +192,4 @@ def _by_swap(call: Call, command: PaymentCommand, payment: InvoicePayment, *, dr
         return
     paid = pay_invoice(command, payment)
     facts = {**swap_facts(paid.swap), "payment": paid.payment, "outcome": paid.outcome}
-    call.output.give(facts, f"paid; the receipt (preimage): {paid.swap.details.preimage}")
+    call.output.give(facts, receipt_text(paid.payment, paid.swap.details.preimage))

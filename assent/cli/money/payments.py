@@ -25,6 +25,7 @@ from assent.cli.channel_wallets import wallets_with_payments, warn_of_stale_chan
 from assent.cli.client import client_datadir, terminal_keys
 from assent.cli.known_wallet import named_wallet
 from assent.cli.money.options import is_relayed, wallet_option
+from assent.cli.money.payee_texts import delivered_rows
 from assent.cli.money.table import table
 from assent.cli.output import Output, foreign
 from assent.events import Level
@@ -181,9 +182,17 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
 
 
 def _purpose(output: Output, payment: PaymentInfo) -> str:
-    description = "" if payment.channel is None else payment.channel.description
+    description = _invoice_description(payment) or _server_description(payment)
     summary = output.amounts(payment.summary) + (f" {foreign(description)}" if description else "")
     return summary + _quoted(payment.note) + _quoted(payment.label)
+
+
+def _invoice_description(payment: PaymentInfo) -> str:
+    return "" if payment.channel is None else payment.channel.description
+
+
+def _server_description(payment: PaymentInfo) -> str:
+    return "" if payment.payee_texts is None else payment.payee_texts.description
 
 
 def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = False) -> str:
@@ -228,6 +237,9 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
         )
     if not payment.outputs:
         yield "purpose", payment.summary
+    if _server_description(payment) not in ("", _invoice_description(payment)):
+        yield "for", foreign(_server_description(payment))
+    yield from delivered_rows(payment)
     facts = {"note": payment.note, "label": payment.label, "key": payment.key, "replaces": payment.replaces}
     yield from ((name, one_line(text)) for name, text in facts.items() if text)
     if payment.invoice is not None:

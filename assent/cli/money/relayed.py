@@ -23,6 +23,7 @@ from assent._client.relayed.paying import RelayedCommand
 from assent._client.relayed.reading import WalletReport, fetch_report, newest_signed, with_channels
 from assent.cli.call import Call
 from assent.cli.money.over_lightning import check_options, print_quote
+from assent.cli.money.payee_texts import receipt_text, showing_delivered
 from assent.cli.money.paying import approving_here, is_started_by_hand
 from assent.cli.money.results import print_payment, print_preview
 from assent.cli.owner import owner_signer
@@ -86,7 +87,11 @@ def pay_relayed(
 
     `has_route` means that the user chose a channel or a swap provider.
     """
-    with _command(call, wallet, wait_s, may_ask=not yes) as command, command.reporting_outcome():
+    with (
+        showing_delivered(call.output),
+        _command(call, wallet, wait_s, may_ask=not yes) as command,
+        command.reporting_outcome(),
+    ):
         service = command.service
         asked = _read_with_names(service, read, typed)
         _check_options(service, order, has_route=has_route)
@@ -110,7 +115,7 @@ def pay_relayed(
         elif (result := result or command.pay(order)).payment.invoice is not None and not asked.payees:
             preimage = result.payment.invoice.preimage
             facts = {**asdict(result), **asdict(result.payment.invoice)}
-            call.output.give(facts, f"paid; the receipt (preimage): {preimage}")
+            call.output.give(facts, receipt_text(result.payment, preimage))
         else:
             print_payment(call.output, result)
 

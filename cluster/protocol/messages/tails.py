@@ -175,6 +175,11 @@ PAID_RATE = Field(347, "AttemptShown", "paid_rate_kvb", int)
 DRAFT_DAYS = Field(381, "DraftTransfer", "days", int)
 """For how many days a payment to addresses may wait for its approvals, in place of one."""
 
+HAS_PAYEE_TEXTS = Field(391, "Payload", "has_payee_texts", bool)
+"""Marks a reported payment for which `GetPayeeTexts` has an answer. The texts do not fit into a tail."""
+PAYEE_DESCRIPTION = Field(393, "Payload", "payee_description", str)
+"""In a quote or a draft, the start of the description that an LNURL's server gave."""
+
 READS_RECEIVABLE = Field(421, "ChannelPayload", "reads_receivable", bool)
 """Marks a request whose sender reads `receivable` and `sales` in the host's status.
 
@@ -227,6 +232,8 @@ FIELDS: tuple[Field[Any], ...] = (
     STOP_CODES,
     PAID_RATE,
     DRAFT_DAYS,
+    HAS_PAYEE_TEXTS,
+    PAYEE_DESCRIPTION,
     READS_RECEIVABLE,
     MEMBER_RECEIVES,
     SEAT_RECEIVES,

@@ -27,6 +27,9 @@ Code = Annotated[
 ]  # `$` would accept a trailing newline
 Note = Annotated[str, Meta(max_length=MAX_NOTE_CHARS)]
 
+MAX_PAYEE_CHARS = 2_000
+PayeeText = Annotated[str, Meta(max_length=MAX_PAYEE_CHARS)]
+
 
 class SignedMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The exact bytes of a message, with its signature."""

@@ -9,7 +9,7 @@ from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from cluster.protocol.messages.tails import INVOICE_LOCK
-from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
+from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, PayeeText, SignedMessage
 from cluster.protocol.records.channel_accounts import ChannelAccountRecord, ForwardRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.loop_outs import LoopOutRecord
@@ -109,6 +109,15 @@ class PaymentLinkRecord(Body, frozen=True):
     payment_hash: Bytes32
     script: bytes
     sats: _Sats
+
+
+class PayeeTextsRecord(Body, frozen=True):
+    """An LNURL's server sent these texts with an invoice. They are stored with the `payment` record that pays it."""
+
+    payment_hash: Bytes32
+    description: PayeeText
+    message: PayeeText
+    url: PayeeText
 
 
 class QueuedRecord(Body, frozen=True):
@@ -350,6 +359,7 @@ FACT_KINDS: dict[str, type[Body]] = {
 RECORD_KINDS: dict[str, type[Body]] = {
     "payment": PaymentRecord,
     "payment-link": PaymentLinkRecord,
+    "payment-texts": PayeeTextsRecord,
     "payment-queued": QueuedRecord,
     "payment-attempt": AttemptRecord,
     "payment-intent": IntentRecord,

@@ -10,7 +10,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.protocol.messages.types import Bytes16, Code, Note
+from cluster.protocol.messages.types import Bytes16, Code, Note, PayeeText
 from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
 from cluster.protocol.requests.wallet_payloads import (
     MAX_SATS,
@@ -82,6 +82,13 @@ class GetChannelPayment(AboutPayments, frozen=True, tag="get-channel-payment"):
     payment: PaymentId
 
 
+class GetPayeeTexts(Payload, frozen=True, tag="get-payee-texts"):
+    """A request for the texts of a payment with `HAS_PAYEE_TEXTS`. For a swap, `holder` is no channel wallet."""
+
+    holder: ShortText
+    payment: PaymentId
+
+
 class MakeInvoice(Payload, frozen=True, tag="make-invoice"):
     """A request for a new invoice. A replay has the same random `key`, and so gets the same invoice."""
 
@@ -122,6 +129,14 @@ class ChannelPaymentShown(Payload, frozen=True, tag="channel-payment"):
     preimage: HexText | None
     request_id: HexText | None
     number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
+
+
+class PayeeTextsShown(Payload, frozen=True, tag="payee-texts"):
+    """What an LNURL's server sent with a payment's invoice. `message` and `url` are empty until that is paid."""
+
+    description: PayeeText = ""
+    message: PayeeText = ""
+    url: PayeeText = ""
 
 
 class InvoiceQuoted(Payload, frozen=True, tag="invoice-quoted"):
@@ -187,7 +202,16 @@ class LightningShown(Payload, frozen=True, tag="lightning"):
 
 
 InvoiceWishWithoutOwner = (
-    GetLightning | QuoteInvoice | QuoteSource | GetChannelPayment | MakeInvoice | GetInvoice | CancelInvoice
+    GetLightning
+    | QuoteInvoice
+    | QuoteSource
+    | GetChannelPayment
+    | MakeInvoice
+    | GetInvoice
+    | CancelInvoice
+    | GetPayeeTexts
 )
 InvoiceWishes = InvoiceWishWithoutOwner | PayQuoted | PaySource
-InvoiceResult = LightningShown | InvoiceQuoted | SourceQuoted | ChannelPaymentShown | OwnInvoiceShown
+InvoiceResult = (
+    LightningShown | InvoiceQuoted | SourceQuoted | ChannelPaymentShown | OwnInvoiceShown | PayeeTextsShown
+)

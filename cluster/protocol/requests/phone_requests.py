@@ -29,6 +29,7 @@ from cluster.protocol.requests.invoice_payloads import (
     GetChannelPayment,
     GetInvoice,
     GetLightning,
+    GetPayeeTexts,
     InvoiceResult,
     InvoiceWishWithoutOwner,
     PayQuoted,
@@ -81,7 +82,7 @@ _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer
 
 _Reading = (
     GetBooks | GetPrice | GetChannels | GetAbilities | GetOverview | GetPayments | GetStanding
-    | ListWish | GetNodeAlarms | GetChannelFunds | GetLightning | GetChannelPayment | GetInvoice
+    | ListWish | GetNodeAlarms | GetChannelFunds | GetLightning | GetChannelPayment | GetInvoice | GetPayeeTexts
 )  # fmt: skip
 _Harmless = (
     _Reading | DraftBump | QuoteFees | LabelAddress | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane

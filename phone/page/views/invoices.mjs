@@ -8,15 +8,16 @@ import { feeFacts, lightningWallets, statusOfInvoice } from "./lightning.mjs";
 import { withAnyRate } from "./own-rate.mjs";
 import { numberCard } from "./payment.mjs";
 import { quoteView, typedAmount, unitChoice } from "./send.mjs";
-import { claim, payeeProof } from "./spend.mjs";
+import { claim, payeeProof, payeeTexts } from "./spend.mjs";
 import { stageOfChannelPayment, toneOf } from "./stages.mjs";
 
 const NEW_MS = 600_000;
 
 const large = (text) => el("p", { class: `amount ${text.length > 19 ? "longest" : text.length > 14 ? "long" : ""}` }, el("span", {}, text));
 const code = (text) => text && el("code", {}, text);
-const claims = ({ address: name, issuer, words, note }) => [
+const claims = ({ address: name, issuer, words, note, description, payee_texts: texts }) => [
   claim("spend.name", name), claim("offer.issuer", issuer), claim("spend.invoice-says", words), note !== words && claim("spend.note", note),
+  payeeTexts(texts ?? { description }, words),
 ];
 
 // Review a transaction for the same bill: a swap for an invoice, or a payment to the address of a link.

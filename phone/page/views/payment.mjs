@@ -11,7 +11,7 @@ import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, lacksIntent, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
 import { cancelRefused, refuse } from "./refusing.mjs";
 import { speedUp } from "./replace.mjs";
-import { claim, feeRows, invoiceClaims, requestProof } from "./spend.mjs";
+import { claim, feeRows, invoiceClaims, payeeTexts, requestProof } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
 import { deviceActs, needsDevices, stillLines, stillOf } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
@@ -107,6 +107,7 @@ function summary(one, value) {
     one.paid.length > 1 && el("p", { class: "soft" }, t("spend.payees", { count: one.paid.length })),
     shown.map((paid) => payee(paid, one.paid.length > 1)),
     claim("spend.note", one.note),
+    payeeTexts(one.payment?.payee_texts, one.invoice?.words),
     one.isByChannel && one.request && [invoiceClaims(one.request), requestProof(one.request), one.request.channel_payment && tone !== "stopped" && facts(feeRows(one.request))],
     !one.request?.channel_payment && one.invoice && invoiceLines(one.invoice, tone),
     !one.isByChannel && facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && one.stage !== "cancelling" && hideable(one.feeSats)], cancellationFee(one)]),

@@ -8,6 +8,13 @@ import { lockWarning } from "./lock-time.mjs";
 // A text that nobody has checked. `key` names a catalogue entry with the placeholder {text}.
 export const claim = (key, text) => text && el("p", { class: "claim" }, rich(key, { text: el("bdi", {}, quoted(text)) }));
 
+// What an LNURL's server has sent. `words` is the invoice's own description. The link is only text.
+export const payeeTexts = (texts, words) => texts && [
+  texts.description !== words && claim("spend.invoice-says", texts.description),
+  claim("spend.payee-message", texts.message),
+  claim("spend.payee-link", texts.url),
+];
+
 const firstTime = ({ is_first: isFirst, to }) => isFirst && el("p", { class: "first" }, icon("warn"), t({ node: "lightning.first", offer: "offer.first" }[to.split(":")[0]] ?? "spend.first"));
 
 // The amount and each payee. `about` stands between the amount and the address, or after a list.

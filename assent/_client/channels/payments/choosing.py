@@ -232,7 +232,7 @@ def _quote(client: ClientSession, wallet: Wallet, order: Order, timeout_s: float
     return ChannelQuote(
         name,
         payee,
-        invoice.words,
+        order.description,
         invoice.amount_msat,
         quoted.fee_msat,
         cap_msat,

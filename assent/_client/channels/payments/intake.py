@@ -109,13 +109,13 @@ def channel_records(
     deadline_ms = min(now_ms + life_ms(offline=False), invoice.expires_s * 1000)
     failed = next(ledger.index.stopped(order.fingerprint), b"")
     payment = order.record(os.urandom(16), now_ms, 0, deadline_ms, failed)
-    terms = invoice.text, invoice.words, invoice.amount_msat, fee_cap_msat(order)
+    terms = invoice.text, order.description, invoice.amount_msat, fee_cap_msat(order)
     ordered = ChannelOrderRecord(now_ms, payment.id, *terms, token_id, None)
     try:  # a record that cannot be read again would make the whole log unreadable
         decode(encode(payment), PaymentRecord), decode(encode(ordered), ChannelOrderRecord)
     except ValueError as error:
         raise UsageError(f"invalid payment: {error}", code="invalid-payment") from None
-    return payment, [payment, authority.sign(payment, ordered), *order.link_records(payment)]
+    return payment, [payment, authority.sign(payment, ordered), *order.bill_records(payment)]
 
 
 CHANNEL_INTAKE = ChannelIntake(check_channel_wallet, repeated_payment, channel_records, fee_cap_msat)

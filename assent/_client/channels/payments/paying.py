@@ -58,7 +58,7 @@ def _pay(command: PaymentCommand, order: Order) -> PaymentResult:
         fee_msat = ask_quote(line, invoice, cap_msat, command.channel_wait_s()).fee_msat
         payee = node_text(order.outputs[0].script)
         wallet.progress(
-            ChannelPaymentPlanned(name, payee, invoice.words, invoice.amount_msat, fee_msat, cap_msat)
+            ChannelPaymentPlanned(name, payee, order.description, invoice.amount_msat, fee_msat, cap_msat)
         )
         command.ask_to_confirm()
         return settle(command, _store(command, order), line)

@@ -10,7 +10,12 @@ from copy import copy
 from msgspec.structs import replace
 
 from assent._client.channels.payments.choosing import ChannelQuote, Via
-from assent._client.channels.payments.events import ChannelPaymentPlanned, InvoiceFetched, InvoiceIsOld
+from assent._client.channels.payments.events import (
+    ChannelPaymentPlanned,
+    InvoiceDescribed,
+    InvoiceFetched,
+    InvoiceIsOld,
+)
 from assent._client.channels.payments.intake import check_not_expired
 from assent._client.held_programs import forgotten_source
 from assent._client.payments.errors import paired_by_link
@@ -22,6 +27,7 @@ from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, one
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.swaps import Swaps
 from cluster.protocol.inputs.sources import Source
+from cluster.protocol.messages.tails import PAYEE_DESCRIPTION
 from cluster.protocol.requests import invoice_payloads as payloads
 from taproot import Invoice
 from taproot.invoices import NotProven, read_invoice
@@ -60,9 +66,12 @@ def pay_by_channels(
     source.check_fetched(invoice := _read(command, found.invoice), asked.amount_msat)
     check_not_expired(invoice)
     command.progress(InvoiceFetched(source.name, invoice.payee_name, invoice.issuer))
+    if description := PAYEE_DESCRIPTION.get(found) or "":
+        command.progress(InvoiceDescribed(description))
     if (minutes := int(time.time() - invoice.made_s) // 60) >= _NEW_MINUTES:
         command.progress(InvoiceIsOld(minutes))
-    terms = one_line(found.holder), invoice.payee_name, invoice.words, invoice.amount_msat, found.fee_msat
+    words = invoice.words or description
+    terms = one_line(found.holder), invoice.payee_name, words, invoice.amount_msat, found.fee_msat
     if dry_run:
         return ChannelQuote(*terms, found.max_fee_msat, 0, source.name)
     command.progress(ChannelPaymentPlanned(*terms, found.max_fee_msat))

@@ -15,7 +15,7 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payment_state.model import Payment
 from assent._client.payments.authority import Authority
-from assent._client.payments.origins import origin_name
+from assent._client.payments.request_notes import note_text, origin_name
 from assent._client.payments.request_share import RequestShare
 from cluster.features.channels.protocol.payments import News
 from cluster.features.channels.protocol.subjects import payment_of
@@ -120,4 +120,4 @@ def _note(ledger: Ledger, record: PaymentRecord, channel: ByChannel) -> str:
     payee = record.outputs[0]
     is_app = bool(ledger.book.rows("SELECT 1 FROM app_token WHERE token = ?", channel.order.token))
     names = {} if offer_of(payee.script) else {0: payee.name}
-    return write_note(record.note, names, origin_name(record, is_app=is_app))
+    return write_note(note_text(ledger.book, record), names, origin_name(record, is_app=is_app))

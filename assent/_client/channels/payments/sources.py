@@ -13,12 +13,18 @@ from dataclasses import replace
 from functools import partial
 
 from assent._client.channels.payments.choosing import Via, channel_wallets, first_able, way_taken
-from assent._client.channels.payments.events import AddressChosen, InvoiceAsked, InvoiceFetched
+from assent._client.channels.payments.events import (
+    AddressChosen,
+    InvoiceAsked,
+    InvoiceDescribed,
+    InvoiceFetched,
+)
 from assent._client.channels.payments.fallback import guarding_fallback, refusal_of
 from assent._client.channels.payments.orders import with_invoice
 from assent._client.held_programs import forgotten_source, hold_of
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import InvoiceStage
+from assent._client.payment_state.payee_texts import PayeeTexts, texts_of
 from assent._client.payment_state.sources import SourceBill, paying_source, source_name
 from assent._client.payments import bills
 from assent._client.payments.all_wallets import all_wallets
@@ -75,11 +81,13 @@ def sourced_order(
         raise forgotten_source()
     hosts = channel_wallets(wallet, is_named=is_named, is_needed=bool(source.offer) or via is Via.CHANNEL)
     with guarding_fallback(command, bill):
-        invoice = _fetch(command, source, bill, list(hosts.values()))
-    fetched = with_fetched(bill, source, invoice)
+        invoice, texts = _fetch(command, source, bill, list(hosts.values()))
+    fetched = with_fetched(bill, source, invoice, texts)
     if (repeated := repeated_order(wallet, fetched)) is not None:
         return repeated
     wallet.progress(InvoiceFetched(source.name, invoice.payee_name, invoice.issuer))
+    if texts is not None and texts.description:
+        wallet.progress(InvoiceDescribed(texts.description))
     return fetched
 
 
@@ -114,7 +122,8 @@ def repeated_order(wallet: SyncedWallet, bill: Order) -> Order | None:
     with all_wallets(wallet.ledger) as wallets:
         earlier = bills.earlier_payment(wallets, bill)
         if earlier is not None and (invoice := _followed_invoice(wallets[earlier.wallet], earlier)):
-            return _with_invoice(replace(bill, again=False), invoice)
+            texts = texts_of(wallets[earlier.wallet].book, earlier.payment.record)
+            return _with_invoice(replace(bill, again=False, payee_texts=texts), invoice)
         check_unpaid(wallets, bill)
     return None
 
@@ -135,12 +144,12 @@ def _followed_invoice(ledger: Ledger, earlier: Earlier) -> Invoice | None:
     return None
 
 
-def with_fetched(bill: Order, source: Source, invoice: Invoice) -> Order:
+def with_fetched(bill: Order, source: Source, invoice: Invoice, texts: PayeeTexts | None = None) -> Order:
     """Return the order for a bill's new invoice. Raise PeerError if that has expired."""
     if invoice.expires_s <= time.time():
         text = f"{source.name} sent an invoice that has expired; check this device's clock, or tell the payee"
         raise PeerError(text, code="no-invoice")
-    return _with_invoice(bill, invoice)
+    return _with_invoice(replace(bill, payee_texts=texts), invoice)
 
 
 def _with_invoice(bill: Order, invoice: Invoice) -> Order:
@@ -164,7 +173,9 @@ def offer_invoice(offer: Offer, msat: int, network: Network, send: Callable[[byt
         raise PeerError(f"{error}; nothing was paid", code="no-invoice") from None
 
 
-def _fetch(command: PaymentCommand, source: Source, bill: Order, hosts: list[Wallet]) -> Invoice:
+def _fetch(
+    command: PaymentCommand, source: Source, bill: Order, hosts: list[Wallet]
+) -> tuple[Invoice, PayeeTexts | None]:
     assert bill.source is not None
     wallet, msat, network = command.wallet, bill.source.msat, command.wallet.book.wallet.network
     if source.lnurl is not None:
@@ -184,8 +195,8 @@ def _fetch(command: PaymentCommand, source: Source, bill: Order, hosts: list[Wal
     assert source.offer is not None
     for host in hosts[:-1]:
         with suppress(PeerError, Refused):
-            return offer_invoice(source.offer, msat, network, partial(send, host))
-    return offer_invoice(source.offer, msat, network, partial(send, hosts[-1]))
+            return offer_invoice(source.offer, msat, network, partial(send, host)), None
+    return offer_invoice(source.offer, msat, network, partial(send, hosts[-1])), None
 
 
 def preferred_offer(command: PaymentCommand, order: Order, source: Source, *, is_named: bool) -> Order | None:

@@ -19,7 +19,14 @@ from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.destinations import parse_invoice, payee_name
 from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, form_text
 from cluster.protocol.inputs.sources import Source
-from cluster.protocol.messages.tails import CHANNEL_PERHAPS_PAID, READS_BLINDED, SHOWN_ADDRESS, TAIL_REVISION
+from cluster.protocol.messages.tails import (
+    CHANNEL_PERHAPS_PAID,
+    HAS_PAYEE_TEXTS,
+    PAYEE_DESCRIPTION,
+    READS_BLINDED,
+    SHOWN_ADDRESS,
+    TAIL_REVISION,
+)
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import invoice_payloads as payloads
 from cluster.protocol.requests.phone_requests import Wanted, Wish
@@ -98,6 +105,7 @@ class InvoiceActs:
             "address": "" if source.offer else source.name,
             "price": source.offer.foreign_price if source.offer else "",
             "is_held": found.is_held,
+            "description": PAYEE_DESCRIPTION.get(found) or "",
         }
 
     def _offer(self, name: str, wish: payloads.PayQuoted, invoice: Invoice, fee_msat: int) -> Facts:
@@ -136,7 +144,14 @@ class InvoiceActs:
         payment = await self._ask_payments(name, wish, payloads.ChannelPaymentShown)
         if payment.id != payment_id:
             raise _about_another("payment")
-        return self._payment_facts(name, payment)
+        facts = self._payment_facts(name, payment)
+        if HAS_PAYEE_TEXTS.get(payment):
+            texts = await self._ask(
+                name, payloads.GetPayeeTexts(holder, payment_id), payloads.PayeeTextsShown
+            )
+            shown = texts if facts["preimage"] else payloads.PayeeTextsShown(texts.description)
+            facts |= {"payee_texts": fields_of(shown)}
+        return facts
 
     async def make(self, name: str, holder: str, amount: str, note: str) -> Facts:
         """Have an invoice created for an amount as typed, and return it with its QR code."""

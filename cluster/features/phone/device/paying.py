@@ -12,7 +12,7 @@ from cluster.admin.facts import called
 from cluster.errors import ClusterError, PeerError, Refused, StateError
 from cluster.features.phone.device.drafting import Drafting
 from cluster.features.phone.device.drafts import Shown
-from cluster.features.phone.device.first_device import Facts, payment_facts
+from cluster.features.phone.device.first_device import Facts, fields_of, payment_facts
 from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.features.phone.device.invoices import InvoiceActs
 from cluster.features.phone.device.known_channels import KnownChannels
@@ -23,7 +23,7 @@ from cluster.features.phone.device.person import PhonePerson
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Request
-from cluster.protocol.messages.tails import ADDRESS_OLD_COPY
+from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, HAS_PAYEE_TEXTS
 from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
@@ -32,6 +32,7 @@ from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     GetAbilities,
 )
+from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, PayeeTextsShown
 from cluster.protocol.requests.phone_requests import Wanted, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
 from cluster.protocol.requests.subject import Subject
@@ -103,7 +104,13 @@ class Paying(Drafting):
         await self._forget_stopped(found.payments)
         payment, node = found.payments[0], self.running
         is_own = (payment.origin, payment.device) == ("device", node.roster.name_of(node.identity.public))
-        return {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
+        facts = {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
+        if HAS_PAYEE_TEXTS.get(payment):
+            texts = await self._ask_first(
+                name, GetPayeeTexts(wallet.charter.name, payment_id), PayeeTextsShown
+            )
+            facts |= {"payee_texts": fields_of(texts)}
+        return facts
 
     async def new_address(self, name: str) -> Facts:
         """Have the first device hand out a receive address, and return its `index` for this phone to derive."""

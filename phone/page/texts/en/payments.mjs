@@ -180,6 +180,8 @@ export default {
   "spend.name": "To {text}",
   "spend.note": "Note: {text}",
   "spend.invoice-says": "For {text}",
+  "spend.payee-message": "The payee's message (unverified): {text}",
+  "spend.payee-link": "The payee's link (unverified): {text}",
   "spend.first": "Address new to this device",
   "spend.payees": { one: "To {count} payee", other: "To {count} payees" },
   "spend.batch": "{count} payees",
