@@ -122,7 +122,7 @@ def test_a_web_server_that_cannot_spend_sells_a_page_and_has_an_address(owner, w
         world.until("both have their events", lambda: len(site.receipts()) == 2)
         for listed in (site.receipts(), site.run("invoice", "list")["invoices"]):
             assert {it["payment_hash"]: (it["amount_msat"], it["note"]) for it in listed} == sold
-        assert world.cluster.run("web", "doctor").need()["problems"] == []
+        assert world.cluster.run("web", "doctor").need()["found"] == []
         print(owner.runs("web", "status"))
     check_owners_books(world, sold)
     assert [owner.cluster.node(name).policies() for name in owner.cluster.nodes] == policies
@@ -152,7 +152,7 @@ def test_its_files_and_passphrase_pay_nobody_change_nothing_and_fetch_no_savings
     )
     for words in commands:
         done = world.cluster.run("web", *words, passphrase=True)
-        assert (done.code, done.facts["code"]) == (3, "wrong-role"), done
+        assert (done.code, done.facts["error"]["code"]) == (3, "wrong-role"), done
     assert world.cluster.run("web", "wallet", "take", "vault", passphrase=True).code == 2
     datadir = DataDir(world.cluster.datadir("web"), "regtest")
     with opened(datadir) as party:
