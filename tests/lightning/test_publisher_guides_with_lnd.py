@@ -123,7 +123,7 @@ def test_a_web_server_that_cannot_spend_sells_a_page_and_has_an_address(owner, w
         for listed in (site.receipts(), site.run("invoice", "list")["invoices"]):
             assert {it["payment_hash"]: (it["amount_msat"], it["note"]) for it in listed} == sold
         assert world.cluster.run("web", "doctor").need()["found"] == []
-        print(owner.runs("web", "status"))
+        assert "receiver web on regtest" in owner.runs("web", "status")
     check_owners_books(world, sold)
     assert [owner.cluster.node(name).policies() for name in owner.cluster.nodes] == policies
 
@@ -153,7 +153,8 @@ def test_its_files_and_passphrase_pay_nobody_change_nothing_and_fetch_no_savings
     for words in commands:
         done = world.cluster.run("web", *words, passphrase=True)
         assert (done.code, done.facts["error"]["code"]) == (3, "wrong-role"), done
-    assert world.cluster.run("web", "wallet", "take", "vault", passphrase=True).code == 2
+    taken = world.cluster.run("web", "wallet", "take", "vault", passphrase=True)
+    assert taken.facts["error"]["code"] == "unknown-wallet"
     datadir = DataDir(world.cluster.datadir("web"), "regtest")
     with opened(datadir) as party:
         keys = party.keys(unseal_seed(datadir, b"the passphrase of web"))
@@ -167,7 +168,7 @@ def test_its_files_and_passphrase_pay_nobody_change_nothing_and_fetch_no_savings
             search, step = link.connection.client.look_for_wallets(now(), os.urandom(32))
             link.connection.send(step)
             assert link.connection.wait(lambda: search.answered, 30) and search.listed == {wallet.wallet_id}
-    assert world.cluster.run(CLIENT, "wallet", "show", "--wallet", "vault").code == 0
+    assert world.cluster.run(CLIENT, "descriptor", "--wallet", "vault").code == 0
     after = world.listing()
     assert not shop.is_settled(bill) and after["listens"] == before["listens"]
     assert [(it["phase"], it["address"]) for it in after["channels"]] == [("open", channel["address"])]

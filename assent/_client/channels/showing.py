@@ -21,6 +21,7 @@ from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.successors.plans import with_renewals
 from assent._client.channels.totals import totals_of
+from assent._client.client_device import reject_viewer
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.waiting import has_service
 from assent._client.records import wallets_of_client
@@ -41,6 +42,7 @@ _SERVICE_ANSWER_S = 5.0
 
 def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = ANSWER_S) -> ChannelList:
     """Ask the host of a channel wallet for its channels, and store what they can send and receive."""
+    reject_viewer(client.party, "see the channels")
     with open_wallet(client.progress, client.party.datadir, known, client.party) as wallet:
         with client.line() as connection:
             link = HostLink(connection, known.wallet, answer_s)
