@@ -26,6 +26,7 @@ from bench.metering import cost_of, profiled
 from bench.paywall_load import PRICE_SATS, RAISED, Answers, Paywall
 from bench.process import resident_mib
 from bench.table import Cell, Table
+from cluster.features.channels.host import held_metadata
 
 UNPAID = int(os.environ.get("ASSENT_BENCH_UNPAID", "20000"))
 
@@ -40,6 +41,10 @@ DISK_BAR_BYTES, MEMORY_BAR_KIB = 16_384, 1_024
 
 WARM_UP_BAR_KIB = 8_192
 """This keeps the warm-up from hiding a large growth that has a bound."""
+
+HOST = "coordinator and host"
+METADATA_BAR_KIB = held_metadata.MAX_BYTES // 1024
+"""The host may grow by this much more in all, for the metadata of unpaid invoices."""
 
 IDLE_BYTES, IDLE_EVERY_S = 12_360, 20
 """An idle service too rewrites the channels' capacity, through a write-ahead log that SQLite reuses at 4 MB."""
@@ -85,7 +90,7 @@ def _sizes(load: Load) -> dict[str, Size]:
 
     return {
         "service": size(CLIENT, *pids["client"]),
-        "coordinator and host": size(COORDINATOR, *pids["host"]),
+        HOST: size(COORDINATOR, *pids["host"]),
         **{f"member {name}": size(name, cluster.running[name].pid) for name in cluster.nodes},
     }
 
@@ -130,24 +135,28 @@ def _flood(paywall: Paywall, limit: str) -> Table:
             "if idle",
             "flat",
         ),
-        [(name, *_growth(idle[name], *(each[name] for each in sizes))) for name in sizes[0]],
+        [
+            (name, *_growth(idle[name], METADATA_BAR_KIB * (name == HOST), *(each[name] for each in sizes)))
+            for name in sizes[0]
+        ],
         f"{invoices:,} got distinct invoices, of which lnd then paid the oldest, and {refused:,} got 429.",
         f"{UNPAID / cost.seconds:,.0f} requests a second. CPU milliseconds for each: "
         + ", ".join(f"{role} {ms / UNPAID:.2f}" for role, ms in cost.cpu_ms.items()),
         f"Bars: {MEMORY_BAR_KIB:,} KiB of memory, {WARM_UP_BAR_KIB:,} in the warm-up, "
-        f"and {DISK_BAR_BYTES:,} bytes more than if idle, logs included.",
+        f"and {DISK_BAR_BYTES:,} bytes more than if idle, logs included. "
+        f"The host has {METADATA_BAR_KIB:,} KiB more in all, for metadata.",
         f"Files that grew: {', '.join(grown) or 'none'}.",
     )
 
 
-def _growth(idle_bytes: int, cold: Size, warm: Size, half: Size, end: Size) -> tuple[Cell, ...]:
+def _growth(
+    idle_bytes: int, metadata_kib: int, cold: Size, warm: Size, half: Size, end: Size
+) -> tuple[Cell, ...]:
     more_kib = [size.memory_kib - warm.memory_kib for size in (half, end)]
     more_bytes = (end.files - warm.files).total()  # a file that shrinks offsets nothing
-    is_flat = (
-        warm.memory_kib - cold.memory_kib <= WARM_UP_BAR_KIB
-        and max(more_kib) <= MEMORY_BAR_KIB
-        and more_bytes <= idle_bytes + DISK_BAR_BYTES
-    )
+    excess_kib = max(0, warm.memory_kib - cold.memory_kib - WARM_UP_BAR_KIB)
+    excess_kib += max(0, max(more_kib) - MEMORY_BAR_KIB)
+    is_flat = excess_kib <= metadata_kib and more_bytes <= idle_bytes + DISK_BAR_BYTES
     return (
         cold.memory_kib / 1024,
         warm.memory_kib / 1024,

@@ -101,6 +101,8 @@ class InvoiceTerms(Struct, frozen=True):
     description_hash: bytes | None = None
     """Written in place of `note`."""
     metadata: bytes = b""
+    needs_metadata: bool = True
+    """False if a payer that ignores `metadata` can pay all the same."""
 
 
 def read_payable(text: str, network: str) -> Payable:
@@ -134,6 +136,7 @@ def write_invoice(key: NodeKey, network: str, terms: InvoiceTerms) -> str:
     """Return the signed invoice, with the first `MAX_HINTS` paths. Raise ValueError if the terms do not fit."""
     if terms.msat <= 0 or (len(terms.payment_hash), len(terms.secret)) != (32, 32):
         raise ValueError("an invoice needs an amount, and a hash and a secret of 32 bytes")
+    metadata_bit = _METADATA if terms.needs_metadata else _METADATA + 1
     fields = [
         ("p", bolt11.bytes_words(terms.payment_hash)),
         ("s", bolt11.bytes_words(terms.secret)),
@@ -143,7 +146,7 @@ def write_invoice(key: NodeKey, network: str, terms: InvoiceTerms) -> str:
         ),
         ("x", bolt11.number_words(terms.life_s)),
         ("c", bolt11.number_words(terms.final_delta)),
-        ("9", bolt11.number_words(_OUR_FEATURES | bool(terms.metadata) << _METADATA)),
+        ("9", bolt11.number_words(_OUR_FEATURES | bool(terms.metadata) << metadata_bit)),
         *([("m", bolt11.bytes_words(terms.metadata))] if terms.metadata else []),
         *(("r", bolt11.bytes_words(b"".join(map(_packed, path)))) for path in terms.hints[:MAX_HINTS]),
     ]

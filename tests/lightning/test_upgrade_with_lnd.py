@@ -235,3 +235,20 @@ def test_an_invoice_of_an_address_is_paid_after_its_host_is_upgraded(opened_by):
     world.returns_to(lnd, upgrade.channel)
     assert lnd.pay(tip) and lnd.pay(unpaid) and world.receipt(paid) and world.receipt(unpaid)
     us.check_booked(hash_of(tip), 5_000_000, "address:tips")
+
+
+@needs_release(14)
+def test_an_older_client_sells_through_an_upgraded_host_to_a_payer_without_metadata(opened_by):
+    upgrade = opened_by(14)
+    world, cluster, lnd = upgrade.world, upgrade.world.cluster, upgrade.lnd
+    cluster.upgrade(COORDINATOR)
+    world.returns_to(lnd, upgrade.channel)
+    us = Publisher(world, CLIENT)
+    us.port = us.public_port  # no proxy
+    us.configure(addresses=[{"name": "tips"}])
+    us.start_service()
+    path = "/.well-known/lnurlp/tips?amount=5000000"
+    tip = world.until("it is signed", lambda: (answer := us.get(path)).status == 200 and answer["pr"])
+    assert lnd.pay_by_fields(tip)
+    us.check_booked(hash_of(tip), 5_000_000, "address:tips")
+    world.run("list").need()  # it reads the status of a host that knows of a sale

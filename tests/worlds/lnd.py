@@ -185,6 +185,21 @@ class Lnd:
             raise LndError(f"not paid: {last['failure_reason']}, {[h['failure'] for h in last['htlcs']]}")
         return last
 
+    def pay_by_fields(self, invoice: str, **more: object) -> Any:
+        """Pay as a wallet does that gives lnd the invoice's fields, without metadata. Return lnd's record."""
+        self.catch_up()
+        read = self.decode(invoice)
+        fields = {
+            "dest": bytes.fromhex(read["destination"]),
+            "amt_msat": read["num_msat"],
+            "payment_hash": bytes.fromhex(read["payment_hash"]),
+            "payment_addr": read["payment_addr"],
+            "final_cltv_delta": int(read["cltv_expiry"]),
+            "route_hints": read["route_hints"],
+            "dest_features": [int(bit) for bit in read["features"]],
+        }
+        return self.send("", **fields, **more)
+
     def begin_payment(self, invoice: str) -> None:
         """Return once an HTLC for the invoice is on its way. `payment` tells what becomes of it."""
         self.catch_up()

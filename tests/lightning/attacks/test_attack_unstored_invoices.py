@@ -88,7 +88,7 @@ def test_altered_metadata_is_failed_and_closes_no_channel(cluster):
         terms._replace(lock=replace(terms.lock, msat=MSAT - 1)),
         terms_of(cluster, other),
     ]
-    for data in (*(each.packed() for each in altered), b"", b"x", bytes(900)):
+    for data in (*(each.packed() for each in altered), b"x", bytes(900)):
         assert pay(cluster, invoice, metadata=data) == FAILED
     assert not is_stored(cluster, invoice) and not cluster.channel.must_close
 

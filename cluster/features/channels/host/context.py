@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from cluster.features.channels.host.desk import Desk
+from cluster.features.channels.host.held_metadata import HeldMetadata
 from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.ports import Books
 from cluster.protocol.machine.turn import Turn
@@ -49,6 +50,7 @@ class Context:
     own_key: NodeKey | None = None
     """The node key that derives from this coordinator's seed. `key` may be an earlier host's."""
     graph: Graph = field(default_factory=Graph)
+    held_metadata: HeldMetadata = field(default_factory=HeldMetadata)
     now_ms: int = 0
     """The time of the current turn on the monotonic clock."""
     _turn: Turn | None = None

@@ -250,13 +250,21 @@ def check_receivable(wallet: WalletParts, msat: int) -> None:
 
 
 def signed_text(
-    wallet: WalletParts, new: NewInvoice, secret: bytes, paths: invoices.Hints, metadata: bytes = b""
+    wallet: WalletParts,
+    new: NewInvoice,
+    secret: bytes,
+    paths: invoices.Hints,
+    metadata: bytes = b"",
+    *,
+    needs_metadata: bool = True,
 ) -> str:
     """Return a new invoice's text. Raise Refusal if its lock or its terms are invalid."""
     check_invoice_lock(wallet.group.key, new.lock)
     assert wallet.context.key is not None
     head = new.lock.msat, new.lock.payment_hash, secret, new.made_s, new.life_s, new.note, paths
-    terms = invoices.InvoiceTerms(*head, description_hash=new.description_hash, metadata=metadata)
+    terms = invoices.InvoiceTerms(
+        *head, description_hash=new.description_hash, metadata=metadata, needs_metadata=needs_metadata
+    )
     try:
         return invoices.write_invoice(wallet.context.key, wallet.group.network, terms)
     except ValueError as fault:

@@ -11,6 +11,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.invoices import Invoices, Issued
 from cluster.features.channels.host.next_entry import NextEntry
@@ -225,7 +227,10 @@ class Receiver:
             case Onward() as onward:
                 return Passing((channel_id, htlc.id), htlc, onward, context.now_ms)
             case Arrived() as arrived:
-                return _Part((channel_id, htlc.id), htlc, arrived, context.now_ms)
+                metadata = arrived.metadata or self._unstored.held_metadata(
+                    htlc.payment_hash, arrived.payment_secret
+                )
+                return _Part((channel_id, htlc.id), htlc, replace(arrived, metadata=metadata), context.now_ms)
             case wire.UpdateFailHtlc(reason=reason):
                 return Failure(reason)
             case malformed:

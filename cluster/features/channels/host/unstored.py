@@ -24,6 +24,7 @@ from lightning.values import Refusal
 MAX_SIGNED, SIGN_EVERY_MS = 20_000, 2
 """A client's allowance of signatures, which is apart from that of its stored invoices."""
 
+_LONGEST_HELD_S = 2 * LIFE_S
 _GAP = b"height"
 _MAX_MSAT = 21 * 10**17
 
@@ -48,6 +49,7 @@ class Unstored:
         if not self._signatures.has_left(client, now_ms := self._wallet.context.now_ms):
             raise Refusal(PayTrouble.BUSY, "this client asks for too many invoices; try again in a second")
         self._signatures.use(client, len(asked), now_ms)
+        self._wallet.context.held_metadata.drop_expired(self._now_s)
         paths = cache(partial(self._paths, self._hints.abilities()))
         return [self._sign(each, client, paths) for each in asked]
 
@@ -64,6 +66,11 @@ class Unstored:
                     _terms(UnstoredInvoice(payment_hash, metadata)), client, secret, "", metadata=metadata
                 )
         return None
+
+    def held_metadata(self, payment_hash: bytes, secret: bytes) -> bytes:
+        """Return the metadata that a payer has left out, or empty bytes if none that is held has this MAC."""
+        candidates = self._wallet.context.held_metadata.candidates(secret)
+        return next((each for each in candidates if self.find(payment_hash, each, secret)), b"")
 
     def void_all(self) -> None:
         """Change the MAC, since the entries of the log that this host has missed may have paid any invoice."""
@@ -82,10 +89,21 @@ class Unstored:
     ) -> InvoiceNews:
         try:
             new, secret = _terms(asked), self._secret(client, asked.payment_hash, asked.metadata)
-            text = signed_text(self._wallet, new, secret, paths(new.lock.msat), asked.metadata)
+            hints = paths(new.lock.msat)
+            is_held = self._hold(client, secret, asked.metadata, new.made_s + new.life_s)
+            text = signed_text(self._wallet, new, secret, hints, asked.metadata, needs_metadata=not is_held)
         except Refusal as refusal:
             return InvoiceNews(asked.payment_hash, refused=shown(refusal))
         return InvoiceNews(asked.payment_hash, text)
+
+    def _hold(self, client: bytes, secret: bytes, metadata: bytes, expires_s: int) -> bool:
+        # The client chooses the expiry, and a distant one would keep the memory for as long.
+        is_timely = expires_s <= self._now_s + _LONGEST_HELD_S
+        return is_timely and self._wallet.context.held_metadata.hold(client, secret, metadata, expires_s)
+
+    @property
+    def _now_s(self) -> int:
+        return self._wallet.context.turn.now.wall_ms // 1_000
 
     def _note_demand(self, asked: Sequence[UnstoredInvoice]) -> None:
         for terms in filter(None, (read_metadata(each.payment_hash, each.metadata) for each in asked)):
