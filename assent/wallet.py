@@ -249,16 +249,26 @@ class Wallet(WalletAccess):
         note: str = "",
         life_s: int = 3600,
         description_hash: str | None = None,
+        must_be_payable: bool = False,
     ) -> OwnInvoice:
-        """Create a Lightning invoice of this channel wallet, once for this `key`. This needs the passphrase."""
+        """Create a Lightning invoice of this channel wallet, once for this `key`. This needs the passphrase.
+
+        If paying it would fail now, `progress` gets a warning, or with `must_be_payable` this raises Refused.
+        """
+        check_type(bool, must_be_payable=must_be_payable)
         check_type(int, amount_msat=amount_msat, life_s=life_s)
         check_type(str, key=key, note=note)
         if description_hash is not None:
             check_type(str, description_hash=description_hash)
         self._prepare()
         with self._connected("create invoices") as (client, wallet):
-            wish = InvoiceWish(amount_msat, note, life_s, key, description_hash)
-            return handing_out.create_and_keep(client, wallet, wish)[0]
+            wish = InvoiceWish(
+                amount_msat, note, life_s, key, description_hash, must_be_payable=must_be_payable
+            )
+            invoice, _ = handing_out.create_and_keep(client, wallet, wish)
+            for warning in invoices.invoice_warnings(wallet, invoice):
+                self._progress(handing_out.InvoiceWarned(warning))
+            return invoice
 
     def cancel_invoice(self, invoice: str) -> OwnInvoice:
         """Cancel the invoice with this key or payment hash. Raise AlreadyPaid, or Waiting if it is being paid."""

@@ -163,7 +163,9 @@ class DeviceLightning:
                 case payloads.MakeInvoice():
                     if theft := theft_warning(wallet):  # the answer has no place for a warning
                         raise Refused(theft, code="wallet-unsafe")
-                    new = InvoiceWish(wish.amount_msat, wish.note, key=self._key(wish.key))
+                    new = InvoiceWish(
+                        wish.amount_msat, wish.note, key=self._key(wish.key), must_be_payable=True
+                    )
                     return _invoice_shown(create_invoice(client, wallet, new)[0])
                 case payloads.GetInvoice() | payloads.CancelInvoice():
                     invoice = find_invoice(wallet, wish.payment_hash)

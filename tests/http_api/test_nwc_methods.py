@@ -272,6 +272,10 @@ def test_an_app_gets_no_invoice_of_a_wallet_with_a_stolen_share(apps, monkeypatc
     assert (apps.call("make_invoice", amount=5_000), apps.listed(unpaid=True)) == ("RESTRICTED", [])
 
 
+def test_an_app_gets_no_invoice_whose_payment_would_fail(apps):
+    assert (apps.call("make_invoice", amount=10**12), apps.listed(unpaid=True)) == ("OTHER", [])
+
+
 def test_a_hash_never_means_both_an_invoice_and_a_payment(apps, cluster):
     apps.receive(made := apps.call("make_invoice", amount=1_500_000))
     for text in (written(cluster, payment_hash=bytes.fromhex(made["payment_hash"])), made["invoice"]):

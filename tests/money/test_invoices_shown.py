@@ -22,6 +22,7 @@ from worlds.policed import PolicedWorld
 from worlds.shown_channels import ScriptedHost
 
 import assent
+from assent._client.channels.invoices.handing_out import InvoiceWarned
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
@@ -202,6 +203,17 @@ def test_a_program_is_told_why_channels_cannot_pay(host):
         assent.Wallet.open("client", name="channels").create_invoice(1_000, key="locked")
 
 
+def test_a_program_is_warned_of_an_invoice_that_cannot_be_paid_or_asks_for_a_refusal(pocket, host):
+    events = []
+    wallet = assent.Wallet.open("client", passphrase=SECRET, name="channels", progress=events.append)
+    with raises_code(assent.Refused, "cannot-receive"):
+        wallet.create_invoice(9_000, key="strict", must_be_payable=True)
+    wallet.create_invoice(9_000, key="warned")
+    assert "too-little-capacity" in [it.warning.code for it in events if isinstance(it, InvoiceWarned)]
+    host.recover()
+    assert wallet.create_invoice(9_000, key="strict", must_be_payable=True).status == "open"
+
+
 def test_the_dashboard_pays_only_with_the_passphrase(home, pocket, host):
     page = Page(pocket.datadir)
     with control_socket_of(pocket):
@@ -212,7 +224,10 @@ def test_the_dashboard_pays_only_with_the_passphrase(home, pocket, host):
         assert page("channel-payment", wallet="vault", **paid)["hash"] == quote["hash"]
         shown = page("payment", wallet="channels", payment=paid["payment"])
         assert (shown["sent_sats"], shown["nodes_needed"]) == (2_100, 3)
-        made = page("make-invoice", wallet="vault", holder="channels", amount="50 sat", note="tea")
+        terms = {"wallet": "vault", "holder": "channels", "amount": "50 sat", "note": "tea"}
+        assert page("make-invoice", **terms)["code"] == "cannot-receive"
+        host.recover()
+        made = page("make-invoice", **terms)
         [listed] = page("lightning", wallet="vault", fresh=True)["wallets"]
         assert (listed["payments"][0]["id"], listed["invoices"][0]["hash"]) == (paid["payment"], made["hash"])
         unknown = page("cancel-invoice", wallet="vault", holder="channels", hash="ab" * 32)
@@ -234,7 +249,7 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
     with with_channel_wallet():
         app = PhoneApp.make(tmp_path, monkeypatch, capsys, policy=POLICY)
     home, counter, text = app.pocket.home, app.counter, an_invoice()
-    ScriptedHost(home, home.channel_wallet, monkeypatch)
+    ScriptedHost(home, home.channel_wallet, monkeypatch).recover()
     assert app.act("quote-invoice", wallet="vault", to=text)["code"] == "not-a-payer"
     monkeypatch.setattr("cluster.protocol.wallets.channel_shape.PHONE_ROLE", app.world.roster.nodes[1].role)
     quote = app.act("quote-invoice", wallet="vault", to=text)

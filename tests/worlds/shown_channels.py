@@ -70,6 +70,10 @@ class ScriptedHost:
         patch.setattr("assent._client.channels.host_link.run_call", self._answer)
         self.refusal = None
 
+    def recover(self) -> None:
+        """Show all members awake and the channel working, so that it can receive."""
+        self.status = replace(self.status, awake=(0, 1, 2), channels=(replace(self.hosted, trouble=None),))
+
     def _answer(self, _connection, call, *_) -> None:
         self.calls += 1
         if self.status is not None:

@@ -11,9 +11,11 @@ from assent._client.channels.warnings import (
     too_little_capacity,
 )
 from assent._client.state import SyncedWallet
+from cluster.errors import Refused
+from cluster.features.channels.protocol.receivable import Shortfall, shortfall
 from cluster.protocol.members.thefts import deposit_warning
 
-__all__ = ["has_recent_warnings", "theft_warning", "warnings_for"]
+__all__ = ["check_receivable", "has_recent_warnings", "shortfall_error", "theft_warning", "warnings_for"]
 
 _RECENT_MS = 20_000
 
@@ -46,10 +48,26 @@ def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning
     if (totals := read_totals(wallet.ledger)) is None:
         return ()
     warnings = tuple(each for each in totals.warnings if each.code is not ChannelWarningCode.FROZEN)
-    if amount_msat > totals.receivable_msat:
+    lacking = shortfall(amount_msat, totals.receivable_msat, totals.ranges_msat)
+    if lacking in (Shortfall.NOTHING, Shortfall.TOO_LARGE):
         return too_little_capacity(totals.receivable_msat), *warnings
     warnings = tuple(each for each in warnings if each.code not in _ONLY_IF_SHORT)
-    too_high = [least for least, _ in totals.ranges_msat if least > amount_msat]
-    if too_high and amount_msat > sum(most for least, most in totals.ranges_msat if least <= amount_msat):
-        return below_minimum(min(too_high)), *warnings
+    if lacking is Shortfall.TOO_SMALL:
+        return below_minimum(min(least for least, _ in totals.ranges_msat if least > amount_msat)), *warnings
     return warnings
+
+
+def check_receivable(wallet: SyncedWallet, amount_msat: int) -> None:
+    """Raise Refused if `warnings_for` says that paying would fail. The text leaves out the balance."""
+    totals = read_totals(wallet.ledger)
+    if totals is not None and (lacking := shortfall(amount_msat, totals.receivable_msat, totals.ranges_msat)):
+        raise shortfall_error(lacking)
+
+
+def shortfall_error(lacking: Shortfall) -> Refused:
+    """Return the error for a payer or an app, who may learn what to try, but not the balance."""
+    if lacking is Shortfall.TOO_LARGE:
+        return Refused("this amount cannot be received now; try a smaller one", code="amount-too-large")
+    if lacking is Shortfall.TOO_SMALL:
+        return Refused("this amount is too small to be received; try a larger one", code="amount-too-small")
+    return Refused("no payment can be received now; try again later", code="cannot-receive")

@@ -152,7 +152,13 @@ class Methods:
     async def _make_invoice(self, token: TokenRecord, key: str, asked: _Wish) -> Transaction:
         note = asked.description.encode(errors="replace")[:MAX_NOTE_BYTES].decode(errors="ignore")
         wish = InvoiceWish(
-            asked.amount, note, max(60, asked.expiry or 3_600), key, asked.description_hash, token.id
+            asked.amount,
+            note,
+            max(60, asked.expiry or 3_600),
+            key,
+            asked.description_hash,
+            token.id,
+            must_be_payable=True,
         )
         if theft := await self._wallets.run_own(token, theft_warning):  # NIP-47 has no place for a warning
             raise AppError("RESTRICTED", theft)

@@ -6,7 +6,7 @@ import json
 import re
 import time
 from base64 import b64encode
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from hashlib import sha256
 
 from starlette.requests import Request
@@ -14,12 +14,14 @@ from starlette.responses import JSONResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from assent._client.channels.invoices.unstored import UnstoredWish
+from assent._client.channels.receivable import shortfall_error
 from assent._client.public_config import OwnAddress, PublicConfig
 from assent.events import Progress
 from assent.http.failures import RequestFailed
 from assent.http.public.fair_limit import FairLimit
 from assent.http.public.passes import admits, macaroon, price_of
 from cluster.errors import ClusterError, StateError, UsageError
+from cluster.features.channels.protocol.receivable import Shortfall
 from taproot.spend import Invoice
 
 __all__ = ["PublicApp"]
@@ -81,7 +83,7 @@ class PublicApp:
         if any(admits(self._key, header, price.path, time.time(), uris[0]) for header in shown):
             return Response()
         words = f"Pass for {self._config.domain}{price.path}"
-        invoice = await self._invoice(request, UnstoredWish(1000 * price.sats, f"l402:{price.path}", words))
+        invoice = await self._invoice(request, UnstoredWish(1000 * price.sats, price.route, words))
         # A check cannot know when the invoice was paid, so the pass counts from the last moment for that.
         until_s = invoice.expires_s + price.pass_s
         token = b64encode(macaroon(self._key, invoice.payment_hash, price.path, until_s)).decode()
@@ -102,10 +104,20 @@ class PublicApp:
             return JSONResponse({**terms, "callback": self._config.url + _ADDRESSES + name})
         if not re.fullmatch("[0-9]{1,15}", ",".join(amounts)) or not least <= int(amounts[0]) <= most:
             raise UsageError(f"give one amount from {least:,} to {most:,} msat", code="invalid-amount")
-        wish = UnstoredWish(int(amounts[0]), f"address:{name}", "", sha256(metadata.encode()).digest())
-        return JSONResponse({"pr": (await self._invoice(request, wish)).text, "routes": []})
+        wish = UnstoredWish(int(amounts[0]), address.route, "", sha256(metadata.encode()).digest())
+        choices = {
+            Shortfall.TOO_LARGE: wish.amount_msat > least,
+            Shortfall.TOO_SMALL: wish.amount_msat < most,
+        }
+        invoice = await self._invoice(
+            request, wish, [lacking for lacking, is_open in choices.items() if is_open]
+        )
+        return JSONResponse({"pr": invoice.text, "routes": []})
 
-    async def _invoice(self, request: Request, wish: UnstoredWish) -> Invoice:
+    async def _invoice(
+        self, request: Request, wish: UnstoredWish, curable: Collection[Shortfall] = ()
+    ) -> Invoice:
+        """Return a new invoice. `curable` has the shortfalls that the payer can avoid with another amount."""
         self._limit.count(wish.route, ",".join(request.headers.getlist("x-forwarded-for")))
         connection = request.scope["state"]["connection"]
         try:
@@ -116,4 +128,7 @@ class PublicApp:
                 self._log_at_s, failed = time.monotonic() + _LOG_EVERY_S, RequestFailed.of(error)
                 self._progress(RequestFailed(failed.code, f"public route {wish.route}: {failed.reason}"))
             # The cause may name the owner's machines, files or balance.
+            lacking = error.facts.get("shortfall") if isinstance(error, ClusterError) else None
+            if isinstance(lacking, Shortfall) and lacking in curable:
+                raise shortfall_error(lacking) from None
             raise StateError("no invoice can be made now; try again later", code="service-busy") from None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import ClassVar
 
 from assent._client.channels.invoices.invoices import (
     InvoiceWish,
@@ -11,12 +12,25 @@ from assent._client.channels.invoices.invoices import (
     create_invoice,
 )
 from assent._client.channels.kept import keep_ledger, never_confirmed
+from assent._client.channels.warnings import ChannelWarning
 from assent._client.keeping import NotKept
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
+from assent.events import Event, Level
 from cluster.protocol.records.payments import InvoiceRecord
 
-__all__ = ["cancel_and_keep", "create_and_keep", "once_kept", "only_kept"]
+__all__ = ["InvoiceWarned", "cancel_and_keep", "create_and_keep", "once_kept", "only_kept"]
+
+
+class InvoiceWarned(Event, frozen=True):
+    """A new invoice should not be paid, or paying it would fail or may."""
+
+    level: ClassVar[Level] = Level.WARNING
+    warning: ChannelWarning
+
+    def describe(self) -> str:
+        """Return the reason, and what to do."""
+        return self.warning.message
 
 
 def create_and_keep(

@@ -11,7 +11,7 @@ from assent._client.channels.host_link import refusal_error
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.results import refresh_books
-from assent._client.channels.receivable import has_recent_warnings, warnings_for
+from assent._client.channels.receivable import check_receivable, has_recent_warnings, warnings_for
 from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payments.waiting import has_service
 from assent._client.session import ClientSession
@@ -43,11 +43,21 @@ def issue(
             batch = wishes[start : start + MAX_BATCH]
             with wallet.ledger.locked():
                 new = {place: wish for place, wish in enumerate(batch) if _keyed(wallet, wish) is None}
+            if strict := [wish for wish in new.values() if wish.must_be_payable]:
+                _check_payable(wallet, line(), strict)
             signed = _signed(line(), list(new.values()), wallet) if new else []
             issued += _store(wallet, batch, dict(zip(new, signed, strict=True)))
         if line.cache_info().currsize and _needs_figures(wallet, line(), wishes):
             refresh_books(wallet, line())
     return issued
+
+
+def _check_payable(wallet: SyncedWallet, line: NewsLine, wishes: Sequence[InvoiceWish]) -> None:
+    """Raise Refused before anything is stored, unless the channels can receive each amount."""
+    if _needs_figures(wallet, line, wishes):
+        refresh_books(wallet, line)
+    for wish in wishes:
+        check_receivable(wallet, wish.amount_msat)
 
 
 def _needs_figures(wallet: SyncedWallet, line: NewsLine, wishes: Sequence[InvoiceWish]) -> bool:
@@ -58,7 +68,8 @@ def _needs_figures(wallet: SyncedWallet, line: NewsLine, wishes: Sequence[Invoic
         or (line.latest and line.latest.lacks_members)
     ):
         return True
-    return bool(warnings_for(wallet, max(wish.amount_msat for wish in wishes)))
+    amounts_msat = [wish.amount_msat for wish in wishes]
+    return any(warnings_for(wallet, msat) for msat in {min(amounts_msat), max(amounts_msat)})
 
 
 def _keyed(wallet: SyncedWallet, wish: InvoiceWish) -> StoredInvoice | None:

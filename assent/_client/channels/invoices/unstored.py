@@ -18,6 +18,7 @@ from cluster.features.channels.protocol.payments import (
     SignInvoices,
     UnstoredInvoice,
 )
+from cluster.features.channels.protocol.receivable import Shortfall
 from cluster.features.channels.protocol.unstored import LIFE_S, MAC_BYTES, Metadata, route_field
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.wallets.wallet import Wallet
@@ -69,5 +70,12 @@ def sign_unstored(
         try:
             results.append(verified_invoice(new, item, group.network, sent.metadata))
         except ClusterError as error:
-            results.append(error)
+            results.append(_with_shortfall(error, item))
     return results
+
+
+def _with_shortfall(error: ClusterError, item: InvoiceNews) -> ClusterError:
+    """Note in an error's facts that the host would take another amount, if so."""
+    if item.refused is not None and item.refused.tag in (Shortfall.TOO_LARGE, Shortfall.TOO_SMALL):
+        error.facts = {"shortfall": Shortfall(item.refused.tag)}
+    return error

@@ -22,7 +22,8 @@ class InvoiceWish:
     """An invoice to create; raises UsageError if it is invalid.
 
     The payer sees `note`, or instead `description_hash`, which is a SHA-256 in hex. The same `key` always means the
-    same invoice. `token` is the id of the API token that asks, if one does.
+    same invoice. `token` is the id of the API token that asks, if one does. With `must_be_payable`, for a
+    caller that can be shown no warning, no invoice is made whose payment would fail.
     """
 
     amount_msat: int
@@ -31,6 +32,7 @@ class InvoiceWish:
     key: str | None = None
     description_hash: str | None = None
     token: bytes = b""
+    must_be_payable: bool = False
 
     @property
     def hashed(self) -> bytes | None:

@@ -17,7 +17,7 @@ __all__ = ["with_sales"]
 _STOPPED, _LOW = "channel-sales-stopped", "channel-sales-low"
 
 FEW_SALES = 20
-"""With room for fewer sales of one route, the owner is warned."""
+"""If the channels can take fewer sales of one route, the owner is warned."""
 
 _MOST_NAMED = 3
 
@@ -55,7 +55,7 @@ def _low(receivable: Receivable, sales: Sequence[Sale]) -> ChannelFinding | None
         text = f"perhaps only the channels' peers can pay {_names(unrouted)}"
         severity = WARNING
     elif few := [sale for sale in sales if FEW_SALES * sale.least_msat > receivable.inbound_msat]:
-        text = f"the channels have room for {_sats(receivable.inbound_msat)}, "
+        text = f"the channels can take only {_sats(receivable.inbound_msat)} more, "
         text += f"which is fewer than {FEW_SALES} payments to {_names(few)}"
         severity = WARNING
     elif capped := [sale for sale in sales if sale.most_msat > receivable.most_msat]:

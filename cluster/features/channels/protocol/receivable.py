@@ -28,7 +28,7 @@ class Receivable(Value, frozen=True):
 
     Attributes:
         most_msat: the largest payment.
-        inbound_msat: the sum of all payments that they have room for.
+        inbound_msat: the sum of all payments that they can still take.
         routed_msat: the largest payment from a payer that is not a channel's peer.
         why, do: what keeps them from receiving more, and what helps.
         is_brief: that began only just now, as when a peer reconnects.
