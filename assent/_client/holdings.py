@@ -291,7 +291,7 @@ def _with_channels(wallet: SyncedWallet, result: History, *, is_whole: bool) -> 
     with wallet.book.reading():
         channels = ChannelRows(wallet.ledger)
         lightning = lightning_history(wallet.ledger) if is_whole else ()
-        rows = channels.changes() + channels.unexplained(lightning) if is_whole else []
+        rows = channels.changes() + channels.unexplained() if is_whole else []
     transfers = {shown_txid(txid): transfer for txid, transfer in channels.transfers.items()}
     entries = (
         replace(

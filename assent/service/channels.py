@@ -17,11 +17,13 @@ from assent._client.channels.health import free_coins_sats, health_of, without_h
 from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.invoices.receiving import InvoiceWatch
 from assent._client.channels.loop_out.proving import Prover
+from assent._client.channels.movements import MovementWatch
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.payments.driver import PaymentDriver
 from assent._client.channels.receivable import theft_warning
 from assent._client.channels.sales import configured_sales
+from assent._client.channels.unexplained import UnexplainedWatch
 from assent._client.file_watch import FileWatch
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.authority import Authority
@@ -83,6 +85,8 @@ class ChannelWorker:
         )
         self._prover = Prover(wallet.ledger, line)
         self._forwards = ForwardWatch(wallet.ledger, line)
+        self._movements = MovementWatch(wallet.ledger, line)
+        self._unexplained = UnexplainedWatch(wallet.ledger, line, self._movements)
         self._history = HistoryUpkeep(wallet.ledger, line)
         self._progress, self._wallet, self._keys = client.progress, wallet, client.keys
         self._receipt_watch: ReceiptWatch | None = None
@@ -114,6 +118,7 @@ class ChannelWorker:
         if self._receipt_watch or any(item.metadata for news in arrived for item in news.invoices):
             has_changed |= self._receipts().step(arrived)
         has_changed |= self._forwards.step()
+        has_changed |= self._movements.step()
         self._version = version
         self._history.step()
         self._capacity.step(has_changed=has_changed)
@@ -159,6 +164,8 @@ class ChannelWorker:
             self._receipts().ask(status.receipts_end)
         if status is not None:
             self._forwards.ask(status)
+            self._movements.ask(status)
+            self._unexplained.take(status)
         if status is None:
             self._health, self._check_at = without_host(wallet, self._health, self._sales), 0.0
         elif status.refused is None and time.monotonic() >= self._check_at:

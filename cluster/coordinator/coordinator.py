@@ -86,8 +86,8 @@ _SESSION_KINDS = (Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE,
 _SERVICE_KINDS = (Kind.SERVICE_OFFER, Kind.SERVICE_REPLY)
 """A wallet service sends these beside its client's commands, so their boot id must not count as a restart."""
 
-_READ_WITH_TAILS = (Kind.HELLO, Kind.ACTIVITY_QUERY, Kind.CHANNEL_REQUEST)
-"""The first two are never relayed, and the third only to a channel wallet's members, none of which is air-gapped."""
+_READ_WITH_TAILS = (Kind.HELLO, Kind.ACTIVITY_QUERY, Kind.CHANNEL_PAYMENTS, Kind.CHANNEL_REQUEST)
+"""Only the last is relayed, and only to a channel wallet's members, none of which is air-gapped."""
 
 _LATE = (Kind.HELLO, Kind.HEARTBEAT)
 """Message kinds accepted even when expired, so that a peer with a slow clock learns our time and can be reported."""

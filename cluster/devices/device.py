@@ -103,6 +103,10 @@ class Device(ABC):
         """Return True if a coordinator has named its release since it started."""
         return self._greetings.has_greeted(coordinator)
 
+    def has_revision(self, coordinator: bytes, revision: int) -> bool:
+        """Return True if a coordinator has greeted with this revision or a later one."""
+        return self.has_greeted(coordinator) and not self._greetings.is_below(coordinator, revision)
+
     def postpone_failover(self, now: Now) -> None:
         """Start again to measure how long the current coordinator is silent, since no connection is up yet."""
         self._turning.turn_to(self.coordinator, now.monotonic_ms)

@@ -49,12 +49,11 @@ class HostCall:
             self.replies[coordinator] = b""
         elif again or coordinator not in self._sent:
             self._sent.add(coordinator)
-            is_marked = self.kind is Kind.CHANNEL_REQUEST and not is_older
             turn.send_about(
                 self.topic,
                 self.kind,
                 coordinator,
-                marked(ChannelPayload(self.payload), READS_RECEIVABLE, is_set=is_marked),
+                marked(ChannelPayload(self.payload), READS_RECEIVABLE, is_set=not is_older),
                 session_id=self.session_id,
                 life_ms=self.life_ms,
             )

@@ -174,9 +174,9 @@ def test_what_an_older_host_did_not_keep_is_unexplained(story, monkeypatch):
     story.check()
 
 
-def test_the_payment_of_another_client_is_unexplained_and_no_closing_fee(story):
+def test_the_payment_of_another_client_is_booked_and_no_closing_fee(story):
     story.cluster.pay_invoice(story.cluster.peer_invoice(7_000_000)[0])
-    story.tally["unexplained"] = -7_000_000
+    story.tally["invoice"] = -7_000_000
     story.check()
     story.close("we agree")
     story.check()

@@ -6,6 +6,7 @@ import pytest
 from money.test_changing_the_host import purse  # noqa: F401
 from money.test_channel_money import CHANNELS
 from money.test_unstored_receipts import booked, hand_over, serve, unexplained_msat
+from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.channel_members import HOST, OTHER
 from worlds.homely import PASS
@@ -32,7 +33,7 @@ pytestmark = pytest.mark.slow
 
 
 def missing_msat(wallet):
-    rows = ChannelRows(wallet.ledger).unexplained(lightning_history(wallet.ledger))
+    rows = ChannelRows(wallet.ledger).unexplained()
     return sum(row.channel_msat for row in rows)
 
 
@@ -53,6 +54,7 @@ def configure(purse):
 def test_steady_receipts_are_never_unexplained(purse, foreign_msat):
     cluster = purse.cluster
     if foreign_msat:
+        cluster.lie = lambda news: replace(news, movements=None)
         cluster.be_paid(cluster.invoice(foreign_msat))
     serve(purse)
     with purse.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:

@@ -40,9 +40,9 @@ def serve(purse, ms=8_000):
 
 
 def booked(purse):
-    """Return the hashes in the books, after checking that each has one event and one record."""
-    hashes = [row["id"] for row in books(purse)]
-    assert [event.invoice.payment_hash for event in events(purse)] == hashes
+    """Return the hashes of the client's own receipts, after checking that each has one event and one record."""
+    hashes = [row["id"] for row in books(purse) if not row["origin"]]
+    assert sorted(event.invoice.payment_hash for event in events(purse)) == sorted(hashes)
     with purse.opened() as (client, wallet), wallet.ledger.locked():
         assert sum(record.kind == "invoice-paid" for record in client.party.store.read(0)) == len(hashes)
     return hashes
@@ -210,7 +210,7 @@ def test_a_host_with_a_gap_takes_no_second_payment_and_its_receipts_are_booked(p
     assert booked(purse) == sold
 
 
-def test_a_receipt_that_only_a_lost_host_knew_is_paid_and_unexplained(purse):
+def test_a_receipt_that_only_a_lost_host_knew_is_booked_without_its_route(purse):
     cluster = purse.cluster
     cluster.tamper = lambda _, order, reply: None if isinstance(order, AskPreimage) else reply
     [htlc_id] = cluster.peer.pay(sign(cluster)[0].text, cluster.blocks.tip + 147)
@@ -222,7 +222,10 @@ def test_a_receipt_that_only_a_lost_host_knew_is_paid_and_unexplained(purse):
     cluster.connect()
     cluster.wait(lambda: htlc_id in cluster.peer.results)
     serve(purse, 25_000)
-    assert (booked(purse), unexplained_msat(purse)) == ([], MSAT)
+    assert [(row["channel_msat"], row["origin"], row["note"]) for row in books(purse)] == [
+        (str(MSAT), "member", "")
+    ]
+    assert not events(purse) and not unexplained_msat(purse)
 
 
 def test_the_list_of_receipts_outlasts_a_refresh_and_a_change_of_members():
@@ -250,7 +253,7 @@ def test_a_former_host_gives_the_receipts_that_were_not_fetched(purse, reader):
         cluster.stop(HOST)
     hand_over(cluster, OTHER)
     if "returns" in reader:
-        sold = sell(cluster) + sold
+        sold += sell(cluster)
         serve(purse, 25_000)
         cluster.restart(HOST)
     purse("channel", "list", *PASS) if reader == "command" else serve(purse, 25_000)

@@ -122,8 +122,8 @@ class Hosts(Hosted):
 
     # The client and the owners.
 
-    def _ask(self, kind, asks, request_id, to):
-        return super()._ask(kind, asks, request_id, self.host if to == HOST else to)
+    def _ask(self, kind, asks, request_id, to, **options):
+        return super()._ask(kind, asks, request_id, self.host if to == HOST else to, **options)
 
     def about_host(self, asks=None, to=None):
         return Hosted._ask(self, Kind.CHANNEL_REQUEST, Request(asks or AskHost()), None, to or self.host)

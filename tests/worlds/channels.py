@@ -487,11 +487,7 @@ class Cluster(Nodes):
             "request_id": request_id or fresh(),
             "session_id": session_id,
         }
-        body = marked(
-            ChannelPayload(encode(asks)),
-            READS_RECEIVABLE,
-            is_set=kind is Kind.CHANNEL_REQUEST and not is_older,
-        )
+        body = marked(ChannelPayload(encode(asks)), READS_RECEIVABLE, is_set=not is_older)
         for _ in range(30):
             signed = self.signed("client", kind, to, body, DAY_MS, **ids)
             if (machine := self.seats[to].machine) is not None:

@@ -73,6 +73,10 @@ CREATE TRIGGER IF NOT EXISTS books_own_invoice_update AFTER UPDATE OF paid ON ow
     BEGIN INSERT INTO books_change (kind, ref) VALUES ('invoice', NEW.number); END;
 CREATE TRIGGER IF NOT EXISTS books_forward_insert AFTER INSERT ON forward
     BEGIN INSERT INTO books_change (kind, ref) VALUES ('forward', NEW.number); END;
+CREATE TRIGGER IF NOT EXISTS books_movement_insert AFTER INSERT ON movement
+    BEGIN INSERT INTO books_change (kind, ref) VALUES ('movement', NEW.number); END;
+CREATE TRIGGER IF NOT EXISTS books_movement_delete AFTER DELETE ON movement
+    BEGIN INSERT INTO books_change (kind, ref) VALUES ('all', NULL); END;
 """
 """Coins and spends are only stored together with their row of `tx`. A new attempt may replace another payment's."""
 
@@ -97,13 +101,15 @@ class Item(IntEnum):
     PAYMENT = 0
     INVOICE = 1
     FORWARD = 2
-    BLOCK = 3
+    MOVEMENT = 3
+    BLOCK = 4
 
 
 _NUMBERS = {
     Item.PAYMENT: "SELECT number FROM payment_record WHERE number > ? ORDER BY 1 LIMIT ?",
     Item.INVOICE: "SELECT number FROM own_invoice WHERE number > ? AND moved_ms IS NOT NULL ORDER BY 1 LIMIT ?",
     Item.FORWARD: "SELECT number FROM forward WHERE number > ? ORDER BY 1 LIMIT ?",
+    Item.MOVEMENT: "SELECT number FROM movement WHERE number > ? ORDER BY 1 LIMIT ?",
     Item.BLOCK: "SELECT height FROM tx WHERE height > ? ORDER BY 1 LIMIT ?",
 }
 
@@ -137,8 +143,10 @@ class Changes:
 
 def start_log(book: WalletDb) -> None:
     """Create the log unless it exists. Call this after `index_signers`, and outside `reading` and `writing`."""
+    # A log from release 14 lacks the movements that were booked before this call.
+    is_whole = book.rows("SELECT 1 FROM sqlite_schema WHERE name = 'books_movement_insert'")
     book.lay_out(_LOG)
-    if not book.rows("SELECT 1 FROM books_change LIMIT 1"):
+    if not is_whole or not book.rows("SELECT 1 FROM books_change LIMIT 1"):
         with book.writing() as db:
             db.execute("INSERT INTO books_change (kind) VALUES ('all')")
 
@@ -206,6 +214,7 @@ def _add_logged(book: WalletDb, changes: Changes) -> tuple[int, int]:
     changes.items[Item.BLOCK] |= refs["block"] - {None}
     changes.items[Item.INVOICE] |= refs["invoice"]
     changes.items[Item.FORWARD] |= refs["forward"]
+    changes.items[Item.MOVEMENT] |= refs["movement"]
     return entry
 
 

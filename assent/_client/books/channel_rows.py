@@ -11,13 +11,14 @@ from msgspec.structs import replace
 from assent._client.books.channels import Position, Positions
 from assent._client.books.loop_outs import claim_transfers
 from assent._client.books.rows import Row, RowKind, RowStatus
-from assent._client.payment_state.channel_history import LightningEntry
+from assent._client.books.unexplained import Amount, Differences, differences, newer_receipts_msat
+from assent._client.payment_state.channel_history import moved_amounts
 from assent._client.payment_state.forwards import all_forwards, pending_forwards
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Status
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.records.channel_accounts import AccountStage, ForwardRecord
-from cluster.protocol.records.payments import AttemptRecord, InvoicePaidRecord, PaymentKind, PaymentRecord
+from cluster.protocol.records.channel_accounts import AccountStage, ChannelSumRecord, ForwardRecord
+from cluster.protocol.records.payments import AttemptRecord, PaymentKind, PaymentRecord
 from policy.profile.wording import msats
 
 __all__ = ["TITLES", "ChannelRows", "Transfer", "forward_row", "pending_forward_rows"]
@@ -60,6 +61,8 @@ class ChannelRows:
 
     def __init__(self, ledger: Ledger) -> None:
         self._positions, self._book = Positions(ledger), ledger.book
+        self._ledger = ledger
+        self._as_of_ms = max((it.account.at_ms for it in self._positions.channels), default=0)
         self.transfers = dict(self._fundings(ledger))
         for txid, (tx, position) in self._positions.closing.items():
             channel = "" if position is None else position.account.channel.hex()
@@ -81,31 +84,50 @@ class ChannelRows:
         """Return the pushes and the results of closes, by channel."""
         return [row for position in self._positions.channels for row in _changes(position)]
 
-    def unexplained(self, entries: Iterable[LightningEntry]) -> list[Row]:
-        """Return a row for what the channels hold beyond the transfers, changes and `entries`, unless that is 0."""
-        return self.unexplained_by((entry.time, entry.change_msat) for entry in entries)
+    def unexplained(self, amounts: Iterable[Amount] | None = None) -> list[Row]:
+        """Return the rows of what the channels hold beyond all other rows. `amounts` replaces `moved_amounts`.
 
-    def unexplained_by(self, entries: Iterable[tuple[int, int]]) -> list[Row]:
-        """Return `unexplained` for entries of which only the Unix time and `change_msat` are given."""
-        if (funds := self._positions.funds()) is None:
-            return []
-        missing_msat = funds.total_msat + 1000 * sum(transfer.sats for transfer in self.transfers.values())
-        missing_msat -= sum(row.channel_change_msat for row in self.pushes_and_closes())
-        missing_msat -= self._book.scalar("SELECT coalesce(sum(msat), 0) FROM forward")
-        missing_msat -= pending_forwards(self._book)[0]
-        for time_s, change_msat in entries:
-            if not missing_msat and time_s >= funds.as_of_ms // 1000:
-                return []  # all is explained, and the other entries are newer than the channels' figures
-            missing_msat -= change_msat
-        if missing_msat and any(
-            it.account.stage is not AccountStage.RESOLVED for it in self._positions.channels
-        ):
-            # The channels' next figures will include these receipts.
-            newer = self._book.rows("SELECT paid FROM own_invoice WHERE moved_ms > ?", funds.as_of_ms)
-            missing_msat += sum(
-                msgpack.decode(paid, type=InvoicePaidRecord).received_msat for (paid,) in newer
-            )
-        return [_row(RowKind.UNEXPLAINED, funds.as_of_ms // 1000, "", missing_msat)] if missing_msat else []
+        A difference that has no date yet comes last, with the time of the channels' figures.
+        """
+        dated, undated_msat, _ = self.differences(amounts)
+        is_live = any(it.account.stage is not AccountStage.RESOLVED for it in self._positions.channels)
+        if undated_msat and is_live:
+            undated_msat += newer_receipts_msat(self._book, self._as_of_ms)
+        amounts = (*dated, (self._as_of_ms, undated_msat))
+        return [_row(RowKind.UNEXPLAINED, at_ms // 1000, "", msat) for at_ms, msat in amounts if msat]
+
+    def differences(self, amounts: Iterable[Amount] | None = None) -> Differences:
+        """Compare the Lightning payments, receipts and forwards with the channels' figures."""
+        if not self._positions.channels:
+            return Differences([], 0, is_ahead=False)
+        amounts = moved_amounts(self._ledger) if amounts is None else amounts
+        return differences(self._book, self._due_msat(), self._as_of_ms, amounts)
+
+    def agrees_with_chain(self) -> bool:
+        """Return True unless the wallet's view of the chain or the host's may still change what is unexplained."""
+        positions = self._positions
+        tip = max((it.account.tip for it in positions.channels), default=0)
+        unplaced = (tx for tx, position in positions.closing.values() if position is None)
+        return all(tx.height is not None and tx.height <= tip for tx in unplaced) and all(
+            it.stage is it.account.stage is AccountStage.OPEN or self._book.height >= it.account.tip
+            for it in positions.channels
+        )
+
+    def sum_to_store(self) -> ChannelSumRecord | None:
+        """Return the record that dates a new difference, if there is one and only the host's news can remove it."""
+        _, undated_msat, is_ahead = self.differences()
+        if not undated_msat or is_ahead or not self.agrees_with_chain():
+            return None
+        due_msat = self._due_msat()
+        return ChannelSumRecord(self._as_of_ms, due_msat) if abs(due_msat) < 2**63 else None
+
+    def _due_msat(self) -> int:
+        """Return what the Lightning payments, receipts and booked forwards must add up to."""
+        funds = self._positions.funds()
+        msat = 0 if funds is None else funds.total_msat
+        msat += 1000 * sum(transfer.sats for transfer in self.transfers.values())
+        msat -= sum(row.channel_change_msat for row in self.pushes_and_closes())
+        return msat - pending_forwards(self._book)[0]
 
     def _fundings(self, ledger: Ledger) -> Iterator[tuple[bytes, Transfer]]:
         accounts = {position.account.funding: position.account for position in self._positions.channels}

@@ -112,7 +112,7 @@ def _moved(
     if channels is None:
         return _movements(wallet, maker, period)
     payments = (row for moved in movements(wallet.ledger) for row in maker.of_channels(moved))
-    unexplained = channels.unexplained(moved.entry for moved in movements(wallet.ledger))
+    unexplained = channels.unexplained()
     off_chain = merge(channels.changes(), payments, unexplained, key=_time_s)
     return merge(
         _movements(wallet, maker, period), (row for row in off_chain if period.has(_time_s(row))), key=_time_s

@@ -17,7 +17,8 @@ from assent._client.books.export import CHANNEL_COLUMNS, COLUMNS, cells_of, requ
 from assent._client.books.rows import Row
 from assent._client.books.signers import index_signers
 from assent._client.books.transactions import RowMaker
-from assent._client.payment_state.channel_history import numbered_movements
+from assent._client.books.unexplained import Amount
+from assent._client.payment_state.channel_history import Movement, numbered_movements
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payment_state.forwards import numbered_forwards
 from assent._client.payment_state.ledger import Ledger
@@ -32,24 +33,20 @@ _SIGNER_PAGES = 10
 
 @dataclass(slots=True)
 class _LightningAmounts:
-    """The time and amount of each payment and paid invoice of a channel wallet, for the row that depends on all."""
+    """The time and amount of each payment and paid invoice of a channel wallet, for the rows that depend on all."""
 
     cursor: Cursor | None = None
-    by_number: dict[int, tuple[int, int, int]] = field(default_factory=dict)
+    by_number: dict[int, Amount] = field(default_factory=dict)
 
     def advance(self, ledger: Ledger) -> bool:
         """Read some changes, and return True if they were the last."""
         changes = changes_after(ledger.book, self.cursor, b"")
         if changes.is_first:
             self.by_number.clear()
-        moved = numbered_movements(ledger, changes.items[Item.PAYMENT], changes.items[Item.INVOICE])
-        for at_ms, number, movement in moved:
-            self.by_number[number] = at_ms, number, movement.entry.change_msat
+        for at_ms, number, movement in _movements(ledger, changes):
+            self.by_number[number] = at_ms, movement.entry.change_msat
         self.cursor = changes.cursor
         return not changes.has_more
-
-    def oldest_first(self) -> Iterator[tuple[int, int]]:
-        return ((at_ms // 1000, msat) for at_ms, _, msat in sorted(self.by_number.values()))
 
 
 @dataclass(slots=True)
@@ -114,11 +111,15 @@ def _chain_groups(wallet: SyncedWallet, maker: RowMaker, changes: Changes) -> It
         yield _group(Section.UNPAID, number, unpaid)
 
 
-def _channel_groups(wallet: SyncedWallet, maker: RowMaker, changes: Changes) -> Iterator[RowGroup]:
+def _movements(ledger: Ledger, changes: Changes) -> Iterator[tuple[int, int, Movement]]:
     items = changes.items
-    for at_ms, number, moved in numbered_movements(wallet.ledger, items[Item.PAYMENT], items[Item.INVOICE]):
+    return numbered_movements(ledger, items[Item.PAYMENT], items[Item.INVOICE], items[Item.MOVEMENT])
+
+
+def _channel_groups(wallet: SyncedWallet, maker: RowMaker, changes: Changes) -> Iterator[RowGroup]:
+    for at_ms, number, moved in _movements(wallet.ledger, changes):
         yield _group(Section.LIGHTNING, number, maker.of_channels(moved), at_ms)
-    for number, forward in numbered_forwards(wallet.book, items[Item.FORWARD]):
+    for number, forward in numbered_forwards(wallet.book, changes.items[Item.FORWARD]):
         yield _group(Section.FORWARD, number, [forward_row(forward)])
 
 
@@ -127,7 +128,7 @@ def _channel_states(
 ) -> Iterator[RowGroup]:
     yield _group(Section.CHANNELS, 0, channels.pushes_and_closes())
     yield _group(Section.PENDING_FORWARDS, 0, pending_forward_rows(wallet.book))
-    yield _group(Section.UNEXPLAINED, 0, channels.unexplained_by(amounts.oldest_first()))
+    yield _group(Section.UNEXPLAINED, 0, channels.unexplained(amounts.by_number.values()))
 
 
 def _group(section: Section, number: int, rows: Iterable[Row], at_ms: int = 0) -> RowGroup:

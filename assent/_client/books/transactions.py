@@ -135,6 +135,10 @@ class RowMaker:
             channel_fee_msat=entry.fee_msat,
             preimage=entry.preimage or "",
         )
+        if entry.member is not None:
+            kind = RowKind.RECEIVED if entry.preimage else PaymentKind.INVOICE
+            origin = f"member: {entry.member}" if entry.member else "member"
+            row = replace(row, kind=kind, status=Status.CONFIRMED, origin=origin)
         if payment is None or payment.channel is None:
             excess = replace(row, kind=RowKind.OVERPAID, channel_msat=entry.overpaid_msat)
             return [row, excess] if entry.overpaid_msat else [row]

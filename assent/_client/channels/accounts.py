@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
 from assent._client.payment_state.channel_accounts import read_accounts, write_accounts
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import unbooked_loops
-from cluster.features.channels.protocol.accounts import Settlement, as_it_stands, held_msat
+from cluster.features.channels.protocol.accounts import ChannelDates, Settlement, as_it_stands, held_msat
 from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
 from lightning.log.state import Channel, Stage, State
@@ -25,7 +25,7 @@ def store_accounts(ledger: Ledger, status: Status, asked_ms: int | None = None) 
     if status.refused is None and ledger.party is not None:
         known, now_ms = read_accounts(ledger), asked_ms or ledger.now_ms()
         status = replace(status, state=_with_booked(ledger, status.state, now_ms))
-        accounts = [_dated(account, now_ms, status.tip) for account in _accounts(status, known)]
+        accounts = _dated(_accounts(status, known), status, known, now_ms)
         write_accounts(ledger, accounts, known)
         _note_loop_outs(ledger, status.state)
         _note_forwards(ledger, status, now_ms)
@@ -161,12 +161,24 @@ def _with_view(account: ChannelAccountRecord, hosted: HostedChannel | None) -> C
     )
 
 
-def _dated(account: ChannelAccountRecord, now_ms: int, tip: int) -> ChannelAccountRecord:
-    is_closed = account.stage in {AccountStage.CLOSED, AccountStage.RESOLVED}
-    return replace(
-        account,
-        at_ms=now_ms,
-        tip=tip,
-        funded_ms=account.funded_ms or (0 if account.stage is AccountStage.UNFUNDED else now_ms),
-        closed_ms=account.closed_ms or (now_ms if is_closed else 0),
-    )
+def _dated(
+    accounts: Iterable[ChannelAccountRecord],
+    status: Status,
+    known: Mapping[bytes, ChannelAccountRecord],
+    now_ms: int,
+) -> list[ChannelAccountRecord]:
+    """Date a new funding or close by the host's account, within the time since the client last had the figures."""
+    since_ms = max((account.at_ms for account in known.values()), default=0)
+    hosts_dates, dated = {dates.channel: dates for dates in status.dates}, []
+
+    def bounded(at_ms: int) -> int:
+        return min(now_ms, max(since_ms, at_ms or now_ms))
+
+    for account in accounts:
+        dates = hosts_dates.get(account.channel) or ChannelDates(account.channel, 0)
+        is_funded = account.stage is not AccountStage.UNFUNDED
+        is_closed = account.stage in {AccountStage.CLOSED, AccountStage.RESOLVED}
+        funded_ms = account.funded_ms or (bounded(dates.funded_ms) if is_funded else 0)
+        closed_ms = account.closed_ms or (bounded(dates.closed_ms) if is_closed else 0)
+        dated.append(replace(account, at_ms=now_ms, tip=status.tip, funded_ms=funded_ms, closed_ms=closed_ms))
+    return dated

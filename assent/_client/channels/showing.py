@@ -9,18 +9,20 @@ from msgspec.structs import replace
 
 from assent._client.channels.accounts import store_accounts
 from assent._client.channels.book_copies import BookCopies
+from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.forwards import ForwardWatch
 from assent._client.channels.funding import funding_of
 from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
-from assent._client.channels.invoices.invoices import refresh_invoices
-from assent._client.channels.invoices.receiving import fetch_receipts
+from assent._client.channels.invoices.receiving import ask_about_unpaid, fetch_receipts
 from assent._client.channels.listing import ChannelList
+from assent._client.channels.movements import MovementWatch
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.results import catch_up
 from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.successors.plans import with_renewals
 from assent._client.channels.totals import totals_of
+from assent._client.channels.unexplained import date_unexplained
 from assent._client.client_device import reject_viewer
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.waiting import has_service
@@ -29,6 +31,7 @@ from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import ignore
 from cluster.errors import ClusterError, StateError, UsageError
+from cluster.features.channels.protocol.requests import Status
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import opened
@@ -52,14 +55,23 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
             store_capacity(wallet.ledger, totals_of(status, listed.must_stay_on))
             if not has_service(wallet):
                 with suppress(ClusterError):
-                    catch_up(wallet.ledger, line := NewsLine(connection, known.wallet), answer_s)
-                    ForwardWatch(wallet.ledger, line).catch_up(status, min(answer_s, _SERVICE_ANSWER_S))
-                    fetch_receipts(client, wallet, line, status)
-        if not has_service(wallet):  # or the books could not explain what invoices have brought
-            with suppress(ClusterError):
-                refresh_invoices(client, wallet)
+                    _catch_up(client, wallet, NewsLine(connection, known.wallet), status, answer_s)
         listed = replace(listed, channels=tuple(_with_funding(wallet, info) for info in listed.channels))
     return with_renewals(listed, status, BookCopies(client.party.datadir, known.wallet.wallet_id).directory)
+
+
+def _catch_up(
+    client: ClientSession, wallet: SyncedWallet, line: NewsLine, status: Status, answer_s: float
+) -> None:
+    """Book all that has moved until a status, and date what is then still unexplained."""
+    page_s = min(answer_s, _SERVICE_ANSWER_S)
+    catch_up(wallet.ledger, line, answer_s)
+    ForwardWatch(wallet.ledger, line).catch_up(status, page_s)
+    fetch_receipts(client, wallet, line, status)
+    if MovementWatch(wallet.ledger, line).catch_up(status, page_s):
+        refresh_capacity(wallet, line)
+    ask_about_unpaid(wallet, line)
+    date_unexplained(wallet, line, status)
 
 
 def _with_funding(wallet: SyncedWallet, info: Channel) -> Channel:

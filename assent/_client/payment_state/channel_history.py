@@ -5,21 +5,28 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from msgspec import Struct
+from msgspec import Struct, msgpack
 from msgspec.structs import replace
 
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.loop_outs import loop_of
+from assent._client.payment_state.loop_outs import all_loops, loop_of
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.sources import source_name
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.channel_accounts import MovementRecord
 from cluster.protocol.records.loop_outs import LoopOutRecord
-from cluster.protocol.records.payments import InvoicePaidRecord, InvoiceRecord
+from cluster.protocol.records.payments import (
+    ChannelOrderRecord,
+    ChannelResultRecord,
+    InvoicePaidRecord,
+    InvoiceRecord,
+)
 
 __all__ = [
     "LightningEntry",
     "Movement",
     "lightning_history",
+    "moved_amounts",
     "movements",
     "numbered_movements",
 ]
@@ -28,6 +35,11 @@ _SENT = "SELECT moved_ms, number, payment, NULL, NULL FROM channel_payment WHERE
 _RECEIVED = (
     "SELECT moved_ms, (1 << 40) + number, NULL, body, paid FROM own_invoice WHERE moved_ms IS NOT NULL"
 )
+_LISTED = "SELECT moved_ms, (1 << 41) + number, NULL, body, NULL FROM movement WHERE true"
+
+_PAGE = 2_000
+_ORDER, _RESULT = msgpack.Decoder(ChannelOrderRecord), msgpack.Decoder(ChannelResultRecord)
+_PAID = msgpack.Decoder(InvoicePaidRecord)
 
 
 class LightningEntry(Struct, frozen=True):
@@ -36,11 +48,12 @@ class LightningEntry(Struct, frozen=True):
     Attributes:
         fee_msat: None for money that came, and until the members have certified what was sent.
         payment: the id of an outgoing payment.
-        preimage: the receipt; None only for HTLCs that were lost in a closed channel.
+        preimage: the receipt; None only for HTLCs that were lost in a closed channel, and for another's payment.
         overpaid_msat: what a payer sent beyond the invoice's amount, by the host's account.
         source: the Lightning address, LNURL or offer that was paid, if any.
-        is_note_unverified: True if the payee wrote `note`.
+        is_note_unverified: True if the payee or another member wrote `note`.
         is_loop_out: it paid for a loop out. `msat` is then 0, and `fee_msat` is all that does not come back.
+        member: set if only the host's list has this entry: the name of whoever made the invoice or the payment, or "".
     """
 
     time: int
@@ -55,6 +68,7 @@ class LightningEntry(Struct, frozen=True):
     source: str | None = None
     is_note_unverified: bool = False
     is_loop_out: bool = False
+    member: str | None = None
 
     @property
     def change_msat(self) -> int:
@@ -76,23 +90,46 @@ def lightning_history(ledger: Ledger) -> tuple[LightningEntry, ...]:
 
 def movements(ledger: Ledger) -> Iterator[Movement]:
     """Return the payments and the paid invoices, oldest first."""
-    rows = ledger.book.rows(f"{_SENT} UNION ALL {_RECEIVED} ORDER BY 1, 2")
+    rows = ledger.book.rows(f"{_SENT} UNION ALL {_RECEIVED} UNION ALL {_LISTED} ORDER BY 1, 2")
     return (movement for _, _, movement in _loaded(ledger, rows))
 
 
 def numbered_movements(
-    ledger: Ledger, payments: Iterable[int], invoices: Iterable[int]
+    ledger: Ledger, payments: Iterable[int], invoices: Iterable[int], listed: Iterable[int]
 ) -> Iterator[tuple[int, int, Movement]]:
-    """Return the movements of the payments and invoices with these numbers, each after its Unix ms and own number."""
-    for query, numbers in ((_SENT, payments), (_RECEIVED, invoices)):
+    """Return the movements with these numbers in their tables, each after its Unix ms and own number."""
+    for query, numbers in ((_SENT, payments), (_RECEIVED, invoices), (_LISTED, listed)):
         rows = (row for number in numbers for row in ledger.book.rows(f"{query} AND number = ?", number))
         yield from _loaded(ledger, rows)
 
 
+def moved_amounts(ledger: Ledger) -> Iterator[tuple[int, int]]:
+    """Yield the Unix ms and the `change_msat` of each movement, in no order. This is much faster than `movements`."""
+    back_msat = {loop.payment: _back_msat(loop) for loop in all_loops(ledger.book)}
+    for _, moved_ms, payment_id, order, result in _moved(ledger, "channel_payment", "payment, body, result"):
+        sent_msat = _RESULT.decode(result).sent_msat
+        sent_msat = _ORDER.decode(order).amount_msat if sent_msat is None else sent_msat
+        yield moved_ms, back_msat.get(payment_id, 0) - sent_msat
+    for _, moved_ms, paid in _moved(ledger, "own_invoice", "paid"):
+        yield moved_ms, _PAID.decode(paid).received_msat
+    for _, moved_ms, msat in _moved(ledger, "movement", "msat"):
+        yield moved_ms, msat
+
+
+def _moved(ledger: Ledger, table: str, columns: str) -> Iterator[tuple[Any, ...]]:
+    query = f"SELECT number, moved_ms, {columns} FROM {table} WHERE number > ? AND moved_ms IS NOT NULL"  # noqa: S608
+    number = 0
+    while page := ledger.book.rows(f"{query} ORDER BY number LIMIT ?", number, _PAGE):
+        yield from page
+        number = page[-1][0]
+
+
 def _loaded(ledger: Ledger, rows: Iterable[tuple[Any, ...]]) -> Iterator[tuple[int, int, Movement]]:
-    for moved_ms, number, payment_id, invoice, paid in rows:
-        if payment_id is None:
-            entry = _received(decode(invoice, InvoiceRecord), decode(paid, InvoicePaidRecord))
+    for moved_ms, number, payment_id, body, paid in rows:
+        if payment_id is None and paid is None:
+            yield moved_ms, number, Movement(_listed(decode(body, MovementRecord)), None)
+        elif payment_id is None:
+            entry = _received(decode(body, InvoiceRecord), decode(paid, InvoicePaidRecord))
             yield moved_ms, number, Movement(entry, None)
         elif (payment := ledger.index.load(payment_id)) is not None:
             entry = _sent(payment, moved_ms, loop_of(ledger.book, payment_id))
@@ -102,7 +139,29 @@ def _loaded(ledger: Ledger, rows: Iterable[tuple[Any, ...]]) -> Iterator[tuple[i
 def _received(invoice: InvoiceRecord, paid: InvoicePaidRecord) -> LightningEntry:
     facts = invoice.payment_hash.hex(), None, invoice.key or None, invoice.note, paid.preimage.hex()
     overpaid_msat = max(0, paid.received_msat - invoice.amount_msat)
-    return LightningEntry(paid.at_ms // 1000, invoice.amount_msat, None, *facts, overpaid_msat)
+    return LightningEntry(paid.moved_ms // 1000, invoice.amount_msat, None, *facts, overpaid_msat)
+
+
+def _listed(record: MovementRecord) -> LightningEntry:
+    msat = min(record.msat, record.total_msat)
+    excess_msat = record.total_msat - msat
+    return LightningEntry(
+        time=record.moved_ms // 1000,
+        msat=msat if record.preimage else -msat,
+        fee_msat=None if record.preimage else excess_msat,
+        payment_hash=record.payment_hash.hex(),
+        payment=None,
+        key=None,
+        note=record.note,
+        preimage=record.preimage.hex() or None,
+        overpaid_msat=excess_msat if record.preimage else 0,
+        is_note_unverified=bool(record.note),
+        member=record.member,
+    )
+
+
+def _back_msat(loop: LoopOutRecord) -> int:
+    return 0 if loop.failure else 1000 * loop.offer.lockup_sats
 
 
 def _sent(payment: Payment, moved_ms: int, loop: LoopOutRecord | None) -> LightningEntry:
@@ -123,7 +182,7 @@ def _sent(payment: Payment, moved_ms: int, loop: LoopOutRecord | None) -> Lightn
     )
     if loop is None:
         return entry
-    back_msat = 0 if loop.failure else 1000 * loop.offer.lockup_sats
+    back_msat = _back_msat(loop)
     # A closed channel may have lost only a part of the payment, and the rest is then a gain.
     msat, fee_msat = max(0, back_msat - sent_msat), max(0, sent_msat - back_msat)
     return replace(entry, msat=msat, fee_msat=fee_msat, is_loop_out=True)

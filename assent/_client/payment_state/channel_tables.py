@@ -10,7 +10,12 @@ from sqlite3 import Connection
 
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.tails import INVOICE_LOCK, INVOICE_TOKEN
-from cluster.protocol.records.channel_accounts import ChannelAccountRecord, ForwardRecord
+from cluster.protocol.records.channel_accounts import (
+    ChannelAccountRecord,
+    ChannelSumRecord,
+    ForwardRecord,
+    MovementRecord,
+)
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from cluster.protocol.records.payments import (
@@ -38,6 +43,7 @@ CREATE TABLE IF NOT EXISTS channel_payment (number INTEGER PRIMARY KEY, payment 
     result BLOB, moved_ms INTEGER, refused_ms INTEGER, progress TEXT DEFAULT '', trouble TEXT DEFAULT '',
     verdicts BLOB, is_reported INTEGER DEFAULT 0) STRICT;
 CREATE INDEX IF NOT EXISTS channel_payment_open ON channel_payment (stage, token, number) WHERE stage > 0;
+CREATE INDEX IF NOT EXISTS channel_payment_request ON channel_payment (request_id);
 CREATE INDEX IF NOT EXISTS channel_payment_due ON channel_payment (deadline_ms) WHERE stage = 2;
 CREATE INDEX IF NOT EXISTS channel_payment_refused ON channel_payment (refused_ms) WHERE refused_ms IS NOT NULL;
 CREATE INDEX IF NOT EXISTS channel_payment_unreported ON channel_payment (number) WHERE NOT is_reported;
@@ -67,6 +73,10 @@ CREATE INDEX IF NOT EXISTS forward_unreported ON forward (number) WHERE NOT is_r
 CREATE TABLE IF NOT EXISTS forward_list (host BLOB PRIMARY KEY, count INTEGER, msat INTEGER, last BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS forward_status (only INTEGER PRIMARY KEY CHECK (only = 1), host BLOB, msat INTEGER,
     at_ms INTEGER) STRICT;
+CREATE TABLE IF NOT EXISTS movement (number INTEGER PRIMARY KEY, id BLOB UNIQUE, moved_ms INTEGER, msat INTEGER,
+    body BLOB) STRICT;
+CREATE TABLE IF NOT EXISTS movement_list (host BLOB PRIMARY KEY, cursor BLOB, read_ms INTEGER, height INTEGER) STRICT;
+CREATE TABLE IF NOT EXISTS channel_sum (at_ms INTEGER PRIMARY KEY, msat INTEGER) STRICT;
 CREATE TABLE IF NOT EXISTS receipt_list (host BLOB PRIMARY KEY, cursor BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS channel_account (channel BLOB PRIMARY KEY, body BLOB) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
@@ -77,7 +87,7 @@ CREATE TABLE IF NOT EXISTS side_record (since_ms INTEGER, height INTEGER, PRIMAR
 CREATE TABLE IF NOT EXISTS untold_booking (number INTEGER PRIMARY KEY, at_ms INTEGER, is_invoice INTEGER, id BLOB)
     STRICT;
 """
-"""`moved_ms` is when money was seen to leave or arrive, and `refused_ms` when a payment ended without an approval.
+"""`moved_ms` is when money left or arrived, and `refused_ms` when a payment ended without an approval.
 
 The host's account is not rebuilt from the record log. `side_record` lists the records that may yet be deleted, and
 `untold_booking` the final results that the host has not been told of. `app_transaction` has each connection's
@@ -91,6 +101,9 @@ SELECT token, 1, 0, 1 FROM channel_payment WHERE stage > 0 AND stage = 1 AND res
 """A query like `UNSIGNED_REQUESTS`, for the requests that the nodes may count as failed, now or soon."""
 
 _LIST_FOR_APP = "REPLACE INTO app_transaction SELECT ?, ?, token, ?, ?, 0 FROM app_token WHERE token = ?"
+
+_UNLIST = "DELETE FROM movement WHERE id = ?"
+"""The client's own record of a receipt or a payment replaces what it has booked from the host's list."""
 
 _AFTER_APPROVAL = frozenset({
     "payment-no-channel", "payment-no-capacity", "payment-peer-away", "payment-no-route", "payment-fee-cap",
@@ -133,6 +146,12 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
         case ForwardRecord():
             row = entry.id, entry.received_msat - entry.sent_msat, body, is_restored
             db.execute("INSERT OR IGNORE INTO forward VALUES (NULL, ?, ?, ?, ?)", row)
+        case MovementRecord():
+            listed = entry.id, entry.moved_ms, entry.change_msat, body
+            db.execute("INSERT OR IGNORE INTO movement VALUES (NULL, ?, ?, ?, ?)", listed)
+        case ChannelSumRecord():
+            db.execute("DELETE FROM channel_sum WHERE at_ms >= ?", (entry.at_ms,))  # the clock was ahead then
+            db.execute("INSERT INTO channel_sum VALUES (?, ?)", (entry.at_ms, entry.msat))
         case LoopOutRecord():
             _index_loop_out(db, entry, body, is_restored=is_restored)
         case InvoiceRecord():
@@ -184,7 +203,7 @@ def _index_order(db: Connection, entry: ChannelOrderRecord, body: bytes) -> None
 def _index_result(db: Connection, entry: ChannelResultRecord, body: bytes, *, is_restored: bool) -> None:
     has_ended, moved_ms = (
         entry.sent_msat is not None,
-        entry.at_ms if entry.preimage or entry.sent_msat else None,
+        entry.moved_ms if entry.preimage or entry.sent_msat else None,
     )
     refused_ms = None if moved_ms is not None or entry.code in _AFTER_APPROVAL else entry.at_ms
     changed = db.execute(
@@ -210,6 +229,7 @@ def _index_result(db: Connection, entry: ChannelResultRecord, body: bytes, *, is
     if changed.rowcount and entry.preimage:
         db.execute("UPDATE app_transaction SET is_paid = 1 WHERE payment = ?", (entry.payment,))
     if changed.rowcount and moved_ms is not None:
+        db.execute(_UNLIST, (entry.request_id,))
         db.execute(
             "UPDATE payment_record SET is_paid = ? WHERE id = ?", (bool(entry.preimage), entry.payment)
         )
@@ -240,8 +260,9 @@ def _index_paid_invoice(db: Connection, entry: InvoicePaidRecord, body: bytes, *
     db.execute(
         "UPDATE own_invoice SET paid = ?, moved_ms = ?, is_watched = 0, is_reported = ?"
         " WHERE hash = ? AND paid IS NULL",
-        (body, entry.at_ms, is_restored, entry.payment_hash),
+        (body, entry.moved_ms, is_restored, entry.payment_hash),
     )
+    db.execute(_UNLIST, (entry.payment_hash,))
     db.execute("INSERT INTO untold_booking VALUES (NULL, ?, 1, ?)", (entry.at_ms, entry.payment_hash))
 
 

@@ -115,6 +115,7 @@ TABLES = (
 _REBUILT = (
     *("channel_account", "side_record", "untold_booking", "receipt_list", "loop_out"),
     *("app_token", "app_charge", "app_transaction", "forward", "forward_list", "forward_status"),
+    *("movement", "movement_list", "channel_sum"),
     *("payment_log", "payment_record", "payment_attempt", "payment_request", "payment_source"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key", "token_address"),
     *(

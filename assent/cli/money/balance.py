@@ -235,7 +235,8 @@ def _lightning_text(output: Output, result: History) -> str:
         notes = _joined(
             f"to {entry.source}" if entry.source else "",
             output.amounts(_joined(fee, excess)),
-            "" if entry.preimage else "(no receipt)",
+            f"by {one_line(entry.member)}" if entry.member else "",
+            "" if entry.preimage or entry.member is not None else "(no receipt)",
             foreign(entry.note) if entry.is_note_unverified else _quoted(entry.note),
         )
         return entry.time, entry.msat + entry.overpaid_msat, entry.payment or entry.payment_hash, notes

@@ -111,7 +111,7 @@ def own_invoice(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
         fees_paid=0,
         description_hash=(DESCRIPTION_HASH.get(record) or b"").hex(),
         preimage=paid.preimage.hex() if paid else "",
-        settled_at=paid.at_ms // 1000 if paid else None,
+        settled_at=paid.moved_ms // 1000 if paid else None,
     )
 
 

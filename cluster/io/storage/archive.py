@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from cluster.io.storage.index import Index
 from cluster.io.storage.store import Store
@@ -67,6 +67,18 @@ class Archive:
     def signed(self, wallet_id: bytes) -> Iterator[Record]:
         """Return a wallet's `signed` records, newest first. This scans the log, so it is slow for a long history."""
         return self._store.backwards("signed", wallet_id)
+
+    @property
+    def height(self) -> int:
+        """The number of records."""
+        return self._store.height
+
+    def between(
+        self, first: int, end: int, kinds: Collection[str], wallet_id: bytes
+    ) -> Iterator[tuple[int, Record]]:
+        """Return a wallet's records of some kinds, from number `first` to `end - 1`, each after its number."""
+        heights = (height for height, kind in self._store.kinds(first, end, wallet_id) if kind in kinds)
+        return ((height, self._store.at(height)[0]) for height in heights)
 
     def hash_at(self, height: int) -> bytes:
         """Return the log's hash after `height` records, or b"" if the log is shorter."""

@@ -194,6 +194,12 @@ class Store:
         with self._reading():
             return [height for (height,) in db.execute(query, (first, most))] if side_layout(db) else []
 
+    def kinds(self, first: int, end: int, wallet_id: bytes) -> list[tuple[int, str]]:
+        """Return the height and the kind of a wallet's records from number `first` to `end - 1`."""
+        query = "SELECT height, kind FROM record WHERE height >= ? AND height < ? AND wallet_id = ? ORDER BY height"
+        with self._reading():
+            return self._connection.execute(query, (first, end, wallet_id)).fetchall()
+
     def reusable_bytes(self) -> int:
         """Return the space that deletions have freed inside the file, which never shrinks."""
         query = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"

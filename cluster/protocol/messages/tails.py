@@ -181,7 +181,7 @@ PAYEE_DESCRIPTION = Field(393, "Payload", "payee_description", str)
 """In a quote or a draft, the start of the description that an LNURL's server gave."""
 
 READS_RECEIVABLE = Field(421, "ChannelPayload", "reads_receivable", bool)
-"""Marks a request whose sender reads `receivable` and `sales` in the host's status.
+"""Marks a request whose sender reads `receivable`, `sales` and `dates` in the status, and a payment's `ended_ms`.
 
 Its revision would not tell, since a client's processes and its standby greet under one key.
 """
@@ -191,6 +191,10 @@ OneWallet = tuple[str, bytes]
 MEMBER_RECEIVES: Field[OneWallet] = Field(500, "Member", "receives_for", tuple[str, bytes])
 SEAT_RECEIVES: Field[OneWallet] = Field(502, "Seat", "receives_for", MEMBER_RECEIVES.type)
 """These make a viewer a receiver, which sees only that wallet and may ask its host for unstored invoices."""
+
+RECEIVED_AT = Field(521, "InvoicePaidRecord", "moved_ms", int)
+SENT_AT = Field(523, "ChannelResultRecord", "moved_ms", int)
+"""When the money moved, by the host's account, if that was before the client learned of it."""
 
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
@@ -237,6 +241,8 @@ FIELDS: tuple[Field[Any], ...] = (
     READS_RECEIVABLE,
     MEMBER_RECEIVES,
     SEAT_RECEIVES,
+    RECEIVED_AT,
+    SENT_AT,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

@@ -1,4 +1,4 @@
-"""A client's records of what is ours in a channel, and of the forwards between channels."""
+"""A client's records of what is ours in a channel, and of what others have moved through channels."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class ChannelAccountRecord(Body, frozen=True):
         in_flight_msat: the part of that in our undecided HTLCs.
         claimed_msat: what our HTLCs have paid out on chain.
         returned_sats: what the members have seen arrive in the wallet.
-        funded_ms, closed_ms: when the client first saw that, or 0.
+        funded_ms, closed_ms: when the host or the client first saw that, or 0.
         has_forwards: open forwards use the channel, and may still change `owned_msat`.
     """
 
@@ -65,3 +65,35 @@ class ForwardRecord(Body, frozen=True):
     outgoing: Bytes32
     received_msat: _Number
     sent_msat: _Number
+
+
+class MovementRecord(Body, frozen=True):
+    """A receipt or a payment of which this client has no record of its own, by the host's account.
+
+    Attributes:
+        moved_ms: the time of payment.
+        id: a receipt's payment hash, or the id of a payment's request.
+        preimage: empty for a payment.
+        msat, total_msat: the invoice's amount, and what arrived or left.
+        member, note: who made the invoice or the payment, and a receipt's route or description. Both are unverified.
+    """
+
+    moved_ms: Millis
+    id: Bytes32
+    payment_hash: Bytes32
+    preimage: bytes
+    msat: _Number
+    total_msat: _Number
+    member: str
+    note: str
+
+    @property
+    def change_msat(self) -> int:
+        """Its effect on what is ours in channels."""
+        return self.total_msat if self.preimage else -self.total_msat
+
+
+class ChannelSumRecord(Body, frozen=True):
+    """By the certified balances, all Lightning payments, receipts and forwards until `at_ms` add up to `msat`."""
+
+    msat: int

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from cluster.protocol.records.log import Head, Record
 from cluster.protocol.records.past import Placed, marks_of
@@ -50,6 +50,18 @@ class MemoryLog:
             for record in reversed(self._records)
             if (record.kind, record.wallet_id) == ("signed", wallet_id)
         )
+
+    @property
+    def height(self) -> int:
+        """The number of records."""
+        return len(self._records)
+
+    def between(
+        self, first: int, end: int, kinds: Collection[str], wallet_id: bytes
+    ) -> Iterator[tuple[int, Record]]:
+        """Return a wallet's records of some kinds, from number `first` to `end - 1`, each after its number."""
+        numbered = enumerate(self._records[first:end], first)
+        return ((height, it) for height, it in numbered if it.kind in kinds and it.wallet_id == wallet_id)
 
     def hash_at(self, height: int) -> bytes:
         """Return the log's hash after `height` records, or empty bytes if it never had that many."""

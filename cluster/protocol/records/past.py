@@ -5,7 +5,7 @@ A key is a type byte plus 16 bytes. These are the start of a request id or spend
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Protocol
 
 from cluster.protocol.messages.codec import BadMessage, header_of, stored_message
@@ -49,6 +49,15 @@ class RecordLog(Protocol):
 
     def signed(self, wallet_id: bytes) -> Iterator[Record]:
         """Yield all `signed` records of a wallet, newest first. This is slow for a long history."""
+
+    @property
+    def height(self) -> int:
+        """The number of records."""
+
+    def between(
+        self, first: int, end: int, kinds: Collection[str], wallet_id: bytes
+    ) -> Iterator[tuple[int, Record]]:
+        """Yield a wallet's records of some kinds, from number `first` to `end - 1`, each after its number."""
 
     def hash_at(self, height: int) -> bytes:
         """Return the log's hash after `height` records, or empty bytes if it never had that many."""

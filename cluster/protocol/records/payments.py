@@ -8,9 +8,14 @@ from typing import Annotated
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
-from cluster.protocol.messages.tails import INVOICE_LOCK
+from cluster.protocol.messages.tails import INVOICE_LOCK, RECEIVED_AT, SENT_AT
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, PayeeText, SignedMessage
-from cluster.protocol.records.channel_accounts import ChannelAccountRecord, ForwardRecord
+from cluster.protocol.records.channel_accounts import (
+    ChannelAccountRecord,
+    ChannelSumRecord,
+    ForwardRecord,
+    MovementRecord,
+)
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from cluster.protocol.records.moves import MoveRecord
@@ -250,6 +255,11 @@ class ChannelResultRecord(Body, frozen=True):
     is_lapsed: bool
     code: _Name
 
+    @property
+    def moved_ms(self) -> int:
+        """The time of payment, if money has left."""
+        return SENT_AT.get(self) or self.at_ms
+
 
 class InvoiceRecord(Body, frozen=True):
     """The client made an invoice of a channel wallet, and verified the text that the host signed."""
@@ -273,6 +283,11 @@ class InvoicePaidRecord(Body, frozen=True):
     preimage: Bytes32
     received_msat: _Msat
 
+    @property
+    def moved_ms(self) -> int:
+        """The time of payment."""
+        return RECEIVED_AT.get(self) or self.at_ms
+
 
 class InvoiceCancelledRecord(Body, frozen=True):
     """The host said that it takes no payment of an invoice. With `lacks_history`, an earlier one may have."""
@@ -291,6 +306,8 @@ CHANNEL_KINDS: dict[str, type[Body]] = {
     "invoice-cancelled": InvoiceCancelledRecord,
     "loop-out": LoopOutRecord,
     "forward": ForwardRecord,
+    "movement": MovementRecord,
+    "channel-sum": ChannelSumRecord,
 }
 """The stored names of the records that only a client with a channel wallet has."""
 

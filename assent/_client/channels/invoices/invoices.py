@@ -242,7 +242,7 @@ def _shown(wallet: SyncedWallet, stored: StoredInvoice) -> OwnInvoice:
         status=unpaid if paid is None else InvoiceStatus.PAID,
         created_ms=record.at_ms,
         expires_ms=record.expires_ms,
-        paid_ms=None if paid is None else paid.at_ms,
+        paid_ms=None if paid is None else paid.moved_ms,
         received_msat=0 if paid is None else paid.received_msat,
         preimage=None if paid is None else paid.preimage.hex(),
         description_hash=None if hashed is None else hashed.hex(),

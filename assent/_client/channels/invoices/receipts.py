@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from assent._client.channels.invoices.proofs import paid_record
+from assent._client.channels.invoice_proofs import paid_record
 from assent._client.channels.invoices.unstored import mac_key, mac_of
 from assent._client.channels.news_line import NewsLine
 from assent._client.payment_state.ledger import Ledger
@@ -115,10 +115,10 @@ class ReceiptWatch:
         if terms is None or not hmac.compare_digest(terms.mac, mac_of(self._key, terms)):
             return []
         route, end_ms = terms.route.decode(errors="ignore"), 1000 * terms.expires_s
-        paid = paid_record(item, terms.lock.msat, min(self._ledger.now_ms(), max(end_ms, item.paid_at_ms)))
-        if paid is None or self._ledger.index.invoices.with_hash(item.payment_hash):
-            return []
         invoice = InvoiceRecord(
             end_ms - 1000 * LIFE_S, item.payment_hash, "", "", terms.lock.msat, route, end_ms
         )
+        paid = paid_record(item, invoice, self._ledger.now_ms())
+        if paid is None or self._ledger.index.invoices.with_hash(item.payment_hash):
+            return []
         return [INVOICE_ROUTE.put(invoice, route, [TAIL_REVISION]), paid]

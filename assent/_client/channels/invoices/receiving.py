@@ -10,7 +10,7 @@ from contextlib import suppress
 from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.host_link import ANSWER_S, refusal_error
 from assent._client.channels.invoice_locks import forgotten_invoices
-from assent._client.channels.invoices.proofs import paid_record, proves_payment
+from assent._client.channels.invoice_proofs import LATE_MS, paid_record, proves_payment
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.results import refresh_books
 from assent._client.payment_state.ledger import Ledger
@@ -33,10 +33,15 @@ from cluster.features.channels.protocol.payments import (
 from cluster.features.channels.protocol.requests import Status
 from cluster.protocol.records.payments import InvoiceCancelledRecord, InvoicePaidRecord, InvoiceRecord
 
-__all__ = ["InvoiceWatch", "ask_about_all", "ask_to_cancel", "await_payment", "fetch_receipts", "store_news"]
-
-_LATE_MS = 2 * 86_400_000
-"""How long after its expiry an invoice is asked about. HTLCs that came in time may wait 144 blocks for the members."""
+__all__ = [
+    "InvoiceWatch",
+    "ask_about_all",
+    "ask_about_unpaid",
+    "ask_to_cancel",
+    "await_payment",
+    "fetch_receipts",
+    "store_news",
+]
 
 _ASK_EVERY_S = 4.0
 """The host tells of a payment unasked, so asking only makes up for a lost message."""
@@ -55,7 +60,7 @@ def store_news(ledger: Ledger, arrived: Sequence[News]) -> bool:
     said, index = [item for news in arrived for item in news.invoices], ledger.index.invoices
     proven = {item.payment_hash: item for item in said if proves_payment(item)}
     unpaid = filter(None, (index.with_hash(s.payment_hash) for s in said if s.payment_hash not in proven))
-    index.unwatch([s.record.payment_hash for s in unpaid if s.record.expires_ms + _LATE_MS < ledger.now_ms()])
+    index.unwatch([s.record.payment_hash for s in unpaid if s.record.expires_ms + LATE_MS < ledger.now_ms()])
     ended = ({item.payment_hash: item for item in said if item.is_cancelled} | proven).values()
     if not any(_ending(ledger, item) for item in ended):
         return False
@@ -71,7 +76,7 @@ def _ending(ledger: Ledger, item: InvoiceNews) -> InvoicePaidRecord | InvoiceCan
     stored, now_ms = ledger.index.invoices.with_hash(item.payment_hash), ledger.now_ms()
     if stored is None or stored.paid is not None:
         return None
-    if paid := paid_record(item, stored.record.amount_msat, now_ms):
+    if paid := paid_record(item, stored.record, now_ms):
         return paid
     return None if stored.cancelled else InvoiceCancelledRecord(now_ms, item.payment_hash, item.lacks_history)
 
@@ -136,13 +141,18 @@ class InvoiceWatch:
 def ask_about_all(client: ClientSession, wallet: SyncedWallet) -> None:
     """Ask about every invoice that may have been paid, and wait for the answers."""
     with news_line(client, wallet.known.wallet) as line:
-        after = 0
-        while page := wallet.ledger.index.invoices.watched(after, MAX_BATCH):
-            _ask(wallet, line, tuple(payment_hash for _, payment_hash in page))
-            after = page[-1][0]
-        if not after and has_public_routes(client.party.datadir):
+        if not ask_about_unpaid(wallet, line) and has_public_routes(client.party.datadir):
             _ask(wallet, line, ())  # raises if the host is silent
         fetch_receipts(client, wallet, line, refresh_books(wallet, line))
+
+
+def ask_about_unpaid(wallet: SyncedWallet, line: NewsLine) -> bool:
+    """Ask about the stored invoices that may have been paid. Return False if there is none."""
+    after = 0
+    while page := wallet.ledger.index.invoices.watched(after, MAX_BATCH):
+        _ask(wallet, line, tuple(payment_hash for _, payment_hash in page))
+        after = page[-1][0]
+    return bool(after)
 
 
 def fetch_receipts(

@@ -12,6 +12,7 @@ from assent._client.payment_state.model import Payment
 from cluster.errors import one_line
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import News, PaymentNews, PayTrouble
+from cluster.protocol.messages.tails import SENT_AT, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import ChannelResultRecord, StopReason, StopRecord
@@ -76,7 +77,8 @@ def result_records(payment: Payment, said: PaymentNews, proofs: Proofs, now_ms: 
     tag = "" if preimage or said.trouble is None else said.trouble.tag
     result = ChannelResultRecord(now_ms, payment.id, said.id, preimage, sent_msat, False, tag)
     if preimage or sent_msat:
-        return [result]
+        sent_ms = max(said.ended_ms or now_ms, request.at_ms)
+        return [SENT_AT.put(result, sent_ms, [TAIL_REVISION]) if sent_ms < now_ms else result]
     return [result, StopRecord(now_ms, payment.id, b"", _reason(tag), trouble_of(said.trouble))]
 
 

@@ -8,6 +8,7 @@ from contextlib import suppress
 from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.forwards import ForwardWatch
 from assent._client.channels.history import HistoryUpkeep
+from assent._client.channels.movements import MovementWatch
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.proofs import Proofs, result_records, trouble_of
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
@@ -36,6 +37,8 @@ def refresh_books(wallet: SyncedWallet, line: NewsLine) -> Status | None:
             HistoryUpkeep(wallet.ledger, line).run_once(_ANSWER_S)
             if status is not None and status.forwards is not None:
                 ForwardWatch(wallet.ledger, line).catch_up(status, _ANSWER_S)
+            if status is not None and MovementWatch(wallet.ledger, line).catch_up(status, _ANSWER_S):
+                refresh_capacity(wallet, line)
     return status
 
 

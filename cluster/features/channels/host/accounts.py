@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from cluster.features.channels.host.channel import ChannelWorkers
+from cluster.features.channels.host.channel_dates import Dates
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import overdue_funding
@@ -51,6 +52,7 @@ class Accounts:
         self._ready: dict[bytes, tuple[object, Ability]] = {}
         """By ready channel, what its amounts follow from, and its ability when an invoice last needed that."""
         self._paces = Paces()
+        self.dates = Dates(wallet)
         hints.abilities = self._abilities
 
     @property
@@ -71,6 +73,7 @@ class Accounts:
             hosted, note = workers.hosted, workers.hosted.note
             if hosted.logged is not None:
                 self._paces.follow(hosted.logged, tip)
+                self.dates.follow(hosted)
                 conditions[hosted.id] = condition_of(hosted.logged, facts := _present(workers))
                 if not facts.is_connected:
                     away.add(hosted.id)

@@ -66,12 +66,12 @@ class HostHistory:
             if wallet.money.invoices.find(payment_hash) == (issued := decode(payload, Issued)):
                 # An older record that outlived this one would make a paid or cancelled invoice payable.
                 versions = set(shelf.archived(payment_hash))
-                if versions - self._chosen - {payload} or not self._is_over(wallet, issued):
+                if versions - self._chosen - {payload} or not self._is_over(wallet, issued, entry.at_ms):
                     return False
         self._chosen.update(payloads.values())
         return True
 
-    def _is_over(self, wallet: HostedWallet, issued: Issued) -> bool:
+    def _is_over(self, wallet: HostedWallet, issued: Issued, at_ms: int) -> bool:
         asked, wallet_id = issued.asked, wallet.parts.group.wallet_id
         if wallet_id not in self._in_flight:
             self._in_flight[wallet_id] = _hashes_in_flight(wallet)
@@ -81,7 +81,16 @@ class HostHistory:
             or asked.lock.payment_hash in self._in_flight[wallet_id]
         ):
             return False
-        return issued.preimage is None or wallet.money.bookings.has(invoice_key(asked.lock.payment_hash))
+        return issued.preimage is None or _is_booked(wallet, issued, at_ms)
+
+
+def _is_booked(wallet: HostedWallet, issued: Issued, at_ms: int) -> bool:
+    """Return True if every client has a receipt. Only a present client confirms one of its own."""
+    money, roster = wallet.money, wallet.parts.context.roster
+    is_by_client = any(entry.name == roster.name_of(issued.client) for entry in roster.clients)
+    if is_by_client and not money.bookings.has(invoice_key(issued.asked.lock.payment_hash)):
+        return False
+    return money.movements.is_booked(at_ms, issued.client)
 
 
 def is_known_to_all(wallet: HostedWallet, entry: HostPaymentRecord) -> bool:
@@ -95,6 +104,10 @@ def is_known_to_all(wallet: HostedWallet, entry: HostPaymentRecord) -> bool:
         and set(report.unsettled).isdisjoint(entry.request_ids)
         for report in reports
     )
+    clients = dict(ended.clients)
+    payers = {clients.get(end.payment.id, b"") for end in ended.ends() if end.sent_msat}
+    if not all(wallet.money.movements.is_booked(entry.at_ms, payer) for payer in payers):
+        return False
     keys = map(payment_key, entry.request_ids)
     return informed == wallet.parts.group.n and all(map(wallet.money.bookings.has, keys))
 

@@ -20,6 +20,7 @@ from cluster.features.channels.host.troubles import Trouble, Violation, unexpect
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.group import group_of, successor_of
 from cluster.features.channels.protocol.kept import keep_shares
+from cluster.features.channels.protocol.movements import AskMovements
 from cluster.features.channels.protocol.payments import (
     AskInvoices,
     AskReceipts,
@@ -142,7 +143,7 @@ class Host:
                     )
         elif header.kind is Kind.CHANNEL_PAYMENTS:
             asks = _read(message, PaymentRequest).asks
-            self._has_news |= not isinstance(asks, AskInvoices | AskReceipts)
+            self._has_news |= not isinstance(asks, AskInvoices | AskReceipts | AskMovements)
             self._due_ms = due_ms if isinstance(asks, FetchInvoice) else 0
             with self._contained():
                 wallet.answer_payments(asks, message)

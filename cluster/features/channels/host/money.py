@@ -13,6 +13,7 @@ from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.htlcs import PayerSide
 from cluster.features.channels.host.invoices import Invoices
+from cluster.features.channels.host.movements import Movements
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.paying.returns import Returns
@@ -23,6 +24,7 @@ from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.unstored import Unstored
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
 from cluster.features.channels.protocol.loop_returns import ShowReturn
+from cluster.features.channels.protocol.movements import AskMovements
 from cluster.features.channels.protocol.payments import (
     MAX_BATCH,
     AskForwards,
@@ -54,6 +56,8 @@ REFILL_MS = 1_000
 
 _MAX_HELD = 16
 
+_AnsweredAtOnce = ConfirmBooked | AskForwards | AskMovements | AskHint | UseHint
+
 
 class Money:
     """Joins the payer, the invoices and the receiver to the log. Only the wallet's host calls it."""
@@ -69,6 +73,7 @@ class Money:
         self.forwarder = Forwarder(wallet, self.hints, self._receiver)
         self._fees = FeeFollower(wallet)
         self.settlements, self.earnings = Settlements(wallet), Earnings(wallet)
+        self.movements = Movements(wallet)
         self._returns = Returns(wallet)
         self._refill_at_ms = 0
         self._has_run = False
@@ -88,7 +93,7 @@ class Money:
     def answer(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
         wallet = self._wallet
-        if isinstance(asks, ConfirmBooked | AskForwards | AskHint | UseHint):
+        if isinstance(asks, _AnsweredAtOnce):
             send_news(wallet, message, self._answer_at_once(asks, message.header.sender))
             return None
         if isinstance(asks, ShowReturn):
@@ -153,12 +158,14 @@ class Money:
         self.invoices.tell_clients()
         self._send_held()
 
-    def _answer_at_once(self, asks: ConfirmBooked | AskForwards | AskHint | UseHint, client: bytes) -> News:
+    def _answer_at_once(self, asks: _AnsweredAtOnce, client: bytes) -> News:
         match asks:
             case AskHint():
                 return hint_news(self._wallet, self.hints, asks)
             case AskForwards():
                 return replace(blank_news(self._wallet), forwards=self.earnings.page(asks.after, client))
+            case AskMovements():
+                return replace(blank_news(self._wallet), movements=self.movements.page(asks.after, client))
             case UseHint():
                 self.hints.use(asks.channel, asks.paths)
             case ConfirmBooked():

@@ -50,6 +50,7 @@ from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.claims import ClaimLeader
 from cluster.features.channels.protocol.forwards import FORWARD_LIST_REVISION
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
+from cluster.features.channels.protocol.movements import AskMovements
 from cluster.features.channels.protocol.payments import AskForwards, AskReceipts, FetchInvoice, PaymentAsks
 from cluster.features.channels.protocol.receivable import Receivable
 from cluster.features.channels.protocol.reports import Replies
@@ -225,6 +226,7 @@ class HostedWallet:
         status = self._status_for(message.header.sender)
         if self.parts.log.leads and READS_RECEIVABLE.get(cast(ChannelPayload, message.body)):
             status = self.accounts.with_receivable(status, self.money.sales())
+            status = replace(status, dates=self.accounts.dates.shown())
         return replace(status, book_bytes=book_bytes, refused=refused)
 
     def receivable(self) -> Receivable:
@@ -252,7 +254,8 @@ class HostedWallet:
         """Carry out a client's request about payments or invoices, and answer it."""
         self.visits.follow()
         try:
-            if not isinstance(asks, AskReceipts | AskForwards):  # a former host alone knows those of its time
+            # A former host alone knows those of its time.
+            if not isinstance(asks, AskReceipts | AskForwards | AskMovements):
                 requests.check_host(self.parts)
             self.parts.suspended.check_request(message.header.sender, asks)
             if isinstance(asks, FetchInvoice):

@@ -25,6 +25,14 @@ class Settlement(Value, frozen=True):
     claimed_msat: Msat
 
 
+class ChannelDates(Value, frozen=True):
+    """When the host first saw a channel's funding in a block, and its close. These Unix times are unverified."""
+
+    channel: Bytes32
+    funded_ms: U63
+    closed_ms: U63 = 0
+
+
 class ForwardEnd(Value, frozen=True):
     """A forward that has left the log after it moved money. It earned its fee if both HTLCs were paid."""
 

@@ -9,6 +9,7 @@ from msgspec import Meta
 
 from cluster.features.channels.protocol.accounts import ForwardCursor, ForwardEnd
 from cluster.features.channels.protocol.loop_returns import ShowReturn
+from cluster.features.channels.protocol.movements import AskMovements, MovementPage
 from cluster.features.channels.protocol.orders import Refused
 from cluster.protocol.messages.types import SignedMessage
 from lightning.invoices import Hint
@@ -183,6 +184,7 @@ PaymentAsks = (
     | AskForwards
     | AskHint
     | UseHint
+    | AskMovements
 )
 
 
@@ -236,6 +238,8 @@ class PaymentNews(Value, frozen=True):
     lapsed: Verdicts = ()
     is_held: bool = False
     """True if a peer has its HTLC or it waits for a slow channel, so the host has space for another."""
+    ended_ms: U63 = 0
+    """When it ended, if it has moved money. Only the answer to a request with `READS_RECEIVABLE` has this."""
 
 
 class InvoiceNews(Value, frozen=True):
@@ -301,6 +305,7 @@ class News(Value, frozen=True):
     hint: Paths = ()
     forwards_stopped: Refused | None = None
     """Beside `hint`, why members would refuse a forward now."""
+    movements: MovementPage | None = None
 
 
 class PaymentRequest(Value, frozen=True):

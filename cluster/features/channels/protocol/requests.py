@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.features.channels.protocol.accepting import Acceptance, AcceptChannels
-from cluster.features.channels.protocol.accounts import ForwardAccount, Settlement
+from cluster.features.channels.protocol.accounts import ChannelDates, ForwardAccount, Settlement
 from cluster.features.channels.protocol.addresses import SignedAddresses
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
@@ -248,6 +248,7 @@ class Status(Value, frozen=True):
     forward_list: ForwardList | None = None
     """The members' `channels.forward`, for a client of `FORWARD_LIST_REVISION` or later, if `forwards` is set."""
     receivable: Receivable | None = None
-    """Only the wallet's host sends this and `sales`, and only in answer to a request with `READS_RECEIVABLE`."""
+    """Only the wallet's host sends this, `sales` and `dates`, and only for a request with `READS_RECEIVABLE`."""
     sales: Sales = ()
     """What any client's public routes have lately asked for."""
+    dates: Annotated[tuple[ChannelDates, ...], Meta(max_length=MAX_SHOWN)] = ()

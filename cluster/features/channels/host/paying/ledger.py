@@ -45,6 +45,7 @@ class Ended(Value, frozen=True, tag="ended"):
     stopped: tuple[Stopped, ...] = ()
     clients: tuple[tuple[bytes, bytes], ...] = ()
     """The id and the client of each payment whose request the host has."""
+    at_ms: int = 0
 
     def ends(self) -> list[End]:
         """Return the results of the payments."""
@@ -53,7 +54,7 @@ class Ended(Value, frozen=True, tag="ended"):
     def news(self) -> dict[bytes, PaymentNews]:
         """Return what clients are told, by payment id."""
         reasons = {stopped.id: stopped.reason for stopped in self.stopped}
-        return {end.payment.id: _news_of(end, reasons.get(end.payment.id)) for end in self.ends()}
+        return {end.payment.id: _news_of(end, reasons.get(end.payment.id), self.at_ms) for end in self.ends()}
 
 
 class Dropped(Value, frozen=True, tag="dropped"):
@@ -114,7 +115,8 @@ class Ledger:
             return []
         known = [self.open[end.payment.id] for end in ends if end.payment.id in self.open]
         stopped = tuple(Stopped(pending.id, pending.stop) for pending in known if pending.stop)
-        ended = Ended(proof, stopped, tuple((pending.id, pending.client) for pending in known))
+        clients = tuple((pending.id, pending.client) for pending in known)
+        ended = Ended(proof, stopped, clients, self._wallet.context.turn.now.wall_ms)
         self._store(ended, [end.payment.id for end in ends])
         for end in ends:
             self._remove(end.payment.id, is_paid=bool(end.preimage or end.sent_msat))
@@ -153,9 +155,9 @@ def read_ended(payload: bytes) -> Ended:
     return item
 
 
-def _news_of(end: End, reason: Refused | None) -> PaymentNews:
+def _news_of(end: End, reason: Refused | None, at_ms: int) -> PaymentNews:
     if end.preimage is not None:
-        return PaymentNews(end.payment.id, Progress.ENDED, end.preimage)
-    return PaymentNews(
-        end.payment.id, Progress.ENDED, trouble=_UNPROVEN if end.sent_msat else reason or _FORGOTTEN
-    )
+        return PaymentNews(end.payment.id, Progress.ENDED, end.preimage, ended_ms=at_ms)
+    if end.sent_msat:
+        return PaymentNews(end.payment.id, Progress.ENDED, trouble=_UNPROVEN, ended_ms=at_ms)
+    return PaymentNews(end.payment.id, Progress.ENDED, trouble=reason or _FORGOTTEN)
