@@ -251,7 +251,7 @@ def test_decode_knows_one_encoding(kind: type[msgspec.Struct]) -> None:
 def test_every_kind_has_a_rule() -> None:
     assert set(KINDS) == set(Kind)
     for rule in KINDS.values():
-        assert rule.senders <= {"node", "coordinator", "client", "person", "viewer"}
+        assert rule.senders <= {"node", "coordinator", "client", "person", "viewer", "receiver"}
         assert rule.body.__doc__
         assert rule.durable
         assert rule.repeat
