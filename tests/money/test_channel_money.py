@@ -91,9 +91,10 @@ def is_idle(wallet):
 
 
 def books(purse, *more):
-    """Return the rows of payments. The client is new in each test, so it cannot explain those of earlier tests."""
+    """Return the rows of the client's own payments. It is new in each test, and gets the earlier ones from the host."""
     rows = csv.DictReader(io.StringIO(purse.printed("export", *CHANNELS, *more).lstrip("\ufeff")))
-    return [row for row in rows if row["kind"] in ("invoice", "received")]
+    own = (row for row in rows if not row["origin"].startswith("member"))
+    return [row for row in own if row["kind"] in ("invoice", "received")]
 
 
 def ours_msat(cluster):

@@ -33,7 +33,7 @@ def sweep(purse, days):
 
 
 def test_only_final_requests_and_expired_unpaid_invoices_go(purse, cluster, monkeypatch):
-    monkeypatch.setattr("assent._client.channels.invoices.receiving._LATE_MS", 0)
+    monkeypatch.setattr("assent._client.channels.invoices.receiving.LATE_MS", 0)
     lives = {"unpaid": "1m", "paid": "1h", "open": "1h"}
     texts = {
         k: purse("invoice", "create", "5000sat", "--key", k, "--expires", s)["invoice"]
@@ -71,7 +71,7 @@ def test_the_accounts_are_the_same_after_every_machine_has_deleted(purse, cluste
         sums = {name: sats for name, sats in funds.items() if name.endswith("sats")}
         return sums, *(purse.printed(command, *CHANNELS) for command in ("export", "history", "payments"))
 
-    monkeypatch.setattr("assent._client.channels.invoices.receiving._LATE_MS", 0)
+    monkeypatch.setattr("assent._client.channels.invoices.receiving.LATE_MS", 0)
     monkeypatch.setattr(history, "WAIT_MS", 0)
     monkeypatch.setattr(deltas, "WHOLE_EVERY", 2)
     cluster.be_paid(SimpleNamespace(**purse("invoice", "create", "5000sat", "--key", "sold")))

@@ -15,6 +15,7 @@ from worlds.channel_client import Purse
 from worlds.channel_members import HOST, OTHER
 from worlds.deleted_history import DAY_MS, delete_history
 from worlds.homely import PASS
+from worlds.two_clients import exported, of_kind
 from worlds.unstored import FAILED, MSAT, ROUTE, pay, sell, sign
 
 from assent._client.channels.invoices.receipts import ReceiptWatch
@@ -41,7 +42,7 @@ def serve(purse, ms=8_000):
 
 def booked(purse):
     """Return the hashes of the client's own receipts, after checking that each has one event and one record."""
-    hashes = [row["id"] for row in books(purse) if not row["origin"]]
+    hashes = [row["id"] for row in books(purse)]
     assert sorted(event.invoice.payment_hash for event in events(purse)) == sorted(hashes)
     with purse.opened() as (client, wallet), wallet.ledger.locked():
         assert sum(record.kind == "invoice-paid" for record in client.party.store.read(0)) == len(hashes)
@@ -222,9 +223,8 @@ def test_a_receipt_that_only_a_lost_host_knew_is_booked_without_its_route(purse)
     cluster.connect()
     cluster.wait(lambda: htlc_id in cluster.peer.results)
     serve(purse, 25_000)
-    assert [(row["channel_msat"], row["origin"], row["note"]) for row in books(purse)] == [
-        (str(MSAT), "member", "")
-    ]
+    rows = of_kind(exported(purse, asks_host=False), "received")
+    assert [(row["channel_msat"], row["origin"], row["note"]) for row in rows] == [(str(MSAT), "member", "")]
     assert not events(purse) and not unexplained_msat(purse)
 
 

@@ -157,11 +157,11 @@ def test_the_service_starts_one_at_a_time_and_pauses_after_a_failure(looper):
 
 
 class Books:
-    """Follows a loop out whose claim is broadcast. Earlier tests' payments are unexplained in this new client."""
+    """Follows a loop out whose claim is broadcast. This new client gets earlier tests' payments from the host."""
 
     def __init__(self, looper, excess_sats=0):
         self._looper, self._msat = looper, looper.ours_msat()
-        self.tally = Counter(push=300_000_000, unexplained=self._msat - 300_000_000)
+        self.tally = Counter(push=300_000_000, invoice=self._msat - 300_000_000)
         looper.start()
         looper.serve(lambda _: looper.network.held)
         self.check(0, 0)
