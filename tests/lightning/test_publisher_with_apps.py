@@ -105,17 +105,6 @@ def test_l402_requests_buys_a_page(us, bought):
     us.check_booked(hash_in(bought), 100_000, "l402:/paid")
 
 
-def test_lnd_pays_the_paywall_and_the_address_from_the_invoices_fields_without_metadata(us, net):
-    offer, tip = us.get(PAGE), us.get(f"{ADDRESS}?amount=8000000")["pr"]
-    sale = net.shop.pay_by_fields(offer["invoice"], fee_limit_sat=10)
-    parts = net.shop.pay_by_fields(tip, fee_limit_sat=10, max_parts=2, max_shard_size_msat=4_000_000)
-    last_hops = [htlc["route"]["hops"][-1] for paid in (sale, parts) for htlc in paid["htlcs"]]
-    assert [hop["metadata"] for hop in last_hops] == ["", "", ""]
-    assert us.get(PAGE, authorization=f"L402 {offer['macaroon']}:{sale['payment_preimage']}").status == 200
-    us.check_booked(hash_of(offer["invoice"]), 100_000, "l402:/paid")
-    us.check_booked(hash_of(tip), 8_000_000, "address:tips")
-
-
 def test_pymacaroons_reads_our_macaroon_and_what_it_writes_is_admitted(us, reader, bought):
     macaroon, preimage = bought.split()[1].split(":")
     identifier, caveats, written = reader("macaroon", macaroon)

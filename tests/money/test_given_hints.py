@@ -48,7 +48,7 @@ def use(purse, *words, fails=0):
 
 def hints(purse):
     """Return the hints of a new stored invoice, which must be those of an unstored one."""
-    texts = purse.cluster.invoice(5_000_000).invoice, sign(purse.cluster)[0].text
+    texts = purse.cluster.invoice(5_000_000).invoice, sign(purse.cluster, msat=5_000_000)[0].text
     [found] = {read_payable(text, "regtest").hints for text in texts}
     return found
 
