@@ -16,6 +16,7 @@ from cluster.features.channels.protocol import payments
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.host_requests import AskHost, HostAnswer, SetAddress
 from cluster.features.channels.protocol.requests import CloseChannel, Phase, Query, Request, Status
+from cluster.features.channels.protocol.unstored import LIFE_S, Metadata
 from cluster.protocol.members.describing import lines
 from cluster.protocol.members.lanes import newcomer_lane
 from cluster.protocol.messages import codec
@@ -79,6 +80,21 @@ def test_it_sells_and_lists_only_its_own_receipts(shop):
         for asks in (payments.AskReceipts(b""), payments.AskInvoices(hashes)):
             assert [it.payment_hash.hex() for it in shop.ask_news(asks).invoices if it.preimage] == [sale]
         assert shop.status().receipts_end.endswith(bytes.fromhex(sale))
+
+
+def test_it_cannot_claim_the_hash_of_anothers_invoice(shop):
+    stored, asked = shop.new_invoice(unstored.MSAT), []
+    [owners] = shop.ask_news(payments.AddInvoices((stored,))).invoices
+    [tip] = unstored.sign(shop, ask=lambda asks: asked.append(asks) or shop.ask_news(asks))
+    metadata = Metadata(stored.lock, shop.now_s + LIFE_S, b"l402:/").packed()
+    with shop.acting_as("web"):
+        assert shop.ask_news(asked[0]).invoices[0].refused
+        [copy] = shop.ask_news(
+            payments.SignInvoices((payments.UnstoredInvoice(owners.payment_hash, metadata),))
+        ).invoices
+    assert shop.be_paid(copy) == [unstored.FAILED]
+    assert isinstance(shop.be_paid(owners)[0], bytes) and isinstance(unstored.pay(shop, tip), bytes)
+    assert not shop.hosted().money.invoices.receipts.end(shop.key("web"))
 
 
 def test_its_status_has_only_what_can_be_received(unchanged):

@@ -18,9 +18,9 @@ CLIENT_SHARE = 0.75
 _PAGE_OVERHEAD_BYTES = 512
 """What Python needs for a page besides its contents, rounded up."""
 
-_TAG_BYTES = 4
-_ROW = struct.Struct(f">{_TAG_BYTES}sHB")
-"""The start of a payment secret, and the offset and length of its metadata."""
+_TAG_BYTES, _HASH_BYTES = 4, 6
+_ROW = struct.Struct(f">{_TAG_BYTES}s{_HASH_BYTES}sHB")
+"""The starts of a payment secret and of its payment hash, and the offset and length of the metadata."""
 
 
 class _Page:
@@ -40,19 +40,20 @@ class _Page:
     def has_room(self, metadata: bytes) -> bool:
         return self._rows_end + _ROW.size + len(metadata) <= self._values_start
 
-    def add(self, tag: bytes, metadata: bytes, expires_s: int) -> None:
+    def add(self, secret: bytes, payment_hash: bytes, metadata: bytes, expires_s: int) -> None:
         start = self._values_start - len(metadata)
         self._data[start : self._values_start] = metadata
-        _ROW.pack_into(self._data, self._rows_end, tag, start, len(metadata))
+        _ROW.pack_into(self._data, self._rows_end, secret, payment_hash, start, len(metadata))
         self._rows_end += _ROW.size
         self._values_start = start
         self.expires_s = max(self.expires_s, expires_s)
 
-    def find(self, tag: bytes) -> Iterator[bytes]:
+    def find(self, prefix: bytes, column: int) -> Iterator[bytes]:
+        """Yield the metadata of the rows that have `prefix` at the offset `column`."""
         at = -1
-        while (at := self._data.find(tag, at + 1, self._rows_end)) >= 0:
-            if at % _ROW.size == 0:
-                _, start, length = _ROW.unpack_from(self._data, at)
+        while (at := self._data.find(prefix, at + 1, self._rows_end)) >= 0:
+            if at % _ROW.size == column:
+                *_, start, length = _ROW.unpack_from(self._data, at - column)
                 yield bytes(self._data[start : start + length])
 
 
@@ -65,7 +66,9 @@ class HeldMetadata:
         self._newest: dict[bytes, _Page] = {}
         self._counts = Counter[bytes]()
 
-    def hold(self, client: bytes, secret: bytes, metadata: bytes, expires_s: int) -> bool:
+    def hold(
+        self, client: bytes, secret: bytes, payment_hash: bytes, metadata: bytes, expires_s: int
+    ) -> bool:
         """Hold metadata until this Unix time, or return False if the client's share or the whole is full."""
         page = self._newest.get(client)
         if page is None or not page.has_room(metadata):
@@ -77,13 +80,20 @@ class HeldMetadata:
             page = self._newest[client] = _Page(client)
             self._pages.append(page)
             self._counts[client] += 1
-        page.add(secret[:_TAG_BYTES], metadata, expires_s)
+        page.add(secret, payment_hash, metadata, expires_s)
         return True
 
     def candidates(self, secret: bytes) -> Iterator[bytes]:
         """Yield the metadata that may belong to a payment secret. The caller must check the MAC."""
         for page in self._pages if len(secret) >= _TAG_BYTES else ():
-            yield from page.find(secret[:_TAG_BYTES])
+            yield from page.find(secret[:_TAG_BYTES], 0)
+
+    def is_anothers(self, payment_hash: bytes, client: bytes) -> bool:
+        """Return True if an invoice with this hash is held for another client."""
+        if self._counts.keys() <= {client}:
+            return False
+        others = (page for page in self._pages if page.client != client)
+        return any(any(page.find(payment_hash[:_HASH_BYTES], _TAG_BYTES)) for page in others)
 
     def drop_expired(self, now_s: int) -> None:
         """Free the pages whose invoices have all expired."""

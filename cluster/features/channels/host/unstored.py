@@ -89,17 +89,21 @@ class Unstored:
     ) -> InvoiceNews:
         try:
             new, secret = _terms(asked), self._secret(client, asked.payment_hash, asked.metadata)
+            if self._wallet.context.held_metadata.is_anothers(asked.payment_hash, client):
+                raise Refusal(Trouble.BAD_REQUEST, "another invoice has this payment hash; make a new one")
             hints = paths(new.lock.msat)
-            is_held = self._hold(client, secret, asked.metadata, new.made_s + new.life_s)
+            is_held = self._hold(client, secret, asked, new.made_s + new.life_s)
             text = signed_text(self._wallet, new, secret, hints, asked.metadata, needs_metadata=not is_held)
         except Refusal as refusal:
             return InvoiceNews(asked.payment_hash, refused=shown(refusal))
         return InvoiceNews(asked.payment_hash, text)
 
-    def _hold(self, client: bytes, secret: bytes, metadata: bytes, expires_s: int) -> bool:
+    def _hold(self, client: bytes, secret: bytes, asked: UnstoredInvoice, expires_s: int) -> bool:
         # The client chooses the expiry, and a distant one would keep the memory for as long.
         is_timely = expires_s <= self._now_s + _LONGEST_HELD_S
-        return is_timely and self._wallet.context.held_metadata.hold(client, secret, metadata, expires_s)
+        return is_timely and self._wallet.context.held_metadata.hold(
+            client, secret, asked.payment_hash, asked.metadata, expires_s
+        )
 
     @property
     def _now_s(self) -> int:

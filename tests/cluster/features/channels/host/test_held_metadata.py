@@ -13,7 +13,7 @@ PAYWALL_BYTES = 167
 
 def entry(client, number, size=PAYWALL_BYTES):
     secret = sha256(client + number.to_bytes(4)).digest()
-    return secret, (secret * 7)[:size]
+    return secret, secret[::-1], (secret * 7)[:size]
 
 
 def fill(held, client, expires_s=600):
@@ -22,7 +22,7 @@ def fill(held, client, expires_s=600):
 
 
 def has(held, client, number):
-    secret, metadata = entry(client, number)
+    secret, _, metadata = entry(client, number)
     return metadata in held.candidates(secret)
 
 
@@ -35,21 +35,21 @@ def test_a_flood_takes_at_most_16_mib_and_leaves_room_for_another_client():
     finally:
         tracemalloc.stop()
     assert used <= MAX_BYTES == 16 * 2**20
-    assert counts == [71_616, 23_872, 0]
+    assert counts == [69_312, 23_104, 0]
     assert has(held, SHOP, 0) and has(held, OTHER, counts[1] - 1) and not has(held, SHOP, counts[0])
 
 
 def test_entries_of_every_size_are_found_unchanged():
     held, entries = HeldMetadata(), [entry(SHOP, at, 158 + at % 43) for at in range(1_000)]
     assert all(held.hold(SHOP, *each, 600) for each in entries)
-    assert all([*held.candidates(secret)] == [metadata] for secret, metadata in entries)
+    assert all([*held.candidates(secret)] == [metadata] for secret, _, metadata in entries)
     assert [*held.candidates(b"")] == [*held.candidates(entries[0][0][1:])] == []
 
 
 def test_secrets_that_start_alike_hide_no_entry():
     held = HeldMetadata()
     for metadata in (b"first", b"second"):
-        held.hold(SHOP, bytes(32), metadata, 600)
+        held.hold(SHOP, bytes(32), bytes(32), metadata, 600)
     assert [*held.candidates(bytes(32))] == [b"first", b"second"]
 
 
