@@ -37,9 +37,10 @@ from assent.service.status import StatusBoard
 from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from cluster.admin.node_handler import NodeHandler
 from cluster.features.channels.admin import findings as channel_findings
-from cluster.features.channels.admin import sales, stuck
+from cluster.features.channels.admin import forwarding, sales, stuck
 from cluster.features.channels.admin.figures import missing_sats
 from cluster.features.channels.admin.health import member_health
+from cluster.features.channels.protocol import lost_books
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.signer.addresses import Listening
 from cluster.features.channels.signer.part import channels_of
@@ -325,7 +326,10 @@ def test_without_money_in_channels_every_finding_is_a_reminder():
 
 
 def test_every_finding_has_a_code_of_doctor_and_a_row_in_the_manual():
-    source = "".join(Path(module.__file__).read_text() for module in (channel_findings, sales, stuck))
+    source = "".join(
+        Path(module.__file__).read_text()
+        for module in (channel_findings, forwarding, lost_books, sales, stuck)
+    )
     codes = set(re.findall(r'"(channel-[a-z-]+)"', source))
     pages = ("guides/monitor.md", "reference/alert-rules.md")
     page = "".join((REPOSITORY / "docs" / name).read_text() for name in pages)
