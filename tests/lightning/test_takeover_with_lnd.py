@@ -9,7 +9,7 @@ import pytest
 from worlds.channel_cluster import WALLET, channel_cluster
 from worlds.http_api import ApiClient
 from worlds.lnd import Lnd
-from worlds.lnurl_server import lnurl_server
+from worlds.lnurl_server import SOLD, lnurl_server
 from worlds.ports import free_port
 from worlds.postgres import postgres
 from worlds.waiting import eventually
@@ -96,6 +96,7 @@ def company(btcd, tmp_path_factory):
 def payee(company):
     """A Lightning address. Each of its invoices has a new hash, so only the client can prevent a second payment."""
     with lnurl_server(lambda msat: company.lnd.invoice(msat // 1000)) as server:
+        server.sell()
         yield server
 
 
@@ -123,6 +124,7 @@ def test_a_takeover_keeps_the_payments_and_the_open_invoices(company, payee):
     lnd.settle(preimages[1])
 
     assert {key: company.paid(key)["id"] for key in company.bills}.items() > ids.items()
+    assert company.paid("done")["payee_texts"] == company.paid("burst-5")["payee_texts"] == SOLD
     assert {key: company.invoice(key) for key in orders} == orders
     receipts |= {key: lnd.pay(company.invoice(key)).hex() for key in ("after", "new")}
 
