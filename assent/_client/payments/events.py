@@ -205,3 +205,13 @@ class RebroadcastFailed(Event, frozen=True):
     def describe(self) -> str:
         """Return a message that the rebroadcast failed, with the reason."""
         return f"  it was broadcast earlier, but the rebroadcast failed: {one_line(self.reason)}"
+
+
+class InvoiceDescribed(Event, frozen=True):
+    """The server of a Lightning address or an LNURL has said what its invoice is for."""
+
+    description: str
+
+    def describe(self) -> str:
+        """Return the description as the payee's claim."""
+        return f"the payee says that this is for “{one_line(self.description)}” (unverified)"

@@ -9,13 +9,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from assent._client.channels.payments.events import InvoiceDescribed
 from assent._client.dry_run import Preview
 from assent._client.events import ConfirmationAwaited, report_payment
 from assent._client.pauses import pause_after
 from assent._client.payment_state.model import HOLDING, Status
 from assent._client.payment_state.payee_texts import PayeeTexts
-from assent._client.payments.events import WithdrawalPlanned
+from assent._client.payments.events import InvoiceDescribed, WithdrawalPlanned
 from assent._client.payments.needs import report_needs
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentResult, outcome_of

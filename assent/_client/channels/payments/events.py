@@ -12,7 +12,6 @@ __all__ = [
     "AddressChosen",
     "ChannelPaymentPlanned",
     "InvoiceAsked",
-    "InvoiceDescribed",
     "InvoiceFetched",
     "InvoiceIsOld",
     "SwapOffered",
@@ -76,16 +75,6 @@ class InvoiceFetched(Event, frozen=True):
             )
         who = f"its name “{one_line(self.issuer)}”" if self.issuer else "who that is"
         return f"proven: this offer's issuer signed the invoice; not proven: {who}, and what it is for"
-
-
-class InvoiceDescribed(Event, frozen=True):
-    """The server of a Lightning address or an LNURL has said what its invoice is for."""
-
-    description: str
-
-    def describe(self) -> str:
-        """Return the description as the payee's claim."""
-        return f"the payee says that this is for “{one_line(self.description)}” (unverified)"
 
 
 class AddressChosen(Event, frozen=True):

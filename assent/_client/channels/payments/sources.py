@@ -13,12 +13,7 @@ from dataclasses import replace
 from functools import partial
 
 from assent._client.channels.payments.choosing import Via, channel_wallets, first_able, way_taken
-from assent._client.channels.payments.events import (
-    AddressChosen,
-    InvoiceAsked,
-    InvoiceDescribed,
-    InvoiceFetched,
-)
+from assent._client.channels.payments.events import AddressChosen, InvoiceAsked, InvoiceFetched
 from assent._client.channels.payments.fallback import guarding_fallback, refusal_of
 from assent._client.channels.payments.orders import with_invoice
 from assent._client.held_programs import forgotten_source, hold_of
@@ -30,6 +25,7 @@ from assent._client.payments import bills
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.bills import Earlier, Match
 from assent._client.payments.command import PaymentCommand
+from assent._client.payments.events import InvoiceDescribed
 from assent._client.payments.following import synced_earlier
 from assent._client.payments.once import check_unpaid
 from assent._client.payments.order import Link, Order
