@@ -8,6 +8,7 @@ import pytest
 from money.test_app_connections import pay as pay_as_app
 from money.test_app_connections import paying
 from money.test_channel_money import is_idle
+from money.test_public_books import hold_a_receipt
 from money.test_unstored_receipts import hand_over, serve
 from money.test_whole_books import purse, restart_host, sell_on_web  # noqa: F401
 from msgspec.structs import replace
@@ -21,9 +22,10 @@ from worlds.kept_books import KeptBooks
 from worlds.older_release import run_older
 from worlds.paper_loops import Looper, _adopt
 from worlds.two_clients import Shop, exported, of_kind
-from worlds.unstored import MSAT, sell
+from worlds.unstored import MSAT, sell, sign
 
 from assent._client.service_config import service_file
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.io.storage.files import write_private
 
 # ruff: noqa: F811 -- fixtures
@@ -153,17 +155,24 @@ def test_a_receipt_that_is_found_later_takes_its_amount_out_of_the_unexplained_r
     assert all(time_s(row) <= found_s for row in of_kind(rows, "received"))
 
 
-def test_a_receipt_that_is_being_settled_gets_no_lasting_unexplained_row(purse):
+def test_anothers_receipt_whose_preimage_is_not_yet_in_the_log_is_not_unexplained(purse):
     cluster = purse.cluster
-    serve(purse)
-    for _ in range(8):
-        with cluster.as_web():
-            cluster.peer.pay(cluster.invoice(MSAT).invoice, cluster.blocks.tip + 147)
-        exported(purse)
-    cluster.wait(lambda: cluster.peer.is_quiet)
-    assert not unexplained(purse)
-    with purse.opened() as (_, wallet):
-        assert not wallet.book.rows("SELECT 1 FROM channel_sum")
+    with cluster.as_web():
+        hold_a_receipt(cluster, sign(cluster)[0])
+    cluster.tamper = lambda _, order, reply: reply if isinstance(order, AskPreimage) else None
+    serve(purse, 25_000)
+    assert cluster.hosted().parts.records.state.accepted[0].preimage is None
+    assert [row["kind"] for row in exported(purse, asks_host=False)] == ["push", "received"]
+
+
+def test_an_amount_gets_no_lasting_date_before_the_hosts_list_is_read(purse):
+    cluster = purse.cluster
+    cluster.lie = lambda news: replace(news, movements=None)
+    sell_on_web(cluster)
+    [(first_s, _)] = unexplained(purse)
+    cluster.run(ms=5_000)
+    [(second_s, _)] = unexplained(purse)
+    assert first_s < second_s
 
 
 def test_the_owners_export_explains_all_and_a_closed_month_stays_the_same(tmp_path, monkeypatch, capsys):

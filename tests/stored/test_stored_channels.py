@@ -9,6 +9,7 @@ from stored.stored_channels import Reopened
 from worlds import nested
 from worlds.channel_members import HOST, OTHER
 
+from cluster.features.channels.protocol.movements import AskMovements, MovementCursor
 from cluster.features.channels.protocol.payments import AskInvoices, PayInvoices, Progress
 from cluster.features.channels.signer.part import channels_of
 from cluster.signer.node.owner_commands import Answer
@@ -64,6 +65,14 @@ def test_a_channel_of_release_10_goes_on_as_it_was_and_then_pays_and_is_paid():
     assert sha256(*cluster.be_paid(ours)).digest() == ours.payment_hash
     assert cluster.status().state.rules == 2
     assert cluster.peer.balances.theirs_msat == PUSH_MSAT - SENT_MSAT[0] + RECEIVED_MSAT[0]
+
+
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_the_host_lists_the_receipts_and_payments_that_a_release_stored(release):
+    page = Reopened(release).ask_news(AskMovements(MovementCursor())).movements
+    listed = {(it.total_msat, it.request_id is not None) for it in page.movements}
+    assert listed >= {(SENT_MSAT[0], True), (RECEIVED_MSAT[0], False)}
+    assert all(it.at_ms for it in page.movements)
 
 
 @pytest.mark.parametrize("release", RELEASES[1:])

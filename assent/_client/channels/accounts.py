@@ -11,7 +11,9 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import unbooked_loops
 from cluster.features.channels.protocol.accounts import ChannelDates, Settlement, as_it_stands, held_msat
 from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
-from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord, MovementRecord
+from cluster.protocol.records.payments import InvoicePaidRecord
 from lightning.log.state import Channel, Stage, State
 from lightning.views import Ending
 
@@ -55,10 +57,17 @@ def _with_booked(ledger: Ledger, state: State, until_ms: int) -> State:
     """Add the preimages of booked receipts, since the host sends one before the log has it."""
     accepted = list(state.accepted)
     for place, each in enumerate(accepted):
-        stored = None if each.preimage else ledger.index.invoices.with_hash(each.invoice.payment_hash)
-        if stored and stored.paid and stored.paid.at_ms <= until_ms:
-            accepted[place] = replace(each, preimage=stored.paid.preimage)
+        booked = None if each.preimage else _receipt(ledger, each.invoice.payment_hash)
+        if booked and booked.at_ms <= until_ms:
+            accepted[place] = replace(each, preimage=booked.preimage)
     return replace(state, accepted=tuple(accepted))
+
+
+def _receipt(ledger: Ledger, payment_hash: bytes) -> InvoicePaidRecord | MovementRecord | None:
+    if (stored := ledger.index.invoices.with_hash(payment_hash)) is not None:
+        return stored.paid
+    listed = ledger.book.rows("SELECT body FROM movement WHERE id = ? AND msat > 0", payment_hash)
+    return next((decode(body, MovementRecord) for (body,) in listed), None)
 
 
 def _accounts(status: Status, known: Mapping[bytes, ChannelAccountRecord]) -> Iterator[ChannelAccountRecord]:
