@@ -209,9 +209,10 @@ def test_a_client_of_release_14_gets_no_new_field(purse):
         assert (not status.dates, not news.payments[0].ended_ms) == (is_older, is_older)
 
 
-def test_the_host_deletes_a_receipt_or_a_payment_only_when_every_client_has_it(purse, monkeypatch):
+def test_the_host_deletes_a_receipt_or_a_payment_only_when_every_reader_has_it(purse, monkeypatch):
     monkeypatch.setattr(listing, "NOTE_EVERY_MS", 1)
     cluster = purse.cluster
+    cluster.ask_news(AskMovements(cluster.ask_news(AskMovements(MovementCursor())).movements.after))
     with cluster.as_web():
         sold = sell(cluster)
         payment = cluster.pay_invoice(cluster.peer_invoice(7_000_000)[0]).payment
@@ -229,6 +230,18 @@ def test_the_host_deletes_a_receipt_or_a_payment_only_when_every_client_has_it(p
     sold += sell(cluster)
     assert received(purse) == sold  # this question tells the host how far the client has come
     assert listed() == 0
+
+
+def test_a_client_that_never_reads_the_list_keeps_no_history(purse, monkeypatch):
+    monkeypatch.setattr(listing, "NOTE_EVERY_MS", 1)
+    cluster, movements = purse.cluster, purse.cluster.hosted().money.movements
+    sold_ms, stranger = cluster.now.wall_ms, bytes(32)
+    assert movements.is_booked(sold_ms, cluster.seats["client"].identity.public)
+    assert not movements.is_booked(sold_ms, stranger)  # no client has it
+    for _ in range(2):
+        sell(cluster)
+        exported(purse)
+    assert movements.is_booked(sold_ms, stranger)
 
 
 def test_the_receipts_of_a_removed_member_are_listed_and_then_deleted(purse, monkeypatch):

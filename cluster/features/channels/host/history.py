@@ -85,7 +85,7 @@ class HostHistory:
 
 
 def _is_booked(wallet: HostedWallet, issued: Issued, at_ms: int) -> bool:
-    """Return True if every client has a receipt. Only a present client confirms one of its own."""
+    """Return True if the clients have a receipt. Only a present client confirms one of its own."""
     money, roster = wallet.money, wallet.parts.context.roster
     is_by_client = any(entry.name == roster.name_of(issued.client) for entry in roster.clients)
     if is_by_client and not money.bookings.has(invoice_key(issued.asked.lock.payment_hash)):

@@ -51,10 +51,15 @@ class Movements:
         return MovementPage(tuple(movements), cursor, has_more)
 
     def is_booked(self, at_ms: int, maker: bytes) -> bool:
-        """Return True if all clients have read past a record, apart from the one that made its invoice or payment."""
-        roster = self._wallet.context.roster
-        others = (entry.name for entry in roster.clients if entry.name != self._name(maker))
-        return all(at_ms < self._booked.open.get(name.encode(), 0) for name in others)
+        """Return True if the clients that read the list are past a record, and one client has it.
+
+        A set-up has clients that are never used, and they must not keep the history for ever. The client that made
+        an invoice or a payment confirms that by itself.
+        """
+        names, booked = {entry.name for entry in self._wallet.context.roster.clients}, self._booked.open
+        others = (name.encode() for name in names - {self._name(maker)})
+        places = [booked[name] for name in others if name in booked]
+        return all(at_ms < place for place in places) and (bool(places) or self._name(maker) in names)
 
     def _note_booked(self, client: bytes, at_ms: int) -> None:
         name = self._name(client).encode()
