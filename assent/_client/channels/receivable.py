@@ -1,6 +1,11 @@
-"""Tells why one of our own invoices could not or should not be paid now."""
+"""Tells why one of our own invoices could not or should not be paid now.
+
+A client without channels loads this module too, so it imports their code late.
+"""
 
 from __future__ import annotations
+
+from typing import TYPE_CHECKING
 
 from assent._client.addresses.lanes import stored_history
 from assent._client.channels.stored_capacity import read_totals
@@ -12,8 +17,10 @@ from assent._client.channels.warnings import (
 )
 from assent._client.state import SyncedWallet
 from cluster.errors import Refused
-from cluster.features.channels.protocol.receivable import Shortfall, shortfall
 from cluster.protocol.members.thefts import deposit_warning
+
+if TYPE_CHECKING:
+    from cluster.features.channels.protocol.receivable import Shortfall
 
 __all__ = ["check_receivable", "has_recent_warnings", "shortfall_error", "theft_warning", "warnings_for"]
 
@@ -45,6 +52,8 @@ def theft_warning(wallet: SyncedWallet) -> str:
 
 def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning, ...]:
     """Return why paying an invoice of ours for this amount would fail or may, as the host last showed the channels."""
+    from cluster.features.channels.protocol.receivable import Shortfall, shortfall
+
     if (totals := read_totals(wallet.ledger)) is None:
         return ()
     warnings = tuple(each for each in totals.warnings if each.code is not ChannelWarningCode.FROZEN)
@@ -59,6 +68,8 @@ def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning
 
 def check_receivable(wallet: SyncedWallet, amount_msat: int) -> None:
     """Raise Refused if `warnings_for` says that paying would fail. The text leaves out the balance."""
+    from cluster.features.channels.protocol.receivable import shortfall
+
     totals = read_totals(wallet.ledger)
     if totals is not None and (lacking := shortfall(amount_msat, totals.receivable_msat, totals.ranges_msat)):
         raise shortfall_error(lacking)
@@ -66,6 +77,8 @@ def check_receivable(wallet: SyncedWallet, amount_msat: int) -> None:
 
 def shortfall_error(lacking: Shortfall) -> Refused:
     """Return the error for a payer or an app, who may learn what to try, but not the balance."""
+    from cluster.features.channels.protocol.receivable import Shortfall
+
     if lacking is Shortfall.TOO_LARGE:
         return Refused("this amount cannot be received now; try a smaller one", code="amount-too-large")
     if lacking is Shortfall.TOO_SMALL:
