@@ -1,6 +1,8 @@
 """A receiver takes payments under the ready policy. With altered software it gets nothing else."""
 
+from types import SimpleNamespace
 from typing import get_args, get_type_hints
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -9,6 +11,8 @@ from worlds.channel_members import HOST, fresh
 from worlds.receivers import Shop, example_of
 from worlds.spends import STRANGER, payment
 
+from assent._client import wallet_import
+from assent._device.members.receivers import receiver_warnings
 from cluster.admin.member_views import members_shown
 from cluster.errors import AuthenticationError
 from cluster.features.channels.coordinator import host_of
@@ -242,7 +246,7 @@ def test_a_removed_receiver_gets_no_invoice_and_its_successor_does(shop):
         assert unstored.sell(shop)
 
 
-def test_approvers_see_the_wallet_and_no_other_wallet_waits_for_it(unchanged):
+def test_approvers_see_the_wallet(unchanged):
     board = unchanged.board("node0")
     edits = unchanged.edits(unchanged.receiver("blog"))
     assert list(lines(edits, board)) == ["add receiver blog, which can only receive in wallet channels"]
@@ -265,3 +269,75 @@ def test_no_link_hides_a_field_or_changes_what_a_seat_may_do(unchanged):
     for member in invalid:
         with pytest.raises(RosterError):
             shop.board("node0").check(shop.edits(member))
+
+
+class FourNodes(Shop):
+    """Three nodes of four pay from the channel wallet, and `vault_t` from the savings."""
+
+    vault_t = 2
+
+    def charter(self, index=0, name="vault"):
+        made = super().charter(index, name)
+        return replace(made, t=self.vault_t) if name == "vault" else made
+
+
+def with_four_nodes(vault_t):
+    shop = FourNodes(3, 4)
+    shop.vault_t = vault_t
+    shop.savings = shop.make_wallet(1)
+    return shop
+
+
+def test_its_link_waits_for_a_majority_so_that_it_carries_no_wallet_as_proof():
+    shop = with_four_nodes(2)
+    edits = shop.edits(shop.receiver("web"))
+    assert any("addresses of wallet vault" in it for it in receiver_warnings(shop.board("node0"), edits))
+    proposal_id = shop.propose_members("node0", edits)
+    shop.vote(proposal_id, "node1")
+    assert not shop.run(lambda: shop.board(HOST).linked(proposal_id), ms=10_000)
+    shop.vote(proposal_id, "node2")
+    assert shop.run(lambda: shop.board(HOST).linked(proposal_id))
+    assert [link.wallet for link in shop.board(HOST).history.links.values()] == [None]
+
+
+def test_a_wallet_that_needs_all_nodes_waits_neither_for_its_addition_nor_for_its_removal():
+    shop = with_four_nodes(4)
+    assert len(list(receiver_warnings(shop.board("node0"), shop.edits(shop.receiver("web"))))) == 2
+    shop.add(shop.receiver("web"))
+    assert not shop.board("node0").open
+    shop.add(removed=("web",))
+    assert not shop.board("node0").open
+
+
+def test_a_new_wallet_changes_no_roster():
+    shop = Shop()
+    shop.add(shop.receiver("web"))
+    roster = shop.board(HOST).roster
+    shop.make_wallet(1)
+    assert len(shop.board(HOST).charters) == 2 and shop.board(HOST).roster == roster
+
+
+def test_a_receiver_that_is_off_stops_no_message_with_a_tail():
+    shop = Shop()
+    shop.add(shop.receiver("web"))
+    shop.look_up("client")
+    assert shop.coordinator.presence.all_read_tails()
+
+
+def test_a_member_trusts_no_book_that_it_dealt(shop):
+    judge, proposal = shop.member("node0").judging, shop.channel.proposal
+
+    def dealer(seat):
+        dealt = replace(proposal, book=replace(proposal.book, dealer=shop.key(seat)))
+        return judge._opening(dealt, shop.key("client")).dealer
+
+    assert dealer("client") and not dealer("web")
+
+
+def test_it_takes_no_wallet_but_that_of_its_link(unchanged):
+    party = SimpleNamespace(
+        receiver=unchanged.coordinator.roster.receiver(unchanged.key("web")), is_viewer=True
+    )
+    wallets = (unchanged.wallet, unchanged.savings)
+    whole = (Mock(first_charter=wallet.first_charter, may_receive=True) for wallet in wallets)
+    assert [wallet_import._may_take(party, wallet) for wallet in whole] == [True, False]

@@ -53,8 +53,8 @@ def mentioned(page: str) -> list[str]:
     return re.findall(r"`assent ([a-z-]+(?: [^`]*)?)`", PAGES[page])
 
 
-# test_policy_recipes.py and test_public_settings.py put these pages' excerpts into a ready policy, and run them.
-MERGED = ("write-a-policy.md",)
+# test_policy_recipes.py and test_public_settings.py load these pages' excerpts, and run them.
+MERGED = "write-a-policy.md", "sell-a-page.md"
 PROFILES = [(page, text) for page in PAGES if page not in MERGED for text in blocks(page, "yaml")]
 
 

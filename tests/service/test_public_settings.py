@@ -1,20 +1,16 @@
 """The section `public` of service.yaml, and the settings of its guide."""
 
-import json
 import re
 
 import pytest
-import yaml
 from profiles.shipped import CONFIGS
 
 from assent._client.public_config import OwnAddress, Price
 from assent._client.service_config import parse_service_config
-from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.strict_yaml import SettingsError
-from policy.trying.golden import run_cases
 
 GUIDE = (CONFIGS.parent / "docs/guides/sell-a-page.md").read_text()
-POLICY, SETTINGS = re.findall(r"```yaml\n(.*?)```", GUIDE, re.DOTALL)
+[SETTINGS] = re.findall(r"```yaml\n(.*?)```", GUIDE, re.DOTALL)
 PATHS = ("paid", "", "/a/..", "/a//b", "/a/*", "/%61", "/é", "/a/index.html", "/" + "a" * 100)
 
 
@@ -66,13 +62,3 @@ def test_a_bad_setting_is_named(text, key):
 def test_the_url_has_tls_and_no_path(url):
     with pytest.raises(SettingsError, check=lambda error: error.path == "public.url"):
         parse(url=url)
-
-
-def test_the_guides_policy_lets_the_web_server_spend_nothing():
-    policy, added = yaml.safe_load((CONFIGS / "channels.yaml").read_text()), yaml.safe_load(POLICY)
-    policy |= {"deny": added["deny"], "channels": policy["channels"] | added["channels"]}
-    refused = {"client": "web", "expect": "refuse", "tag": "policy-deny"}
-    approved = [case for case in policy["tests"] if case["expect"] == "approve"]
-    policy["tests"] += [case | refused | {"name": f"web: {case['name']}"} for case in approved]
-    results = run_cases(profile_of_text(json.dumps(policy, indent=1)))
-    assert [result.case.name for result in results if not result.passes] == []

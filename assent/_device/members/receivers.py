@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Iterator
 
 from assent._device.members.vacancies import check_names
 from assent._device.members.voters import NodeVoter, Voter
@@ -11,13 +12,15 @@ from cluster.errors import Refused, UsageError
 from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.vacancies import Vacancy
 from cluster.protocol.members.board import Board
+from cluster.protocol.members.quorum import majority, quorum_of
 from cluster.protocol.members.statements import Edits
-from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.tails import SEAT_RECEIVES, TAIL_REVISION, OneWallet
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.charter import Charter
 
-__all__ = ["check_nodes_read", "keeping_wallet", "receiver_addition"]
+__all__ = ["check_nodes_read", "check_proposer", "keeping_wallet", "receiver_addition", "receiver_warnings"]
 
 
 def receiver_addition(name: str, wallet: str, board: Board) -> Vacancy:
@@ -43,9 +46,7 @@ def check_nodes_read(voter: Voter, board: Board, edits: Edits) -> None:
 
     That release cannot read the link, so it would also miss every later removal. It publishes no note.
     """
-    if not isinstance(voter, NodeVoter) or not any(member.receives_for for member in edits.added):
-        return
-    if any(member.receives_for for epoch in board.history.current.line() for member in epoch.edits.added):
+    if not isinstance(voter, NodeVoter) or not _adds_first(board, edits):
         return
     noted = {board.me, *notes_of_node(voter.node, board)}
     if older := [node.name for key, node in board.history.current.nodes.present.items() if key not in noted]:
@@ -54,6 +55,50 @@ def check_nodes_read(voter: Voter, board: Board, edits: Edits) -> None:
             "upgrade and start them and the coordinators (an air-gapped signer answers one bundle), and try again",
             code="version-mismatch",
         )
+
+
+def check_proposer(voter: Voter, board: Board, edits: Edits) -> None:
+    """Raise UsageError if a device that cannot run `check_nodes_read` proposes the first receiver."""
+    if _adds_first(board, edits) and not isinstance(voter, NodeVoter):
+        raise UsageError(
+            "only a node knows whether all nodes can read this change; add the first receiver on a node",
+            code="wrong-role",
+        )
+
+
+def receiver_warnings(board: Board, edits: Edits) -> Iterator[str]:
+    """Yield what the proposer of a receiver must know."""
+    if not any(member.receives_for for member in edits.added):
+        return
+    yield (
+        "a receiver cannot spend, but it learns its wallet's descriptor: it can see that wallet's on-chain "
+        "transactions for ever, even after its removal"
+    )
+    if exposed := _proving_wallets(board):
+        yield (
+            f"it can also learn the addresses of wallet {', '.join(exposed)}, since a change of members that no "
+            "majority of the nodes signs carries that wallet as proof"
+        )
+    if _adds_first(board, edits):
+        names = ", ".join(member.name for member in board.history.current.members.values())
+        yield (
+            f"check that these run version 0.15 or later: {names}; an older one would miss this change of members and "
+            "all later ones, also removals, until it is upgraded"
+        )
+
+
+def _adds_first(board: Board, edits: Edits) -> bool:
+    earlier = (member for epoch in board.history.current.line() for member in epoch.edits.added)
+    return any(it.receives_for for it in edits.added) and not any(it.receives_for for it in earlier)
+
+
+def _proving_wallets(board: Board) -> list[str]:
+    """Return the wallets that a link has as its proof, or that a later one could have."""
+    roster = board.history.current.roster
+    proofs = (link.wallet for link in board.history.links.values() if link.wallet is not None)
+    names = {decode(proof.charter, Charter).name for proof in proofs}
+    names.update(it.name for it in board.current_charters() if quorum_of(it, roster) < majority(roster))
+    return sorted(names)
 
 
 def _channel_wallet(name: str, board: Board) -> OneWallet:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from assent._device.members.carried_exchange import AdmissionExchange
 from assent._device.members.inviting import Inviting
+from assent._device.members.receivers import check_proposer, receiver_warnings
 from assent._device.members.reviewing import review
 from assent._device.members.voters import DELIVERY_S
 from assent.cli.call import Call
@@ -35,16 +36,10 @@ from cluster.protocol.wallets.backup_paper import qr_text
 
 __all__ = ["FolderHost", "TerminalHost", "invite", "next_steps"]
 
-_KNOWS_FOR_EVER = {
-    "viewer": (
-        "a viewer cannot spend, but it learns the wallets' descriptors: it can see all past and future payments for "
-        "ever, even after its removal"
-    ),
-    "receiver": (
-        "a receiver cannot spend, but it learns its wallet's descriptor: it can see that wallet's on-chain "
-        "transactions for ever, even after its removal"
-    ),
-}
+_KNOWS_FOR_EVER = (
+    "a viewer cannot spend, but it learns the wallets' descriptors: it can see all past and future payments for ever, "
+    "even after its removal"
+)
 
 _FOR_PHONES = (
     "If any member is a phone, add --phone there. The app's address that it asks for must be the "
@@ -134,14 +129,16 @@ def invite(
         gateway = _gateway(call, vacancy, options.phone_link) if options.is_phone else None
         edits = vacancy.trial_edits()
         voter.check(edits)
+        check_proposer(voter, board, edits)
         reviewed = review(voter, edits)
         if not sys.stdin.isatty():
             raise UsageError("this command needs a terminal, for the confirmation code", code="no-terminal")
         call.output.talk("\n".join(("you propose to", *(f"  {one_line(line)}" for line in reviewed.lines))))
         show_review(call.output, reviewed)
-        for seat in vacancy.seats:
-            if seat.role in _KNOWS_FOR_EVER:
-                call.output.talk(_KNOWS_FOR_EVER[seat.role], Level.WARNING)
+        if any(seat.role == "viewer" for seat in vacancy.seats):
+            call.output.talk(_KNOWS_FOR_EVER, Level.WARNING)
+        for warning in receiver_warnings(board, edits):
+            call.output.talk(warning, Level.WARNING)
         if is_interactive(call, yes=False):
             vacancy = dataclasses.replace(vacancy, spares=with_offered_spares(call, voter, edits).spares)
     call.output.interruption_advice = "`assent member list` shows whether the change was proposed"

@@ -184,7 +184,9 @@ def _roster_of(
     members = [member for key, member in (dict(current.members) | ever).items() if key in keys]
     nodes = {**current.nodes.present, **history.nodes, **current.nodes.present}
     plain = with_members(history.first, members, (node for key, node in nodes.items() if key in keys))
-    outside = frozenset((wallet_id, key) for wallet_id, inside in counted.items() for key in keys - inside)
+    # A receiver's entry has its wallet. If it were listed here too, every new wallet would change the roster.
+    of_all = keys - {member.identity for member in members if member.receives_for}
+    outside = frozenset((wallet_id, key) for wallet_id, inside in counted.items() for key in of_all - inside)
     return LaterRoster(
         plain.version,
         plain.network,

@@ -69,6 +69,8 @@ def quorum_with(charter: Charter, parent: Epoch, edits: Edits) -> int | None:
     """
     if is_channel_wallet(charter):
         return None  # release 9 could not verify the link
+    if any(member.receives_for for member in edits.added):
+        return None  # the proof would show the wallet to the receiver
     members = {member.identity for member in charter.members}
     epochs = parent.line() if parent.nodes.present.keys() - members <= set(edits.removed) else (parent,)
     of_all = next((epoch for epoch in epochs if epoch.nodes.present.keys() == members), None)

@@ -60,3 +60,10 @@ def test_the_first_receiver_waits_for_a_node_that_may_run_release_14(shop, monke
     receivers.check_nodes_read(voter, shop.board("node0"), edits)  # a stolen one must be replaceable at once
     notes[shop.key("node2")] = None
     receivers.check_nodes_read(voter, first, edits)
+
+
+def test_an_approver_proposes_only_a_later_receiver(shop):
+    approver, edits = Mock(), shop.edits(shop.receiver("blog"))
+    with pytest.raises(UsageError):
+        receivers.check_proposer(approver, Board(shop.roster, b""), edits)
+    receivers.check_proposer(approver, shop.board("node0"), edits)

@@ -140,6 +140,7 @@ export default {
   "change.drops-client": "This removes {name} without its history, keys and tokens, unless its writer has asked for a new key. To keep them, give the client a new key first.",
   "change.ended": "The change was made or withdrawn.",
   "change.see": "See the members",
+  "error.version-mismatch": "A device may still run an older version of Assent. Upgrade and start every device, and try again.",
   "error.no-way-to-pay": "This cannot be approved: afterwards a wallet could no longer pay a new payee.",
   "error.no-way-to-change": "This cannot be approved: afterwards a wallet's rules could never be loosened again.",
 
