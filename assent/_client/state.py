@@ -24,7 +24,7 @@ from assent.events import Progress, ignore
 from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.devices.activity import ListedRequest
 from cluster.devices.client_wallets import Proposed
-from cluster.errors import ChainError, StateError
+from cluster.errors import ChainError, ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import ElectrumBackend
 from cluster.io.walletdb.backends import connect_backends, split_backends
@@ -44,6 +44,7 @@ __all__ = [
     "KnownWallet",
     "SyncedWallet",
     "backend_unreachable",
+    "only_receives",
     "open_wallet",
     "stored_wallet",
     "synced_wallet",
@@ -115,8 +116,10 @@ class SyncedWallet:
     def sync(self) -> None:
         """Read new blocks, connecting first if needed, and update the swaps and the payments.
 
-        If the backend fails, set `trouble` and keep what is stored.
+        If the backend fails, set `trouble` and keep what is stored. Raise ConfigError on a receiver.
         """
+        if self.ledger.party is not None and self.ledger.party.receiver:
+            raise only_receives(self.ledger.party.config.name)
         self._read_used_addresses()
         self.read_blocks()
         self.follow_blocks()
@@ -229,6 +232,15 @@ class SyncedWallet:
         taken = {*taken, *(loop.address_index for loop in open_loops(self.book))}
         indexes = range(first, first + _MAX_SKIPPED_CHANGE, lane.count)
         return next((i for i in indexes if i not in state.change_indexes and i not in taken), first)
+
+
+def only_receives(name: str) -> ConfigError:
+    """Return the error for a command that needs the wallet's coins or books, which a receiver does not follow."""
+    return ConfigError(
+        f"{name} is a receiver, which has no balance, books or addresses; `assent invoice list` shows its sales, and "
+        "an owner's device all else",
+        code="wrong-role",
+    )
 
 
 def backend_unreachable(reason: str) -> ChainError:

@@ -29,6 +29,7 @@ __all__ = [
     "fetch_public_receipts",
     "only_payer",
     "other_balances",
+    "point_to_channel_books",
     "wallet_with_payment",
     "wallets_with_payments",
     "warn_of_stale_channels",
@@ -98,6 +99,12 @@ def fetch_public_receipts(call: Call, synced: SyncedWallet) -> None:
             refresh_invoices(client, synced)
         except ClusterError as error:
             call.output.talk(f"receipts of public routes may be missing: {error}", Level.WARNING)
+
+
+def point_to_channel_books(call: Call, synced: SyncedWallet) -> None:
+    """Say that the default wallet's history and books leave out the channel wallets."""
+    if others := sorted(synced.channel_wallets.keys() - {synced.known.wallet.charter.name}):
+        call.output.talk(f"for payments through channels, add --wallet {' or --wallet '.join(others)}")
 
 
 def warn_of_stale_channels(call: Call, synced: SyncedWallet) -> None:

@@ -96,7 +96,7 @@ class _TerminalPrompts:
     type=click.Choice(["node", "coordinator", "client", "person", "viewer"]),
     default="node",
     show_default=True,
-    help="What to restore: a node, a coordinator, a client, an approver (person) or a viewer.",
+    help="What to restore: a node, a coordinator, a client, an approver (person), or a viewer or receiver (viewer).",
 )
 @click.option(
     "--backup",

@@ -14,12 +14,15 @@ from typing import NoReturn
 
 import click
 
+from assent._client.client_device import is_receiver
+from assent._client.state import only_receives
 from assent.cli.call import Call, common
 from assent.cli.people import report_to_approver
 from assent.ui.access import LINK_LIFE_S
 from assent.ui.dashboard import Dashboard
 from assent.ui.opening import Opener
 from assent.ui.server import DashboardServer, page_files
+from cluster.process.config import read_config
 from cluster.process.hardening import conceal_process
 
 __all__ = ["ui"]
@@ -46,7 +49,10 @@ def ui(call: Call, *, port: int, no_open: bool) -> None:
     """
     conceal_process()
     output, opener = call.output, Opener()
-    dashboard = Dashboard(call.locate(), partial(report_to_approver, output))
+    datadir = call.locate()
+    if is_receiver(datadir):
+        raise only_receives(read_config(datadir).name)
+    dashboard = Dashboard(datadir, partial(report_to_approver, output))
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with closing(dashboard), DashboardServer(port, page_files(), dashboard.act, opener.clear) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()

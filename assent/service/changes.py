@@ -28,6 +28,7 @@ class LogWatch:
         self._stamp = b""
         self.wallet_ids: set[bytes] = set()
         self.channel_wallet_ids: set[bytes] = set()
+        self.is_receiver = False
         self.roster: Roster | None = None
         """The client's roster. It stays the same object until a link changes it."""
         self.removal: AuthenticationError | None = None
@@ -54,7 +55,8 @@ class LogWatch:
                     wallets = {}
                 self.channel_wallet_ids = {id_ for id_, w in wallets.items() if is_channel_wallet(w.charter)}
             changed |= self.wallet_ids - before if has_new_wallet else self.wallet_ids
-        if party.receiver:  # it has no on-chain work, and so needs no chain backend
+        self.is_receiver = party.receiver is not None
+        if self.is_receiver:  # it has no on-chain work, and so needs no chain backend
             changed = set()
         self._party, self._stamp = party, stamp
         return changed

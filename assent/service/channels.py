@@ -121,6 +121,8 @@ class ChannelWorker:
         has_changed |= self._movements.step()
         self._version = version
         self._history.step()
+        if self._desk.take_silence():
+            self._capacity.note_silence()
         self._capacity.step(has_changed=has_changed)
         return self._payments.is_busy or self._desk.is_busy or was_asked
 

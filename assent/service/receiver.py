@@ -44,6 +44,8 @@ class ReceiverWorker:
         self._line.connection.poll()
         arrived, was_asked = self._line.take(), self._desk.is_busy
         self._desk.step(self._line, lambda: theft_warning(self._wallet))
+        if self._desk.take_silence():
+            self._status.note_silence()
         self._status.step(has_changed=self._receipts.step(arrived))
         return self._desk.is_busy or was_asked
 

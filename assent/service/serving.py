@@ -272,7 +272,10 @@ class _Wallets:
         self.board = board
 
     def status(self) -> ServiceStatus:
-        status = self.board.status(self._working.copy(), has_coordinator=self._requests.has_coordinator)
+        has_coordinator = self._requests.has_coordinator
+        if self._log.is_receiver and (channels := self.board.channels()):  # it needs no other than the host
+            has_coordinator = channels[0].has_host
+        status = self.board.status(self._working.copy(), has_coordinator=has_coordinator)
         return replace(status, stopped=self._parts.stopped)
 
     def roster(self) -> Roster | None:

@@ -23,7 +23,7 @@ from worlds.waiting import polls
 from assent._client.channels.host_link import host_link
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
-from assent.demo.local_cluster import CLIENT
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from assent.events import ignore
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.host_requests import SetAddress
@@ -124,7 +124,9 @@ def test_a_web_server_that_cannot_spend_sells_a_page_and_has_an_address(owner, w
             assert {it["payment_hash"]: (it["amount_msat"], it["note"]) for it in listed} == sold
         assert world.cluster.run("web", "doctor").need()["found"] == []
         assert "receiver web on regtest" in owner.runs("web", "status")
-    check_owners_books(world, sold)
+        check_owners_books(world, sold)
+        check_absent_host(world, site)
+    world.returns_to(shop, world.listing()["channels"][0])
     assert [owner.cluster.node(name).policies() for name in owner.cluster.nodes] == policies
 
 
@@ -135,6 +137,16 @@ def check_owners_books(world, sold):
     rows = rows_of(file.read_text())
     assert {it["id"]: (int(it["channel_msat"]), it["note"]) for it in rows if it["id"] in sold} == sold
     assert all(row["kind"] != "unexplained" for row in rows)
+    assert "add --wallet channels" in world.cluster.run(CLIENT, "history").talk
+
+
+def check_absent_host(world, site):
+    world.cluster.stop(COORDINATOR)
+    assert site.get("/paid/").status == 503
+    world.until("the doctor knows", lambda: world.cluster.run("web", "doctor").code)
+    assert "the host does not answer" in str(world.cluster.run("web", "doctor").facts)
+    assert world.cluster.run("web", "health").code
+    world.cluster.start(COORDINATOR)
 
 
 def test_its_files_and_passphrase_pay_nobody_change_nothing_and_fetch_no_savings(world, shop):
@@ -153,6 +165,8 @@ def test_its_files_and_passphrase_pay_nobody_change_nothing_and_fetch_no_savings
     for words in commands:
         done = world.cluster.run("web", *words, passphrase=True)
         assert (done.code, done.facts["error"]["code"]) == (3, "wrong-role"), done
+    for words in (("balance",), ("receive",), ("history",), ("ui", "--no-open")):
+        assert world.cluster.run("web", *words).facts["error"]["code"] == "wrong-role", words
     taken = world.cluster.run("web", "wallet", "take", "vault", passphrase=True)
     assert taken.facts["error"]["code"] == "unknown-wallet"
     datadir = DataDir(world.cluster.datadir("web"), "regtest")

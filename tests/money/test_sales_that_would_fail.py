@@ -1,5 +1,7 @@
 """Nobody is handed an invoice whose payment would fail without a warning, and the owner learns of lost sales."""
 
+import dataclasses
+
 import pytest
 from money.test_stuck_channels import gone, health, host_status
 from money.test_unstored_receipts import serve
@@ -13,6 +15,8 @@ from worlds.unstored import MSAT, ROUTE, pay, sign
 
 from assent._client.channels.health import health_of, without_host
 from assent._client.channels.invoices.invoices import InvoiceWish, create_invoice, invoice_warnings
+from assent._client.channels.news_line import news_line
+from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.sales import configured_sales
 from assent._client.service_config import service_file
 from assent._device.channels.checks import channel_problems, only_from_host
@@ -20,9 +24,11 @@ from assent._device.monitoring.channel_samples import channel_samples
 from assent._device.problems import Reminder
 from assent.phone.lightning import DeviceLightning
 from assent.service import channels as service
-from cluster.errors import Refused
+from assent.service.channels import worker_for
+from cluster.errors import PeerError, Refused
 from cluster.features.channels.host import demand
 from cluster.features.channels.protocol.ability import BRIEF_S
+from cluster.features.channels.protocol.payments import SignInvoices
 from cluster.features.channels.protocol.receivable import MAX_SALES
 from cluster.features.channels.protocol.requests import Query, Request
 from cluster.io.storage.files import write_private
@@ -189,3 +195,13 @@ def test_a_client_of_release_14_gets_no_field_that_it_cannot_read(purse):
     sign(purse.cluster)
     older = purse.cluster._ask(Kind.CHANNEL_REQUEST, Request(Query()), None, HOST, is_older=True)
     assert set(to_builtins(purse.cluster.status())) - set(to_builtins(older)) >= {"receivable", "sales"}
+
+
+def test_a_host_that_ignores_a_request_for_invoices_is_reported_at_once(purse):
+    desk, events = OfferDesk(purse.datadir), []
+    with purse.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:
+        worker = worker_for(dataclasses.replace(client, progress=events.append), wallet, line, desk)
+        with pytest.raises(PeerError):
+            desk.ask(SignInvoices(()), 0)
+        worker.step()
+    assert [event.health.has_host for event in events] == [False]

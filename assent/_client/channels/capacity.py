@@ -83,6 +83,11 @@ class CapacityWatch:
             self._ask(Request(Query()))
             self.due_at = now_s + _IDLE_EVERY_S
 
+    def note_silence(self) -> None:
+        """Report at once that the host has ignored another request, and ask it again."""
+        self._on_status(None)
+        self.due_at = 0.0
+
     def _take(self, payload: bytes, now_s: float) -> None:
         read = self._reader.add if self._awaits_pieces else self._reader.begin
         result = read(self._line.wallet, payload)

@@ -139,7 +139,9 @@ def health_of(
 def receiver_health(wallet: Wallet, status: Status | None, sales: Sequence[Sale]) -> ChannelHealth:
     """Return what a receiver can find, which is whether its `sales` can be paid. `status` is None without a host."""
     receivable = status.receivable if status is not None and status.receivable else _HOST_AWAY
-    return with_sales(ChannelHealth(wallet.charter.name, 0, 0, 0), receivable, sales)
+    return with_sales(
+        ChannelHealth(wallet.charter.name, 0, 0, 0, has_host=status is not None), receivable, sales
+    )
 
 
 def _all_sales(own: Sequence[Sale], asked: Sequence[Sale]) -> list[Sale]:

@@ -41,6 +41,7 @@ class OfferDesk:
         self._datadir, self._wishes = datadir, set[_Wish]()
         self._calls: dict[_Wish, HostCall] = {}
         self._addressee: object = None
+        self._was_ignored = False
 
     @property
     def is_busy(self) -> bool:
@@ -58,12 +59,18 @@ class OfferDesk:
         try:
             result = wish.results.get(timeout=timeout_s)
         except Empty:
+            self._was_ignored |= isinstance(asks, SignInvoices)
             self._wishes.discard(wish)
             reason = "the host of the channels does not answer; check that it runs (`assent run`)"
             result = PeerError(reason, code="channel-host-unreachable")
         if isinstance(result, ClusterError):
             raise result
         return result
+
+    def take_silence(self) -> bool:
+        """Return True once after the host has not answered a request for invoices."""
+        was_ignored, self._was_ignored = self._was_ignored, False
+        return was_ignored
 
     def step(self, line: NewsLine, theft: Callable[[], str] = str) -> None:
         """Send the new requests, and hand out the answers, without waiting. `theft` says why nobody should pay us."""

@@ -73,9 +73,8 @@ class TerminalHost(TerminalCodes):
         """Print the command, and any link for a phone."""
         talk = self._call.output.talk
         device = f"the device of {seats[0].name}" if self._is_several else "the newcomer's device"
-        talk(
-            f"\nRun this on {device}, with Assent {self._version} or later:\n\n    assent join {invitation}\n"
-        )
+        version = "0.15" if any(seat.role == "receiver" for seat in seats) else self._version
+        talk(f"\nRun this on {device}, with Assent {version} or later:\n\n    assent join {invitation}\n")
         if any(seat.kind == "coordinator" for seat in seats):
             talk(_FOR_PHONES)
         if self._gateway is not None:

@@ -19,7 +19,12 @@ from assent._client.holdings import Balance, Freshness, History, HistoryEntry, U
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel_wallets import capacities, other_balances, warn_of_stale_channels
+from assent.cli.channel_wallets import (
+    capacities,
+    other_balances,
+    point_to_channel_books,
+    warn_of_stale_channels,
+)
 from assent.cli.money.options import is_approver, is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output, foreign
@@ -201,6 +206,8 @@ def history(call: Call, *, wallet: str) -> None:
 
     with watching(call, wallet) as synced:
         holdings.resend(synced)
+        if not wallet:
+            point_to_channel_books(call, synced)
         warn_of_stale_channels(call, synced)
         look_for_payments(None, synced)
         for spend in signed_elsewhere(synced):
