@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from msgspec.structs import astuple
 
 from cluster.features.channels.host import negotiation, proposals, signing, trial
@@ -38,10 +36,8 @@ def accept_channel(
         if offer.trial is not None:
             yield from _answer_trial(hosted, talk, proposal)
             return
-        # An offer that is withdrawn while the members judge it uses no book.
-        yield from proposals.enter(
-            hosted.wallet, proposal, None, partial(negotiation.check_alive, hosted, talk)
-        )
+        # Even a withdrawn offer uses its book, or a stranger could repeat it until members give no more verdicts.
+        yield from proposals.enter(hosted.wallet, proposal, None)
         hosted.amend(their_script=negotiation.upfront_script(offer))
         yield from _negotiate(hosted, talk, offer, side)
     except Refusal as refusal:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from itertools import count
 
 from cluster.features.channels.host.hosted import Hosted, WalletParts
@@ -128,16 +127,8 @@ def draft(
     )
 
 
-def enter(
-    wallet: WalletParts,
-    proposal: Proposal,
-    request: SignedMessage | None,
-    last_check: Callable[[], None] = lambda: None,
-) -> Job[None]:
-    """Collect w verdicts and, unless `last_check` raises, certify the `open` step.
-
-    Only that step uses up the book and the key index.
-    """
+def enter(wallet: WalletParts, proposal: Proposal, request: SignedMessage | None) -> Job[None]:
+    """Collect w verdicts and certify the `open` step. Only that uses up the book and the key index."""
 
     def is_valid(member: int, judged: Judged) -> bool:
         try:
@@ -153,7 +144,6 @@ def enter(
         answers = yield from wallet.rounds.ask(order, Judged, need=wallet.group.w, is_valid=is_valid)
         if len(answers.good) < wallet.group.w:
             raise naming_awaited(wallet, wallet.rounds.failure(answers, wallet.group.w))
-        last_check()
         verdicts = tuple(reply.verdict for _, reply in sorted(answers.good.items()))
         yield from wallet.log.commit(Open(proposal, verdicts, wallet.name_signers(proposal.book.id, 0)))
     finally:

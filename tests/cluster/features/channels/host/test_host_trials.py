@@ -12,6 +12,7 @@ from cluster.features.channels.host import trial
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.orders import NOT_READY, TryProposal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
+from cluster.features.channels.signer import judging
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 from policy.judging.channel_tags import REQUEST
@@ -107,14 +108,18 @@ def test_no_member_tries_a_channel_of_ours_without_a_clients_request(monkeypatch
     assert tried(Cluster()) == REQUEST
 
 
-def test_an_offer_that_is_withdrawn_while_members_judge_it_uses_no_book():
+def test_withdrawn_offers_do_not_use_up_the_verdicts_that_the_owner_needs(monkeypatch):
+    monkeypatch.setattr(judging, "MAX_VERDICTS_AN_HOUR", 3)
     world = Cluster()
-    world.connect()
-    world.peer.open(SATS)
-    world.peer.outbox.append(wire.Error(world.peer.outbox[0].channel_id, b"never mind"))
-    world.run(ms=3_000)
-    assert world.status().books and not world.status().channels
-    world.accept()
+    for _ in range(4):
+        world.connect()
+        world.peer.open(SATS)
+        world.on_message = lambda sender, addressee: world.hosted().parts.proposals and world.cut()
+        world.run(ms=1_500)
+        world.on_message = lambda sender, addressee: None
+        world.cut()
+    world.upload(1)
+    assert world.begin(), world.shown().trouble
 
 
 def test_an_offer_goes_to_the_wallet_that_invited_last(monkeypatch):
