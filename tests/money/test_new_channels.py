@@ -139,6 +139,17 @@ def test_every_surface_tells_of_the_last_book_that_a_peer_has_used_up(user, monk
     assert "never funded (used up a book)" in user.listed()
 
 
+def test_an_opening_of_ours_does_not_hide_the_lost_book(user, monkeypatch):
+    cluster = user.cluster
+    cluster.connect()
+    monkeypatch.setattr(BoltPeer, "_on_AcceptChannel", withdraw)
+    cluster.peer.open(SATS)
+    cluster.run(ms=3_000)
+    cluster.upload(1)
+    user.open()
+    assert not cluster.status().books and BOOK_LOST in findings(cluster)
+
+
 def test_a_waiting_accept_ends_when_the_peer_withdraws(user, monkeypatch):
     monkeypatch.setattr(BoltPeer, "_on_AcceptChannel", withdraw)
     later(user.cluster, monkeypatch, lambda: user.cluster.peer.open(SATS))

@@ -20,11 +20,12 @@ class LostBook(NamedTuple):
 
 
 def lost_book(status: Status, peer: bytes | None = None) -> LostBook | None:
-    """Return the loss until a book is ready for an offer, of `peer` if that is given, or another opening begins."""
-    if not status.channels or (status.acceptance is not None and status.acceptance.is_off):
+    """Return the loss until a book is ready for an offer, of `peer` if that is given, or a peer opens a channel."""
+    theirs = [channel for channel in status.channels if not channel.we_fund]
+    if not theirs or (status.acceptance is not None and status.acceptance.is_off):
         return None
-    last = status.channels[-1]
-    if last.we_fund or last.phase is not Phase.FAILED or _has_book(status, peer or last.peer):
+    last = theirs[-1]
+    if last.phase is not Phase.FAILED or _has_book(status, peer or last.peer):
         return None
     reason = "" if last.trouble is None else f" ({why_and_advice(one_line(last.trouble.reason))[0]})"
     return LostBook(
