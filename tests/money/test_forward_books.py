@@ -211,6 +211,7 @@ def test_a_renewal_closes_the_old_channel_only_after_the_forward(story, side):
     world.peer.open(SATS, 0)
     world.wait(lambda: world.blocks.mempool)
     send_terms(world.confirm())
+    world.allow(ids=[*world.ids.values(), world.channel_id])
     story.purse(*renew, fails=Waiting.exit_code)
     world.run(ms=3_000)
     assert world.hosted().parts.channels[world.ids[old]].is_ending and not world.blocks.mempool

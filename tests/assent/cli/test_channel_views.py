@@ -3,7 +3,7 @@
 import pytest
 
 from assent._client.channels.results import Channel, ChannelEnding, ChannelPhase
-from assent.cli.channel.views import _channel_lines, _rows
+from assent.cli.channel.views import _rows, channel_lines
 
 
 def channel(phase, **more):
@@ -30,7 +30,7 @@ def channel(phase, **more):
 )
 def test_waiting_coins_say_when_they_return(more, when):
     closing = channel(ChannelPhase.FORCE_CLOSING, waiting_sats=8_000, **more)
-    assert f"8_000sat less a sweep's fee returns to the wallet {when};" in "".join(_channel_lines(closing))
+    assert f"8_000sat less a sweep's fee returns to the wallet {when};" in "".join(channel_lines(closing))
     assert f"8_000sat less a sweep's fee returns {when}" in "".join(_rows(closing))
 
 

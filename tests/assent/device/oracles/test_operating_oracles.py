@@ -159,7 +159,7 @@ def test_oracles_fall_silent_and_the_owner_is_told_once_each_time(informed, tmp_
     heard = tmp_path / "heard"
     command = (sys.executable, "-c", f"open({str(heard)!r}, 'a').write(input() + chr(10))")
     follower = members.MemberFollower(
-        print, None, None, SimpleNamespace(notify=[NotifyConfig(command=command)])
+        print, informed.datadir, None, SimpleNamespace(notify=[NotifyConfig(command=command)])
     )
     monkeypatch.setattr(members, "node_beside", lambda _: informed.datadir)
     heard.touch()

@@ -162,7 +162,7 @@ def test_a_member_counts_who_is_left_while_the_host_is_dead(datadirs, capsys, tm
     heard = tmp_path / "heard"
     command = (sys.executable, "-c", f"open({str(heard)!r}, 'a').write(input() + chr(10))")
     follower = members.MemberFollower(
-        print, None, None, SimpleNamespace(notify=[NotifyConfig(command=command)])
+        print, datadirs["client"], None, SimpleNamespace(notify=[NotifyConfig(command=command)])
     )
     monkeypatch.setattr(members, "_ASK_ALARMS_EVERY_S", 0)
     monkeypatch.setattr(members, "node_beside", lambda _: node)
