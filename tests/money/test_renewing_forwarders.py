@@ -4,11 +4,15 @@ import pytest
 from money.test_renewing_channels import WAITS, empty, theirs  # noqa: F401
 from money.test_stuck_channels import findings, host_status
 from msgspec.structs import replace
-from worlds.forwarding_host import Forwarding, Router
+from worlds.channel_members import HOST
+from worlds.channels import ADDRESS
+from worlds.forwarding_host import OURS_MSAT, Forwarding, Router
 from worlds.homely import PASS
 
 from assent._client.channels.host_link import HostLink
 from cluster.features.channels.protocol.forwards import ForwardTerms
+from cluster.features.channels.protocol.requests import Query, Request
+from cluster.protocol.messages.kinds import Kind
 from lightning.values import encode
 
 pytestmark = pytest.mark.slow
@@ -53,6 +57,44 @@ def test_a_renewal_keeps_a_listed_channel_until_its_successor_is_listed(user):
     assert about(cluster, user.old).severity == "info" and "remove it" in about(cluster, user.old).do
 
 
+def test_a_renewal_keeps_a_listed_channel_while_the_successors_range_allows_nothing(user):
+    cluster = user.cluster
+    user.renew(fails=WAITS)
+    assert "the successor has no balance of ours" in user.said
+    user.peer_opens()
+    new = user.confirm()
+    old = f'"{user.old}": {{'
+    cluster.edit_policies(lambda text: text.replace(old, f'"{new}": {{min: 0sat, max: 1sat}}, {old}'))
+    assert f"list {new} with room" in user.renew(fails=WAITS)["text"]
+    assert "the successor has no balance of ours" in user.said and user.phases() == ["open", "open"]
+
+
+def test_a_successor_that_we_fund_needs_no_warning_of_its_balance(user):
+    user.channel("address", user.old, ADDRESS)
+    user.renew("--funder", "us", fails=WAITS)
+    assert "channels.forward lists the old one" in user.said and "no balance of ours" not in user.said
+
+
+def test_a_range_leaves_room_if_the_balance_can_rise_or_fall():
+    world, ours = Router(), OURS_MSAT // 1_000
+    for least, most, has_room in ((ours, ours, False), (0, ours, True), (ours, 2 * ours, True)):
+        world.allow(least, most)
+        assert [bool(members) for _, members in world.status().forward_list] == [has_room] * 2
+
+
+def test_a_renewal_waits_while_a_member_is_off_and_too_few_list_the_successor(user):
+    cluster = user.cluster
+    user.renew(fails=WAITS)
+    user.peer_opens()
+    new = user.confirm()
+    cluster.stop("node2")
+    cluster.run(ms=60_000)
+    allow(cluster, user.old, new)
+    assert dict(cluster.status().forward_list)[bytes.fromhex(new)] == (0, 1)
+    assert "start node2, and let the cooldown pass" in user.renew(fails=WAITS)["text"]
+    assert user.phases() == ["open", "open"]
+
+
 def test_a_close_warns_and_the_finding_names_a_successor_that_is_not_listed(user):
     cluster = user.cluster
     cluster.upload(1)
@@ -87,11 +129,18 @@ def test_a_host_of_release_14_cannot_say_what_is_listed_so_the_renewal_warns(use
     assert "the host is too old to say" in user.said
 
 
-def test_a_client_of_release_14_gets_no_field_that_it_cannot_read(user, monkeypatch):
+def test_only_a_process_that_can_read_the_list_gets_it_whichever_has_greeted_last(user, monkeypatch):
     cluster = user.cluster
-    assert b"forward_list" in encode(cluster.status())
-    monkeypatch.setattr(type(cluster.coordinator.presence), "revision", lambda *_: 9)
-    assert b"forward_list" not in encode(cluster.status())
+    older = cluster._ask(Kind.CHANNEL_REQUEST, Request(Query()), None, HOST, is_older=True)
+    assert b"forward_list" not in encode(older)
+
+    user.renew(fails=WAITS)
+    user.peer_opens()
+    new = user.confirm()
+    client, presence = cluster.seats["client"].identity.public, type(cluster.coordinator.presence)
+    revision = presence.revision
+    monkeypatch.setattr(presence, "revision", lambda it, who: 9 if who == client else revision(it, who))
+    assert f"add {new} beside it" in user.renew(fails=WAITS)["text"]
 
 
 def test_one_member_lists_no_channel_and_an_absent_one_removes_none():

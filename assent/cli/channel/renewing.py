@@ -49,9 +49,9 @@ def renew(
     exist, so the successor needs its own coins, and both count against the caps. If the peer funds it, this prints the
     peer's command.
 
-    The old channel closes once the new one works, and no open invoice or payment needs it. If it forwards, the new one
-    must too. Repeat the command until it succeeds: it never opens a second successor. The fee rate is for the funding
-    and the close.
+    The old channel closes once the new one works, and no open invoice or payment needs it. If channels.forward lists
+    it, the policies must also list the new one, with a range that allows a forward in at least one direction. Repeat
+    the command until it succeeds: it never opens a second successor. The fee rate is for the funding and the close.
 
     \b
     Examples:

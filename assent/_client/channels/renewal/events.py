@@ -26,6 +26,8 @@ class RenewalPlanned(Event, frozen=True, kw_only=True):
     opened: str
     """The short id of the successor, if that is already open."""
     is_forward_listed: bool = False
+    has_balance: bool = True
+    """False if the successor has no balance of ours, or will start without one."""
 
     def describe(self) -> str:
         """Return what can be received afterwards, and then the steps."""
@@ -53,6 +55,11 @@ class RenewalPlanned(Event, frozen=True, kw_only=True):
             lines.append(
                 "  channels.forward lists the old one, so it stays open until the policies also list the successor; "
                 "that waits for their cooldown, and payees then need a new route hint"
+            )
+        if self.is_forward_listed and not self.has_balance:
+            lines.append(
+                "  warning: the successor has no balance of ours, so nothing is forwarded to this peer until it has "
+                "paid through the successor; `--funder us` avoids that in a new renewal"
             )
         return "\n".join(lines)
 

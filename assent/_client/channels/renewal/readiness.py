@@ -30,8 +30,11 @@ def why_not_forwarding(status: Status, listing: ChannelList, old: Channel, new: 
     if not old.is_forward_listed or len(listers) >= listing.must_stay_on:
         return ""
     absent = ", ".join(member.name for member in listing.members if not member.is_awake)
+    edit = (
+        f"list {new.id} with room around our balance" if new.is_forward_listed else f"add {new.id} beside it"
+    )
     return (
-        f"channel {short_id(old)} forwards payments, and its successor does not yet; add {new.id} beside it under "
+        f"channel {short_id(old)} forwards payments, and its successor does not yet; {edit} under "
         f"channels.forward in every member's policy, {f'start {absent}, ' if absent else ''}and let the cooldown "
         f"pass; to stop forwarding instead, run `assent channel close {short_id(old)}`"
     )

@@ -255,6 +255,7 @@ class _Renewer:
             is_open=old.phase is ChannelPhase.OPEN,
             opened=short_id(new) if new and new.phase is ChannelPhase.OPEN else "",
             is_forward_listed=old.is_forward_listed,
+            has_balance=we_fund if new is None or new.ours_sats is None else new.ours_sats > 0,
         )
         self._wallet.progress(plan)
         if self._status.forwards is not None and self._status.forward_list is None:

@@ -30,6 +30,7 @@ from lightning.wire import messages as wire
 from lightning.wire.features import chain_hash
 from policy.judging.channel_tags import NO_ROUTING, ROUTING_IN_TIME
 from policy.judging.forwards import Exposure, forward_violations
+from policy.profile.routing import BalanceRange
 from policy.profile.wording import msats
 
 _ANY_FEE_MSAT = 2**64
@@ -102,13 +103,28 @@ def unlisted(wallet: WalletParts, *channels: bytes) -> str:
 
 def forward_list(wallet: WalletParts) -> ForwardList:
     """Return the channels that w members list, or would if the absent ones do. No f members can add one."""
-    group, listers = wallet.group, dict[bytes, list[int]]()
+    group, listers = wallet.group, dict[bytes, dict[int, BalanceRange]]()
     for member, terms in sorted(_terms(wallet).items()):
-        for channel_id in dict.fromkeys(each.id for each in terms.rule.channels):
-            listers.setdefault(channel_id, []).append(member)
+        for limits in terms.rule.channels:
+            listers.setdefault(limits.id, {}).setdefault(member, limits)
     absent = group.n - len(wallet.members.reports())
     least = max(group.f + 1, group.w - absent)
-    return tuple((key, tuple(members)) for key, members in listers.items() if len(members) >= least)
+    return tuple(
+        (key, tuple(member for member, limits in ranges.items() if _has_room(wallet.records.state, limits)))
+        for key, ranges in listers.items()
+        if len(ranges) >= least
+    )
+
+
+def _has_room(state: State, limits: BalanceRange) -> bool:
+    """Return False if a funded channel's range and balances allow no forward in either direction."""
+    channel = next((it for it in state.channels if it.id == limits.id and it.stage is Stage.FUNDED), None)
+    if channel is None:
+        return True
+    balances = capacity.their_next_balances(channel)
+    rise_msat = min(balances.theirs_msat, 1_000 * limits.max_sats - balances.ours_msat)
+    fall_msat = balances.ours_msat - 1_000 * limits.min_sats
+    return rise_msat >= 1_000 * capacity.SMALL_HTLC_SATS or fall_msat >= least_msat(channel)
 
 
 def _terms(wallet: WalletParts) -> dict[int, ForwardTerms]:

@@ -48,7 +48,6 @@ from cluster.features.channels.protocol.abilities import receivable_of
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.claims import ClaimLeader
-from cluster.features.channels.protocol.forwards import FORWARD_LIST_REVISION
 from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
 from cluster.features.channels.protocol.movements import AskMovements
 from cluster.features.channels.protocol.payments import AskForwards, AskReceipts, FetchInvoice, PaymentAsks
@@ -224,9 +223,8 @@ class HostedWallet:
             refused = shown(refusal)
         self.run()
         status = self._status_for(message.header.sender)
-        if self.parts.log.leads and READS_RECEIVABLE.get(cast(ChannelPayload, message.body)):
-            status = self.accounts.with_receivable(status, self.money.sales())
-            status = replace(status, dates=self.accounts.dates.shown())
+        if READS_RECEIVABLE.get(cast(ChannelPayload, message.body)):
+            status = self._with_newer_fields(status)
         return replace(status, book_bytes=book_bytes, refused=refused)
 
     def receivable(self) -> Receivable:
@@ -245,10 +243,17 @@ class HostedWallet:
             forwards=self.money.earnings.account(),
             refused_forwards=self.money.refused_forwards(),
         )
-        if status.forwards and self.parts.context.versions.revision(client) >= FORWARD_LIST_REVISION:
-            status = replace(status, forward_list=forward_list(self.parts))
         end = self.money.invoices.receipts.end(client)
         return replace(status, addresses=addresses, receipts_end=end)
+
+    def _with_newer_fields(self, status: Status) -> Status:
+        """Add what release 14 cannot read. Only the request says who can, since processes share a client's key."""
+        if status.forwards is not None:
+            status = replace(status, forward_list=forward_list(self.parts))
+        if not self.parts.log.leads:
+            return status
+        status = self.accounts.with_receivable(status, self.money.sales())
+        return replace(status, dates=self.accounts.dates.shown())
 
     def answer_payments(self, asks: PaymentAsks | FetchInvoice, message: Message) -> None:
         """Carry out a client's request about payments or invoices, and answer it."""

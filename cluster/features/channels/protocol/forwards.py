@@ -17,14 +17,11 @@ from policy.profile.routing import MAX_FORWARD_CHANNELS, BalanceRange, ForwardRu
 MAX_EXPIRY_BLOCKS = 2_016
 """How far from its expiry the incoming HTLC of a forward may be."""
 
-
-FORWARD_LIST_REVISION = 10
-
 ForwardList = Annotated[
     tuple[tuple[Bytes32, Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)]], ...],
     Meta(max_length=MAX_MEMBERS * MAX_FORWARD_CHANNELS),
 ]
-"""Each channel id that may forward, with the reporting members whose policies list it."""
+"""Each channel id that may forward, with the reporting members whose range for it leaves room for a forward."""
 
 
 class AskForward(Value, frozen=True, tag="ask-forward"):

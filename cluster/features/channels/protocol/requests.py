@@ -246,7 +246,7 @@ class Status(Value, frozen=True):
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""
     forward_list: ForwardList | None = None
-    """The members' `channels.forward`, for a client of `FORWARD_LIST_REVISION` or later, if `forwards` is set."""
+    """The members' `channels.forward`, for a request with `READS_RECEIVABLE`, if `forwards` is set."""
     receivable: Receivable | None = None
     """Only the wallet's host sends this, `sales` and `dates`, and only for a request with `READS_RECEIVABLE`."""
     sales: Sales = ()
