@@ -65,7 +65,7 @@ def test_a_renewal_keeps_a_listed_channel_while_the_successors_range_allows_noth
     new = user.confirm()
     old = f'"{user.old}": {{'
     cluster.edit_policies(lambda text: text.replace(old, f'"{new}": {{min: 0sat, max: 1sat}}, {old}'))
-    assert f"list {new} with room" in user.renew(fails=WAITS)["text"]
+    assert f"list {new} with a range" in user.renew(fails=WAITS)["text"]
     assert "the successor has no balance of ours" in user.said and user.phases() == ["open", "open"]
 
 
@@ -75,11 +75,11 @@ def test_a_successor_that_we_fund_needs_no_warning_of_its_balance(user):
     assert "channels.forward lists the old one" in user.said and "no balance of ours" not in user.said
 
 
-def test_a_range_leaves_room_if_the_balance_can_rise_or_fall():
+def test_a_range_allows_forwards_if_the_balance_can_rise_or_fall():
     world, ours = Router(), OURS_MSAT // 1_000
-    for least, most, has_room in ((ours, ours, False), (0, ours, True), (ours, 2 * ours, True)):
+    for least, most, allows in ((ours, ours, False), (0, ours, True), (ours, 2 * ours, True)):
         world.allow(least, most)
-        assert [bool(members) for _, members in world.status().forward_list] == [has_room] * 2
+        assert [bool(members) for _, members in world.status().forward_list] == [allows] * 2
 
 
 def test_a_renewal_waits_while_a_member_is_off_and_too_few_list_the_successor(user):

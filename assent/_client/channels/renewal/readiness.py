@@ -31,7 +31,9 @@ def why_not_forwarding(status: Status, listing: ChannelList, old: Channel, new: 
         return ""
     absent = ", ".join(member.name for member in listing.members if not member.is_awake)
     edit = (
-        f"list {new.id} with room around our balance" if new.is_forward_listed else f"add {new.id} beside it"
+        f"list {new.id} with a range around our balance"
+        if new.is_forward_listed
+        else f"add {new.id} beside it"
     )
     return (
         f"channel {short_id(old)} forwards payments, and its successor does not yet; {edit} under "

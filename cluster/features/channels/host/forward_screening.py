@@ -110,13 +110,18 @@ def forward_list(wallet: WalletParts) -> ForwardList:
     absent = group.n - len(wallet.members.reports())
     least = max(group.f + 1, group.w - absent)
     return tuple(
-        (key, tuple(member for member, limits in ranges.items() if _has_room(wallet.records.state, limits)))
+        (
+            key,
+            tuple(
+                member for member, limits in ranges.items() if _allows_a_forward(wallet.records.state, limits)
+            ),
+        )
         for key, ranges in listers.items()
         if len(ranges) >= least
     )
 
 
-def _has_room(state: State, limits: BalanceRange) -> bool:
+def _allows_a_forward(state: State, limits: BalanceRange) -> bool:
     """Return False if a funded channel's range and balances allow no forward in either direction."""
     channel = next((it for it in state.channels if it.id == limits.id and it.stage is Stage.FUNDED), None)
     if channel is None:

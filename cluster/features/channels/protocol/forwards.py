@@ -21,7 +21,7 @@ ForwardList = Annotated[
     tuple[tuple[Bytes32, Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)]], ...],
     Meta(max_length=MAX_MEMBERS * MAX_FORWARD_CHANNELS),
 ]
-"""Each channel id that may forward, with the reporting members whose range for it leaves room for a forward."""
+"""Each channel id that may forward, with the reporting members whose range for it allows a forward."""
 
 
 class AskForward(Value, frozen=True, tag="ask-forward"):
