@@ -49,6 +49,7 @@ class PaperHost:
         client = SimpleNamespace(roster=roster, call_host=self._call, send_closes=self._unreachable)
         client.book = SimpleNamespace(hosts={})
         client.has_greeted = lambda coordinator: False  # it has no payments to be asked about
+        client.has_revision = lambda coordinator, revision: False  # nor any movements
         client.payees = SimpleNamespace(carriers={})
         line = SimpleNamespace(client=client, send=lambda step: None, wait=lambda until, timeout_s: until())
         patch.setattr(ClientSession, "line", lambda session: nullcontext(line))
