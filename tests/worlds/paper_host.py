@@ -60,6 +60,7 @@ class PaperHost:
             "_client.channels.listing",
             "_client.channels.opening",
             "_client.channels.books",
+            "_client.channels.capacity",
             "_client.channels.host_reliance",
             "cli.channel.books",
         ):
