@@ -93,10 +93,10 @@ class _TerminalPrompts:
 @passphrase_options
 @click.option(
     "--role",
-    type=click.Choice(["node", "coordinator", "client", "person", "viewer"]),
+    type=click.Choice(["node", "coordinator", "client", "person", "viewer", "receiver"]),
     default="node",
     show_default=True,
-    help="What to restore: a node, a coordinator, a client, an approver (person), or a viewer or receiver (viewer).",
+    help="What to restore: a node, a coordinator, a client, an approver (person), a viewer or a receiver.",
 )
 @click.option(
     "--backup",
@@ -318,6 +318,7 @@ def _client(
         raise _conflict(
             "--role person needs only the seed phrase and --roster; omit --backup, --next-receive and --next-change"
         )
+    role = "viewer" if role == "receiver" else role  # its link makes the difference
     return recover_client(options, role, given.roster_file, given.backups, prompts, progress)
 
 

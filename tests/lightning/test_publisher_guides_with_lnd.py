@@ -3,6 +3,7 @@
 import os
 import re
 import shlex
+import shutil
 from contextlib import ExitStack
 from hashlib import sha256
 
@@ -22,6 +23,7 @@ from worlds.waiting import polls
 
 from assent._client.channels.host_link import host_link
 from assent._client.records import wallets_of_client
+from assent._client.service_config import service_file
 from assent._client.session import ClientSession
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from assent.events import ignore
@@ -186,6 +188,23 @@ def test_its_files_and_passphrase_pay_nobody_change_nothing_and_fetch_no_savings
     after = world.listing()
     assert not shop.is_settled(bill) and after["listens"] == before["listens"]
     assert [(it["phase"], it["address"]) for it in after["channels"]] == [("open", channel["address"])]
+
+
+def test_it_is_recovered_from_its_seed_phrase_with_its_receipts(world, tmp_path):
+    cluster, words, backup = world.cluster, tmp_path / "words", tmp_path / "channels.json"
+    words.touch(0o600)
+    seed = unseal_seed(DataDir(cluster.datadir("web"), "regtest"), b"the passphrase of web")
+    words.write_text(" ".join(seed.words()))
+    cluster.run("home", "backup", "show", "--out", str(backup), *CHANNELS).need()
+    shutil.rmtree(cluster.datadir("web"))
+    given = "--backup", str(backup), "--words-file", str(words), "--yes", "--kdf-memory", "19"
+    restored = cluster.run("web", "recover", "--role", "receiver", *given, passphrase=True)
+    assert restored.code == 0 and "Restored receiver web." in restored.talk, restored
+    settings = service_file(DataDir(cluster.datadir("web"), "regtest"))
+    settings.touch(0o600)
+    settings.write_text(policy(SELL, "2.").replace(SITE, "http://127.0.0.1:1"))
+    assert len(cluster.run("web", "invoice", "list", passphrase=True).need()["invoices"]) == 2
+    assert cluster.run("web", "status", passphrase=True).need()["held"] == []
 
 
 def test_lnbits_and_a_phone_are_connected_and_the_phone_is_revoked(owner, world, shop, tmp_path):

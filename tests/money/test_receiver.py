@@ -12,6 +12,7 @@ from worlds.receivers import Shop, example_of
 from worlds.spends import STRANGER, payment
 
 from assent._client import wallet_import
+from assent._client.channels.health import receiver_health
 from assent._device.members.receivers import receiver_warnings
 from cluster.admin.member_views import members_shown
 from cluster.errors import AuthenticationError
@@ -19,6 +20,7 @@ from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.protocol import payments
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.host_requests import AskHost, HostAnswer, SetAddress
+from cluster.features.channels.protocol.receivable import Sale
 from cluster.features.channels.protocol.requests import CloseChannel, Phase, Query, Request, Status
 from cluster.features.channels.protocol.unstored import LIFE_S, Metadata
 from cluster.protocol.members.describing import lines
@@ -234,6 +236,8 @@ def test_a_suspended_receiver_gets_no_invoice_and_its_earlier_ones_fail(shop):
     shop.wait(lambda: shop.key("web") in shop.hosted().parts.suspended)
     with shop.acting_as("web"):
         assert "suspended" in str(unstored.sign(shop)[0])
+        health = receiver_health(shop.wallet, shop.status(), [Sale("l402:/paid", 500_000, 500_000)])
+    assert [(it.code, "suspended" in it.text) for it in health.findings] == [("channel-sales-stopped", True)]
     assert unstored.pay(shop, earlier) == unstored.FAILED
 
 

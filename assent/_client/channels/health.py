@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
+from msgspec.structs import replace
+
 from assent._client.channels.funding import exit_coins_sats
 from assent._client.channels.host_link import HostLink
 from assent._client.channels.reserve import exit_rate_of
@@ -139,6 +141,8 @@ def health_of(
 def receiver_health(wallet: Wallet, status: Status | None, sales: Sequence[Sale]) -> ChannelHealth:
     """Return what a receiver can find, which is whether its `sales` can be paid. `status` is None without a host."""
     receivable = status.receivable if status is not None and status.receivable else _HOST_AWAY
+    if "`assent channel " in receivable.do:
+        receivable = replace(receivable, do=f"on an owner's client, {receivable.do}")
     return with_sales(
         ChannelHealth(wallet.charter.name, 0, 0, 0, has_host=status is not None), receivable, sales
     )

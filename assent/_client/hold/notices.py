@@ -46,6 +46,8 @@ def held_wallets(client: DataDir) -> list[HeldWallet]:
             wallets = wallets_of_client(party)
     except ClusterError:
         return []
+    if party.receiver:  # it neither pays nor hands out addresses
+        return []
     held = []
     for name, entry in wallets.wallets.items() if wallets.behind or wallets.has_forgotten else ():
         hold = hold_of(wallets, entry.charter.wallet_id)

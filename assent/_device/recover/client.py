@@ -89,7 +89,10 @@ def recover_client(
     for path, wallet in zip(backup_files, wallets, strict=True):
         give_client(swaps_of_file(progress, path), wallet, datadir)
     names = tuple(wallet.charter.name for wallet in wallets)
-    progress(ApproverRestored(entry.name) if role == "person" else ClientRestored(entry.name, names, role))
+    shown_role = "receiver" if roster.receiver(entry.identity) else role
+    progress(
+        ApproverRestored(entry.name) if role == "person" else ClientRestored(entry.name, names, shown_role)
+    )
     if role != "person":
         report_incomplete(backups, role, progress)
     return RecoveredClient(*recovered_fields(config, datadir), wallets=names)

@@ -158,7 +158,7 @@ def entry_of_seed(
     if entry is None or name not in {"", owner}:
         raise ConfigError(
             f"this seed phrase belongs to {role} {owner}; use another phrase, or if {owner} is the lost one, pass "
-            f"--role {'viewer' if role == 'receiver' else role} --name {owner}",
+            f"--role {role} --name {owner}",
             code="wrong-seed",
         )
     if not name:

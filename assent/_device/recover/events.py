@@ -50,6 +50,10 @@ class ClientRestored(Event, frozen=True):
 
     def describe(self) -> str:
         """Return a message that names the restored client and its wallets, or says how to import them."""
+        if self.role == "receiver":
+            return (
+                f"Restored receiver {self.name}. Write its service.yaml again (`assent pages sell-a-page`)."
+            )
         if not self.wallets:
             return (
                 f"Restored {self.role} {self.name} with no wallet. Run `assent wallet take` to import the cluster's."

@@ -12,6 +12,7 @@ from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.host_requests import AskHost, HostAnswer, HostAsks
 from cluster.features.channels.protocol.payments import AskInvoices, AskReceipts, PaymentRequest, SignInvoices
+from cluster.features.channels.protocol.receivable import Receivable
 from cluster.features.channels.protocol.requests import Query, Request, Status
 from cluster.protocol.messages.codec import Message
 from lightning.log.state import State
@@ -20,6 +21,10 @@ from policy.judging.channel_tags import CLIENT
 
 _REFUSED = shown(
     Refusal(CLIENT, "a receiver may ask only for the invoices of its public routes; use an owner's client")
+)
+_SUSPENDED = Receivable(
+    why="the wallet's members have suspended this receiver",
+    do="end that with `assent member resume` on a node, or replace it",
 )
 
 
@@ -33,7 +38,9 @@ def answer_request(wallet: HostedWallet, request: Request, receiver: bytes) -> S
     status = Status(parts.context.node_id, State())
     if not isinstance(request.asks, Query):
         return replace(status, refused=_REFUSED)
-    receivable = wallet.receivable() if parts.log.leads else None
+    receivable = None
+    if parts.log.leads:
+        receivable = _SUSPENDED if receiver in parts.suspended else wallet.receivable()
     return replace(status, receipts_end=wallet.money.invoices.receipts.end(receiver), receivable=receivable)
 
 
