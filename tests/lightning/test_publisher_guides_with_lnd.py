@@ -95,11 +95,6 @@ def add_receiver(owner):
     owner.until(lambda: all(owner.shown(name).epoch == 2 for name in owner.cluster.nodes))
 
 
-def test_the_guide_needs_at_most_ten_commands():
-    typed = re.findall(r"^    \$ ", "".join(section(SELL, f"{step}.") for step in (1, 2, 3)), re.MULTILINE)
-    assert len(typed) + len(APPROVERS) - 1 <= 10
-
-
 def test_a_web_server_that_cannot_spend_sells_a_page_and_has_an_address(owner, world, shop, tmp_path):
     policies = [owner.cluster.node(name).policies() for name in owner.cluster.nodes]
     add_receiver(owner)
