@@ -108,7 +108,7 @@ def point_to_channel_books(call: Call, synced: SyncedWallet) -> None:
 
 
 def warn_of_stale_channels(call: Call, synced: SyncedWallet) -> None:
-    """Warn unless a wallet service keeps the channels' part of this wallet's books up to date."""
+    """Warn if the channels' part of this wallet's books is old. Give its time unless a service keeps it current."""
     charter, party = synced.known.wallet.charter, synced.ledger.party
     if not is_channel_wallet(charter):
         return
@@ -116,8 +116,11 @@ def warn_of_stale_channels(call: Call, synced: SyncedWallet) -> None:
         text = "this device knows only the wallet's coins; for what is in its channels, run this on an owner's client"
     else:
         capacity = read_capacity(synced.ledger, charter.name)
-        age_ms = None if capacity is None else synced.ledger.now_ms() - capacity.as_of_ms
-        if age_ms is not None and age_ms < _CURRENT_MS and process_at(party.datadir.control_socket):
+        if capacity is not None and synced.ledger.now_ms() - capacity.as_of_ms < _CURRENT_MS:
+            if not process_at(party.datadir.control_socket):
+                call.output.talk(
+                    f"the channels' balances were last fetched at {local_date(capacity.as_of_ms)}"
+                )
             return
         fetched = "never fetched" if capacity is None else f"last fetched at {local_date(capacity.as_of_ms)}"
         text = (

@@ -229,6 +229,7 @@ def test_a_strangers_payment_to_a_change_address_is_a_deposit(story):
 
 
 def test_books_that_may_be_stale_say_so_and_one_command_completes_them(story):
+    story.cluster.run(ms=120_000)
     for command in ("export", "history"):
         story.purse.printed(command, *CHANNELS)
         assert "assent channel list" in story.purse.said
@@ -237,7 +238,7 @@ def test_books_that_may_be_stale_say_so_and_one_command_completes_them(story):
     story.tally["received"] = 4_000_000
     story.check()
     story.purse.printed("export")
-    assert "channel" not in story.purse.said
+    assert "balances" not in story.purse.said
 
 
 def test_other_devices_get_the_sums_and_the_moves(story, monkeypatch):
@@ -317,6 +318,7 @@ def test_a_payment_that_ends_after_its_command_is_caught_up(story, words, fails)
     story.cluster.run(ms=TRY_FOR_MS if fails else 0)  # until then the host would try again
     story.peer.release(fail=fails)
     story.cluster.wait(lambda: story.cluster.ends)
+    story.cluster.run(ms=120_000)  # newer figures get no advice
     purse.printed("payments", *CHANNELS)
     said += purse.said
     purse(*words)
