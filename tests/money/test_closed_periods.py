@@ -10,7 +10,7 @@ from money.test_app_connections import paying
 from money.test_channel_money import is_idle
 from money.test_public_books import hold_a_receipt
 from money.test_unstored_receipts import hand_over, serve
-from money.test_whole_books import purse, restart_host, sell_on_web  # noqa: F401
+from money.test_whole_books import add_to_pages, invented, purse, restart_host, sell_on_web  # noqa: F401
 from msgspec.structs import replace
 from profiles.shipped import CONFIGS
 from worlds import channel_client
@@ -22,7 +22,7 @@ from worlds.kept_books import KeptBooks
 from worlds.older_release import run_older
 from worlds.paper_loops import Looper, _adopt
 from worlds.two_clients import Shop, exported, of_kind
-from worlds.unstored import MSAT, sell, sign
+from worlds.unstored import MSAT, ROUTE, sell, sign
 
 from assent._client.service_config import service_file
 from cluster.features.channels.protocol.payment_orders import AskPreimage
@@ -49,6 +49,16 @@ def be_paid(purse, invoice):
     cluster = purse.cluster
     cluster.peer.pay(invoice["invoice"], cluster.blocks.tip + 147)
     cluster.wait(lambda: cluster.peer.is_quiet)
+
+
+def pay_unseen(purse):
+    """Make two payments, of which the second ends while the client is off."""
+    cluster = purse.cluster
+    purse("pay", cluster.peer_invoice(1_000)[0], "--yes")  # members that have just started are slow
+    cluster.peer.network.is_holding = True
+    purse.printed("pay", cluster.peer_invoice(9_000_000)[0], "--yes", "--wait", "5s", fails=5)
+    cluster.peer.release()
+    cluster.wait(lambda: not cluster.hosted().parts.records.state.payments)
 
 
 @pytest.mark.parametrize("kind", ["stored", "unstored", "another's"])
@@ -173,6 +183,79 @@ def test_an_amount_gets_no_lasting_date_before_the_hosts_list_is_read(purse):
     cluster.run(ms=5_000)
     [(second_s, _)] = unexplained(purse)
     assert first_s < second_s
+
+
+def test_an_amount_gets_no_lasting_date_before_an_own_payment_is_booked(purse):
+    cluster = purse.cluster
+    pay_unseen(purse)
+    cluster.lie = lambda news: replace(news, payments=())
+    [(first_s, _)] = unexplained(purse)
+    cluster.run(ms=5_000)
+    [(second_s, _)] = unexplained(purse)
+    assert first_s < second_s
+
+
+@pytest.mark.parametrize("former", ["on", "off"])
+def test_a_sale_before_a_change_of_host_keeps_its_date_and_route(purse, former):
+    cluster, dashboard = purse.cluster, KeptBooks()
+    exported(purse)
+    sell_on_web(cluster)
+    paid_s = cluster.now_s
+    cluster.stop(HOST)
+    cluster.run(ms=LATER_MS)
+    if former == "on":
+        cluster.restart(HOST)
+    hand_over(cluster, OTHER)
+    exported(purse)
+    dashboard.check_client("channels")
+    if former == "off":
+        cluster.restart(HOST)
+        cluster.run(ms=5_000)
+    [row] = of_kind(exported(purse), "received", "unexplained")
+    assert time_s(row) <= paid_s and (row["note"], row["origin"]) == (ROUTE, "member: web")
+    dashboard.check_client("channels")
+    purse.lose_database()
+    assert of_kind(exported(purse), "received", "unexplained") == [row]
+
+
+def test_an_own_payment_that_ended_under_a_former_host_is_booked_once_at_its_time(purse):
+    cluster = purse.cluster
+    pay_unseen(purse)
+    paid_s = cluster.now_s
+    cluster.run(ms=LATER_MS)
+    sell_on_web(cluster)
+    hand_over(cluster, OTHER)
+    cluster.run(ms=10_000)
+    serve(purse, 25_000)
+    rows = of_kind(exported(purse), "invoice", "unexplained")
+    assert [(row["kind"], time_s(row) <= paid_s) for row in rows] == [("invoice", True)] * 2
+    purse.lose_database()
+    assert of_kind(exported(purse), "invoice", "unexplained") == rows
+    hand_over(cluster, HOST)
+    serve(purse, 25_000)
+    again = of_kind(exported(purse), "invoice", "unexplained")
+    assert [row["channel_msat"] for row in again] == [row["channel_msat"] for row in rows]
+
+
+def test_a_new_host_cannot_add_to_a_closed_period(purse):
+    cluster = purse.cluster
+    exported(purse)
+    closed_s = cluster.now_s
+    cluster.run(ms=LATER_MS)
+    cluster.stop(HOST)
+    hand_over(cluster, OTHER)
+    add_to_pages(cluster, invented(1))
+    [row] = of_kind(exported(purse), "received")
+    assert time_s(row) >= closed_s - 1
+
+
+def test_an_export_advises_an_update_only_if_the_figures_are_old(purse):
+    exported(purse)
+    assert "last fetched at" in purse.said
+    assert "missing" not in purse.said and "channel list" not in purse.said
+    purse.cluster.run(ms=LATER_MS)
+    exported(purse, asks_host=False)
+    assert "may be missing" in purse.said and "channel list" in purse.said
 
 
 def test_the_owners_export_explains_all_and_a_closed_month_stays_the_same(tmp_path, monkeypatch, capsys):

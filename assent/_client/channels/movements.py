@@ -6,6 +6,10 @@ import time
 from contextlib import suppress
 from typing import NamedTuple
 
+from msgspec import msgpack
+from msgspec.structs import replace
+
+from assent._client.channels.host_search import known_change
 from assent._client.channels.invoice_proofs import paid_record, received_msat
 from assent._client.channels.news_line import NewsLine
 from assent._client.payment_state.ledger import Ledger
@@ -29,9 +33,8 @@ from lightning.values import decode, encode
 
 __all__ = ["MovementWatch"]
 
-_IS_KNOWN = """
-SELECT 1 FROM movement WHERE id = ?1 UNION ALL SELECT 1 FROM channel_payment WHERE request_id = ?1 AND ?2
-"""
+_IS_OWN = "SELECT 1 FROM channel_payment WHERE request_id = ? AND (moved_ms IS NOT NULL OR NOT ?)"
+"""The host tells the end of an own payment, but it may not know of one that ended under a former host."""
 
 
 class _Place(NamedTuple):
@@ -65,6 +68,7 @@ class MovementWatch:
         self._state, self._status_ms = status.state, self._ledger.now_ms()
         host = self._line.host.identity
         self._read.discard(host)
+        self._begin_list(host)
         for former in self._line.former_hosts() - self._read:
             self._ask(former)
         if (place := self._place(host)).height == status.state.height:
@@ -103,6 +107,12 @@ class MovementWatch:
         is_ahead, self._is_ahead = self._is_ahead, False
         return is_ahead
 
+    def _begin_list(self, host: bytes) -> None:
+        """Let a new host date nothing in the time for which the books were complete before its appointment."""
+        read_ms = dict(self._ledger.book.rows("SELECT host, read_ms FROM movement_list"))
+        if host not in read_ms and (change := known_change(self._line.connection, self._line.wallet)):
+            self._store(host, _Place(read_ms=min(change.at_ms, max(read_ms.values(), default=0))))
+
     def _has_room(self) -> bool:
         """Return False once more is booked than the certified log can have had, so that a host cannot fill the disk."""
         booked = self._ledger.book.scalar("SELECT coalesce(max(number), 0) FROM movement")
@@ -110,7 +120,7 @@ class MovementWatch:
 
     def _take(self, host: bytes, page: MovementPage, question: _Question) -> None:
         place = self._place(host)
-        self._book(page, place.read_ms)
+        self._book(page, place.read_ms, is_former=host != self._line.host.identity)
         if page.has_more:
             self._store(host, place._replace(cursor=page.after))
             if page.after != place.cursor:
@@ -120,24 +130,31 @@ class MovementWatch:
         if host != self._line.host.identity:
             self._read.add(host)
 
-    def _book(self, page: MovementPage, read_ms: int) -> None:
+    def _book(self, page: MovementPage, read_ms: int, *, is_former: bool) -> None:
         ledger = self._ledger
-        if not any(self._record(movement, read_ms) for movement in page.movements):
+        if not any(self._record(movement, read_ms, is_former=is_former) for movement in page.movements):
             return
         with ledger.locked():
             listed = {it.request_id or it.payment_hash: it for it in page.movements}.values()
-            records = [record for movement in listed if (record := self._record(movement, read_ms))]
+            records = [record for it in listed if (record := self._record(it, read_ms, is_former=is_former))]
             ledger.append(records)
             Reporter(ledger).report_channels()
         self._booked += len(records)
         unpaid = {it.invoice.payment_hash for it in self._state.accepted if not it.preimage}
         self._is_ahead |= any(it.at_ms >= self._status_ms or it.payment_hash in unpaid for it in listed)
 
-    def _record(self, movement: ListedMovement, read_ms: int) -> MovementRecord | InvoicePaidRecord | None:
+    def _record(
+        self, movement: ListedMovement, read_ms: int, *, is_former: bool
+    ) -> MovementRecord | InvoicePaidRecord | None:
         """Return the record that is due, or None if the movement is booked, a payment of our own, or unproven."""
         ledger, payment_hash, now_ms = self._ledger, movement.payment_hash, self._ledger.now_ms()
         key, is_sent = movement.request_id or payment_hash, movement.request_id is not None
-        if ledger.book.rows(_IS_KNOWN, key, is_sent):
+        # What the list lacked when it was last read to its end has moved since, so no closed period gains a row.
+        moved_ms = min(now_ms, max(movement.at_ms, read_ms + 1))
+        for (body,) in ledger.book.rows("SELECT body FROM movement WHERE id = ?", key):
+            booked = msgpack.decode(body, type=MovementRecord)
+            return _completed(booked, movement, moved_ms) if is_former else None
+        if is_sent and ledger.book.rows(_IS_OWN, key, is_former):
             return None
         preimage, total_msat = b"", movement.total_msat
         if not is_sent:
@@ -147,8 +164,6 @@ class MovementWatch:
                 news = InvoiceNews(payment_hash, "", movement.preimage, total_msat, movement.at_ms)
                 return None if own.paid else paid_record(news, own.record, now_ms)
             preimage, total_msat = movement.preimage, received_msat(movement.msat, total_msat)
-        # What the list lacked when it was last read to its end has moved since, so no closed period gains a row.
-        moved_ms = min(now_ms, max(movement.at_ms, read_ms + 1))
         texts = movement.member, movement.note
         return MovementRecord(
             now_ms, moved_ms, key, payment_hash, preimage, movement.msat, total_msat, *texts
@@ -172,3 +187,10 @@ class MovementWatch:
         with self._ledger.book.writing() as db:
             row = host, encode(place.cursor), place.read_ms, place.height
             db.execute("REPLACE INTO movement_list VALUES (?, ?, ?, ?)", row)
+
+
+def _completed(booked: MovementRecord, listed: ListedMovement, moved_ms: int) -> MovementRecord | None:
+    """Add what only a former host knows to a receipt that the next host took from the log. The amounts stay."""
+    if booked.member or not listed.member or listed.preimage != booked.preimage:
+        return None
+    return replace(booked, moved_ms=min(booked.moved_ms, moved_ms), member=listed.member, note=listed.note)

@@ -103,7 +103,7 @@ SELECT token, 1, 0, 1 FROM channel_payment WHERE stage > 0 AND stage = 1 AND res
 _LIST_FOR_APP = "REPLACE INTO app_transaction SELECT ?, ?, token, ?, ?, 0 FROM app_token WHERE token = ?"
 
 _UNLIST = "DELETE FROM movement WHERE id = ?"
-"""The client's own record of a receipt or a payment replaces what it has booked from the host's list."""
+"""A later record of a receipt or a payment, such as the client's own, replaces what was booked from a host's list."""
 
 _AFTER_APPROVAL = frozenset({
     "payment-no-channel", "payment-no-capacity", "payment-peer-away", "payment-no-route", "payment-fee-cap",
@@ -148,7 +148,8 @@ def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restore
             db.execute("INSERT OR IGNORE INTO forward VALUES (NULL, ?, ?, ?, ?)", row)
         case MovementRecord():
             listed = entry.id, entry.moved_ms, entry.change_msat, body
-            db.execute("INSERT OR IGNORE INTO movement VALUES (NULL, ?, ?, ?, ?)", listed)
+            db.execute(_UNLIST, (entry.id,))
+            db.execute("INSERT INTO movement VALUES (NULL, ?, ?, ?, ?)", listed)
         case ChannelSumRecord():
             db.execute("DELETE FROM channel_sum WHERE at_ms >= ?", (entry.at_ms,))  # the clock was ahead then
             db.execute("INSERT INTO channel_sum VALUES (?, ?)", (entry.at_ms, entry.msat))
