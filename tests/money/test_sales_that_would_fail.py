@@ -18,6 +18,7 @@ from assent._client.channels.invoices.invoices import InvoiceWish, create_invoic
 from assent._client.channels.news_line import news_line
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.sales import configured_sales
+from assent._client.channels.totals import totals_of
 from assent._client.service_config import service_file
 from assent._device.channels.checks import channel_problems, only_from_host
 from assent._device.monitoring.channel_samples import channel_samples
@@ -27,7 +28,7 @@ from assent.service import channels as service
 from assent.service.channels import worker_for
 from cluster.errors import PeerError, Refused
 from cluster.features.channels.host import demand
-from cluster.features.channels.protocol.ability import BRIEF_S
+from cluster.features.channels.protocol.ability import BRIEF_S, Limit
 from cluster.features.channels.protocol.payments import SignInvoices
 from cluster.features.channels.protocol.receivable import MAX_SALES
 from cluster.features.channels.protocol.requests import Query, Request
@@ -86,9 +87,9 @@ def refusals(purse, msat):
 def test_every_way_to_make_an_invoice_has_the_same_limits(purse):
     cluster = purse.cluster
     send_terms(cluster, min_msat=5_000, max_msat=9_000_000)
-    cluster.wait(lambda: most_msat(cluster) == 9_000_000)
-    assert refusals(purse, 5_000) == refusals(purse, 9_000_000) == (None, None, None)
-    assert refusals(purse, 9_000_001) == ("too-little-capacity", "amount-too-large", "payment-no-capacity")
+    cluster.wait(lambda: most_msat(cluster) == 144_000_000)  # in 16 parts
+    assert refusals(purse, 5_000) == refusals(purse, 144_000_000) == (None, None, None)
+    assert refusals(purse, 144_000_001) == ("too-little-capacity", "amount-too-large", "payment-no-capacity")
     assert refusals(purse, 4_999) == ("below-minimum", "amount-too-small", "receive-below-minimum")
     gone(cluster)
     assert refusals(purse, MSAT) == ("too-little-capacity", "cannot-receive", "receive-nothing")
@@ -96,8 +97,8 @@ def test_every_way_to_make_an_invoice_has_the_same_limits(purse):
 
 def test_a_payer_is_told_to_try_another_amount_only_if_that_can_help(purse, monkeypatch):
     cluster = purse.cluster
-    send_terms(cluster, min_msat=200_000, max_msat=190_280_000)
-    cluster.wait(lambda: most_msat(cluster) == 190_280_000)
+    send_terms(cluster, min_msat=200_000, max_msat=10_000_000)
+    cluster.wait(lambda: most_msat(cluster) == 160_000_000)
     large, small = (sign(cluster, msat=msat)[0] for msat in (500_000_000, 100_000))
     gone(cluster)
     [away] = sign(cluster, msat=500_000_000)
@@ -177,6 +178,79 @@ def test_the_owner_and_the_host_learn_of_a_price_that_only_the_web_server_knows(
 def test_a_stranger_who_offers_a_large_tip_raises_no_alert(purse):
     sign(purse.cluster, msat=10**12, route="address:tips")
     assert about_sales(health(purse.cluster).findings) == [(LOW, "info")]
+
+
+@pytest.mark.parametrize("msat", [1_000, 150_000, 10**12])
+def test_a_strangers_tip_that_the_peer_would_not_forward_raises_no_alert(purse, msat):
+    cluster = purse.cluster
+    send_terms(cluster, min_msat=200_000)
+    cluster.wait(lambda: cluster.status().receivable.ranges_msat[0][0] == 200_000)
+    assert isinstance(sign(cluster, msat=msat, route="address:tips")[0], Refused)
+    [hosted] = host_status(cluster).channels
+    for figures in (health(cluster), only_from_host(hosted)):
+        assert about_sales(figures.findings) == ([(LOW, "info")] if msat > most_msat(cluster) else [])
+    gone(cluster)
+    assert about_sales(health(cluster).recent) == [(STOPPED, "warning")]
+
+
+def test_sales_stop_while_disks_are_full_and_then_go_on(purse):
+    cluster = purse.cluster
+    members = cluster.hosted().parts.members
+    for low_on_disk, is_refused in (([], False), ([2], True), ([], False)):
+        members.low_on_disk = low_on_disk.copy
+        cluster.run(ms=2_000)
+        assert isinstance(sign(cluster)[0], Refused) == is_refused
+
+
+def test_a_peers_largest_htlc_is_not_all_that_it_can_send(purse):
+    cluster = purse.cluster
+    room_msat = most_msat(cluster)
+    configure(purse, price(10_000))
+    send_terms(cluster, max_msat=10_000_000)
+    cluster.wait(lambda: most_msat(cluster) < room_msat)
+    assert cluster.status().receivable.inbound_msat == room_msat
+    assert about_sales(on_web(purse).findings) == []
+    assert not purse("channel", "list", "--passphrase-file", "pass")["warnings"]
+    assert "limits on HTLCs" in str(sign(cluster, msat=room_msat)[0])
+
+
+def test_a_price_above_the_largest_htlc_is_paid_in_parts(purse):
+    cluster = purse.cluster
+    room_msat = most_msat(cluster)
+    send_terms(cluster, max_msat=10_000_000)
+    cluster.wait(lambda: most_msat(cluster) < room_msat)
+    [invoice] = sign(cluster, msat=160_000_000)
+    assert isinstance(pay(cluster, invoice, *[10_000_000] * 16), bytes)
+
+
+def test_a_peer_whose_largest_htlc_is_below_its_smallest_can_send_nothing(purse):
+    send_terms(purse.cluster, min_msat=5_000, max_msat=4_999)
+    purse.cluster.wait(lambda: not most_msat(purse.cluster))
+    assert refusals(purse, 5_000) == ("too-little-capacity", "cannot-receive", "receive-nothing")
+
+
+def test_a_burst_of_sales_refuses_no_other_buyer(purse):
+    cluster = purse.cluster
+    invoices, was_busy = sign(cluster, 30), False
+    for each in invoices:
+        cluster.peer.pay(each.text, cluster.blocks.tip + 147, sign=each is invoices[-1])
+    for _ in range(10):
+        assert not isinstance(sign(cluster)[0], Refused)
+        [ability] = cluster.hosted().money.hints.abilities().values()
+        was_busy |= Limit.BUSY in [each.code for each in ability.hindrances]
+    assert was_busy
+
+
+def test_a_channel_without_a_free_slot_for_the_peer_stops_no_invoice_and_is_no_finding(purse):
+    cluster = purse.cluster
+    configure(purse, price(500))
+    invoices = sign(cluster, 30)
+    for each in invoices:  # the host holds each of these incomplete payments
+        cluster.peer.pay(each.text, cluster.blocks.tip + 147, MSAT - 1, sign=each is invoices[-1])
+    cluster.wait(lambda: [each.code for each in totals_of(cluster.status(), 3).warnings] == ["busy"])
+    assert refusals(purse, MSAT) == (None, None, None)
+    figures = on_web(purse)
+    assert about_sales((*figures.findings, *figures.recent)) == []
 
 
 def test_a_client_that_invents_routes_and_amounts_leaves_the_status_readable(purse):

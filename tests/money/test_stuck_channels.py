@@ -192,7 +192,7 @@ def test_another_trouble_does_not_hide_the_lack_of_coins():
 
 
 def test_an_invoice_outside_the_peers_terms_has_a_warning(purse):
-    send_terms(purse.cluster, 100_000, 50_000_000)
+    send_terms(purse.cluster, 100_000, 3_125_000)  # 50,000 sat in 16 parts
     purse.cluster.restart(HOST)
     purse.cluster.run(ms=15_000)
     warned = [invoice(purse, f"{sats}sat")[0] for sats in (99, 100, 50_000, 50_001)]

@@ -19,7 +19,7 @@ def totals_of(status: Status, must_stay_on: int) -> Totals:
     abilities = by_id.values()
     receivable = receivable_of(abilities)
     warnings = [*_wallet_warnings(by_id, len(set(status.awake)), must_stay_on)]
-    if receivable.most_msat < receivable.inbound_msat:
+    if receivable.most_msat < sum(each.inbound_msat for each in abilities):
         warnings.append(too_few_coins(receivable.most_msat, status.missing_sats))
     sendable_msat = sum(each.sendable_msat for each in abilities)
     return Totals(sendable_msat, receivable.most_msat, tuple(warnings), receivable.ranges_msat)

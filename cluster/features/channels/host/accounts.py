@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.channel_dates import Dates
+from cluster.features.channels.host.demand import judged_sales
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import overdue_funding
@@ -104,13 +105,14 @@ class Accounts:
 
     def with_receivable(self, status: Status, sales: Sales) -> Status:
         """Add to a status what its channels can receive, and what public routes ask for."""
-        abilities = abilities_of(status, self._wallet.group.w)
-        return replace(status, receivable=receivable_of(abilities.values()), sales=sales)
+        receivable = receivable_of(abilities_of(status, self._wallet.group.w).values())
+        return replace(status, receivable=receivable, sales=judged_sales(sales, receivable))
 
     def _abilities(self) -> dict[bytes, Ability]:
         wallet, uncovered, known = self._wallet, set(uncovered_channels(self._wallet)), {}
         kept, self._ready, is_followed = self._ready, {}, False
-        shared = wallet.members.tip(), wallet.members.frozen(), wallet.members.silence() is None
+        tip, no_room = wallet.members.tip(), wallet.members.lacking_room()
+        shared = tip, wallet.members.frozen(), wallet.members.silence() is None, no_room and shown(no_room)
         for channel in wallet.records.state.channels:
             key, forwarding = channel.id, self._hints.forwarding(channel.id)
             if (workers := self._channels.get(key)) is None:
@@ -121,11 +123,12 @@ class Accounts:
                 is_followed = True
                 self.follow(at_once=True)
             if key in kept and kept[key][0] == inputs:
+                self._ready[key] = kept[key]
                 known[key] = kept[key][1]
-            else:
-                facts = self._facts(live_channel(workers, uncovered), key in uncovered)
-                known[key] = ability_of(channel, facts or present, shared[0])
-            if known[key].condition is Condition.READY:
+                continue
+            facts = self._facts(live_channel(workers, uncovered), key in uncovered)
+            known[key] = ability_of(channel, facts or present, tip)
+            if facts is not None and known[key].condition is Condition.READY:
                 self._ready[key] = inputs, known[key]
         return known
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from cluster.features.channels.protocol.receivable import MAX_SALES, Sale
+from cluster.features.channels.protocol.receivable import MAX_SALES, Receivable, Sale, Sales
 from cluster.features.channels.protocol.unstored import ADDRESS_ROUTE
 
 REMEMBERED_MS = 86_400_000
 
 _SMALL_TIP_MSAT = 100_000
-"""An address works while it can receive this. Otherwise a stranger could raise an alert by asking for much."""
+"""An address works while it can receive this. Its payers choose the amount, so theirs must raise no alert."""
 
 
 class Demand:
@@ -27,12 +27,18 @@ class Demand:
     def sales(self, now_ms: int) -> tuple[Sale, ...]:
         """Return the routes that were asked within a day."""
         return tuple(
-            _sale(route, msat)
+            Sale(route.decode(errors="replace"), msat, msat)
             for route, (msat, at_ms) in sorted(self._asked.items())
             if now_ms - at_ms < REMEMBERED_MS
         )
 
 
-def _sale(route: bytes, msat: int) -> Sale:
-    is_chosen = route.startswith(ADDRESS_ROUTE.encode())
-    return Sale(route.decode(errors="replace"), min(msat, _SMALL_TIP_MSAT) if is_chosen else msat, msat)
+def judged_sales(asked: Sales, receivable: Receivable) -> Sales:
+    """Return the routes with the amounts by which findings judge them: a price, or for an address a small tip."""
+    forwarded_msat = min((least for least, _ in receivable.ranges_msat), default=0)
+    return tuple(
+        Sale(sale.route, _SMALL_TIP_MSAT, max(sale.most_msat, _SMALL_TIP_MSAT, forwarded_msat))
+        if sale.route.startswith(ADDRESS_ROUTE)
+        else sale
+        for sale in asked
+    )

@@ -35,7 +35,7 @@ _HALTING_TAGS = {
 _ABSENT = (Condition.PEER_AWAY, Condition.MEMBERS_ASLEEP)
 _INTERRUPTED = (*_ABSENT, Condition.NOT_RESUMED, Condition.HALTED)
 _UNROUTED = (Limit.NO_HINT, Limit.DISABLED)
-_STOPS_RECEIVING = (Limit.DISK_LOW, Limit.BUSY, Limit.HIGH_FEE)
+_STOPS_RECEIVING = (Limit.DISK_LOW, Limit.HIGH_FEE)
 _MAX_TEXT_CHARS = 500
 
 _NO_CHANNEL = Hindrance(
@@ -50,6 +50,11 @@ _NO_ROOM = Hindrance(
     Condition.READY,
     "the peers have no more to send",
     "move funds out with `assent channel loop-out`, or see `assent pages get-inbound-liquidity`",
+)
+_PEER_LIMITS = Hindrance(
+    Condition.READY,
+    "the peers have no more to send, or allow no larger payment",
+    "ask the peer's owner about its limits on HTLCs, or see `assent pages get-inbound-liquidity`",
 )
 
 
@@ -76,7 +81,7 @@ def receivable_of(abilities: Collection[Ability]) -> Receivable:
     limit = _main_limit(abilities)
     return Receivable(
         total_receivable_msat(abilities),
-        sum(each.inbound_msat for each in abilities),
+        sum(each.room_msat for each in abilities),
         total_receivable_msat(routed),
         tuple((each.min_receive_msat, each.receivable_msat) for each in abilities if each.receivable_msat),
         limit.why[:_MAX_TEXT_CHARS],
@@ -97,6 +102,7 @@ def _main_limit(abilities: Collection[Ability]) -> Hindrance:
             if it.code in _STOPS_RECEIVING and not each.inbound_msat
         ),
         *(_NO_COINS for each in ready if each.receivable_msat < each.inbound_msat),
+        *(_PEER_LIMITS for each in ready if each.inbound_msat < each.room_msat),
     ]
     return next(iter(limits), _NO_ROOM if ready else _NO_CHANNEL)
 

@@ -17,7 +17,7 @@ from lightning.log import capacity, fee_rates, queries
 from lightning.log.book_life import book_outlook
 from lightning.log.closing_duty import RENEW
 from lightning.log.sessions import terms_of
-from lightning.log.state import Channel, Stage
+from lightning.log.state import MAX_PARTS, Channel, Stage
 
 UNCOVERED_MSAT = 1_000 * capacity.SMALL_HTLC_SATS - 1
 """The most that members accept in one payment without coins for a forced close."""
@@ -79,9 +79,10 @@ class Ability(Struct, frozen=True):
     Attributes:
         hindrances: all of them, with that of the condition first.
         is_stuck: the first has lasted so long that the owner must know.
-        sendable_msat, receivable_msat: the largest payment.
+        sendable_msat, receivable_msat: the largest payment. Open HTLCs to us end soon, so they use up no limit.
         inbound_msat: what it could receive if the wallet had enough coins.
         is_resuming: the peer has only just connected.
+        room_msat: what the peer can still send in any number of payments.
     """
 
     condition: Condition
@@ -94,6 +95,7 @@ class Ability(Struct, frozen=True):
     min_send_msat: int = 0
     min_receive_msat: int = 0
     is_resuming: bool = False
+    room_msat: int = 0
 
 
 _FORCE = f"close it with `assent channel close ID --force`, {UNLESS_RESTORED}"
@@ -189,12 +191,10 @@ def _with_amounts(ability: Ability, channel: Channel, facts: ChannelFacts) -> Ab
     terms, forwarding = terms_of(channel), facts.forwarding or Forwarding()
     balances = capacity.their_next_balances(channel)
     our_slots, their_slots = (capacity.free_slots(terms, balances, by_us=by_us) for by_us in (True, False))
-    open_msat = sum(htlc.msat for htlc in balances.htlcs if not htlc.is_ours)
-    # Eclair binds its own HTLCs by the limit that it has announced for ours.
-    most_msat = min(queries.receivable_msat(channel), terms.theirs.limits.in_flight_msat - open_msat)
-    most_msat = min(most_msat, forwarding.max_msat or most_msat) if their_slots else 0
-    covered_msat = min(most_msat, UNCOVERED_MSAT) if facts.lacks_coins else most_msat
     least_msat = max(1, terms.ours.limits.htlc_min_msat, forwarding.min_msat)
+    room_msat = queries.receivable_msat(channel)
+    most_msat = min(room_msat, _allowed_msat(channel, least_msat, forwarding.max_msat))
+    covered_msat = min(most_msat, UNCOVERED_MSAT) if facts.lacks_coins else most_msat
     min_send_msat, sendable_msat = sending_range_msat(channel)
     # lnd sends no terms for a funding that has left the block in which it took it as confirmed.
     no_hint = replace(_NO_HINT, do="close it and open another") if facts.reorganised else _NO_HINT
@@ -212,7 +212,21 @@ def _with_amounts(ability: Ability, channel: Channel, facts: ChannelFacts) -> Ab
         inbound_msat=most_msat if most_msat >= least_msat else 0,
         min_send_msat=min_send_msat,
         min_receive_msat=least_msat,
+        room_msat=room_msat if most_msat >= least_msat else 0,
     )
+
+
+def _allowed_msat(channel: Channel, least_msat: int, part_msat: int) -> int:
+    """Return the largest payment that the limits on HTLCs allow, if each part has at most `part_msat`, or any at 0."""
+    terms = terms_of(channel)
+    # Eclair binds its own HTLCs by the limit that it has announced for ours.
+    in_flight_msat = terms.theirs.limits.in_flight_msat
+    if not part_msat:
+        return in_flight_msat
+    if part_msat < least_msat:
+        return 0
+    most_msat = min(in_flight_msat, part_msat * min(MAX_PARTS, terms.ours.limits.max_htlcs))
+    return min(most_msat, capacity.dust_cap_msat(channel)) if capacity.is_small(part_msat) else most_msat
 
 
 def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | None:

@@ -27,7 +27,7 @@ class Receivable(Value, frozen=True):
     """What all channels can receive together, by the host's account.
 
     Attributes:
-        most_msat: the largest payment.
+        most_msat: the largest payment, in parts if necessary.
         inbound_msat: the sum of all payments that they can still take.
         routed_msat: the largest payment from a payer that is not a channel's peer.
         why, do: what keeps them from receiving more, and what helps.
