@@ -212,7 +212,7 @@ def test_a_client_of_release_14_gets_no_new_field(purse):
 def test_the_host_deletes_a_receipt_or_a_payment_only_when_every_reader_has_it(purse, monkeypatch):
     monkeypatch.setattr(listing, "NOTE_EVERY_MS", 1)
     cluster = purse.cluster
-    cluster.ask_news(AskMovements(cluster.ask_news(AskMovements(MovementCursor())).movements.after))
+    cluster.ask_news(AskMovements(MovementCursor()))  # one question makes it a reader
     with cluster.as_web():
         sold = sell(cluster)
         payment = cluster.pay_invoice(cluster.peer_invoice(7_000_000)[0]).payment

@@ -109,6 +109,8 @@ class MovementWatch:
 
     def _begin_list(self, host: bytes) -> None:
         """Let a new host date nothing in the time for which the books were complete before its appointment."""
+        if self._ledger.book.rows("SELECT 1 FROM channel_sum LIMIT 1"):
+            return  # they are not complete, and this may be a returning host that has the missing rows
         read_ms = dict(self._ledger.book.rows("SELECT host, read_ms FROM movement_list"))
         if host not in read_ms and (change := known_change(self._line.connection, self._line.wallet)):
             self._store(host, _Place(read_ms=min(change.at_ms, max(read_ms.values(), default=0))))

@@ -63,7 +63,7 @@ class Movements:
 
     def _note_booked(self, client: bytes, at_ms: int) -> None:
         name = self._name(client).encode()
-        if at_ms - self._booked.open.get(name, 0) >= NOTE_EVERY_MS:
+        if name not in self._booked.open or at_ms - self._booked.open[name] >= NOTE_EVERY_MS:
             self._booked.put(at_ms, name, is_open=True)
 
     def _movements_in(self, entry: Body, client: bytes) -> Iterator[ListedMovement]:
