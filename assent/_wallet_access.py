@@ -66,10 +66,10 @@ class WalletAccess:
                 yield wallet
 
     @contextmanager
-    def _reading(self, sync: bool) -> Iterator[SyncedWallet]:
+    def _reading(self, sync: bool, *, needs_chain: bool = True) -> Iterator[SyncedWallet]:
         check_type(bool, sync=sync)
         with self._opened() as wallet:
-            if sync:
+            if sync and (needs_chain or wallet.follows_chain):
                 wallet.sync()
                 wallet.online()  # a program would not notice that the figures are old
                 holdings.resend(wallet)

@@ -334,7 +334,7 @@ class Wallet(WalletAccess):
 
     def latest_cursor(self, *, sync: bool = True) -> str:
         """Return the cursor after which `watch` yields only future events."""
-        with self._reading(sync) as wallet:
+        with self._reading(sync, needs_chain=False) as wallet:
             return EventLog(wallet.book).latest()
 
     # Paying.

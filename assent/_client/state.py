@@ -118,11 +118,16 @@ class SyncedWallet:
 
         If the backend fails, set `trouble` and keep what is stored. Raise ConfigError on a receiver.
         """
-        if self.ledger.party is not None and self.ledger.party.receiver:
-            raise only_receives(self.ledger.party.config.name)
+        if not self.follows_chain:
+            raise only_receives()
         self._read_used_addresses()
         self.read_blocks()
         self.follow_blocks()
+
+    @property
+    def follows_chain(self) -> bool:
+        """False on a receiver, whose wallet service stores its events without a chain backend."""
+        return self.ledger.party is None or self.ledger.party.receiver is None
 
     def read_blocks(self) -> None:
         """Do the part of `sync` that needs no lock: scan the new blocks for the addresses that are known."""
@@ -234,11 +239,11 @@ class SyncedWallet:
         return next((i for i in indexes if i not in state.change_indexes and i not in taken), first)
 
 
-def only_receives(name: str) -> ConfigError:
+def only_receives() -> ConfigError:
     """Return the error for a command that needs the wallet's coins or books, which a receiver does not follow."""
     return ConfigError(
-        f"{name} is a receiver, which has no balance, books or addresses; `assent invoice list` shows its sales, and "
-        "an owner's device all else",
+        "this device is a receiver, which has no balance, books or addresses; `assent invoice list` shows its sales, "
+        "and an owner's device all else",
         code="wrong-role",
     )
 

@@ -92,7 +92,8 @@ def follow_events(
     """
     log, reported = EventLog(wallet.book), ""
     while not stop.is_set():
-        wallet.sync()
+        if wallet.follows_chain:
+            wallet.sync()
         while events := log.after(after, _PAGE):
             _await_store(wallet, events, every_s, stop)
             for event in events:
@@ -101,7 +102,8 @@ def follow_events(
                 yield event
             after = events[-1].cursor
         if every_s is None:
-            wallet.online()
+            if wallet.follows_chain:
+                wallet.online()
             return
         if wallet.trouble and wallet.trouble != reported:
             wallet.progress(BackendLost(wallet.trouble))

@@ -22,7 +22,6 @@ from assent.ui.access import LINK_LIFE_S
 from assent.ui.dashboard import Dashboard
 from assent.ui.opening import Opener
 from assent.ui.server import DashboardServer, page_files
-from cluster.process.config import read_config
 from cluster.process.hardening import conceal_process
 
 __all__ = ["ui"]
@@ -51,7 +50,7 @@ def ui(call: Call, *, port: int, no_open: bool) -> None:
     output, opener = call.output, Opener()
     datadir = call.locate()
     if is_receiver(datadir):
-        raise only_receives(read_config(datadir).name)
+        raise only_receives()
     dashboard = Dashboard(datadir, partial(report_to_approver, output))
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with closing(dashboard), DashboardServer(port, page_files(), dashboard.act, opener.clear) as server:

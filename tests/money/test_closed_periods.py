@@ -1,6 +1,7 @@
 """Rows are dated when the money moved, and a closed period exports the same rows each time."""
 
 import re
+import threading
 import time
 from datetime import datetime
 
@@ -25,6 +26,7 @@ from worlds.two_clients import Shop, exported, of_kind
 from worlds.unstored import MSAT, ROUTE, sell, sign
 
 from assent._client.service_config import service_file
+from assent._client.watch import follow_events
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.io.storage.files import write_private
 
@@ -302,3 +304,31 @@ def test_the_owners_export_explains_all_and_a_closed_month_stays_the_same(tmp_pa
     assert exported(owner, *month) == closed
     rows = exported(owner)
     assert len(of_kind(rows, "received")) == 7 and not of_kind(rows, "unexplained")
+
+
+def test_a_host_that_returns_as_host_gives_its_sales_their_dates(purse):
+    cluster = purse.cluster
+    sell_on_web(cluster)
+    paid_s = cluster.now_s
+    cluster.run(ms=LATER_MS)
+    sell_on_web(cluster)
+    cluster.stop(HOST)
+    hand_over(cluster, OTHER)
+    for _ in range(2):
+        exported(purse)
+    cluster.run(ms=LATER_MS)
+    cluster.restart(HOST)
+    cluster.run(ms=5_000)
+    hand_over(cluster, HOST)
+    exported(purse)
+    rows = of_kind(exported(purse), "received", "unexplained")
+    assert [row["kind"] for row in rows] == ["received"] * 2 and time_s(rows[0]) <= paid_s
+
+
+def test_a_receiver_follows_its_events_without_a_chain_backend(purse, monkeypatch):
+    sell(purse.cluster)
+    exported(purse)
+    with purse.opened() as (_, wallet):
+        monkeypatch.setattr(type(wallet.ledger.party), "receiver", object())
+        assert "invoice.paid" in [it.type for it in follow_events(wallet, None, None, threading.Event())]
+        assert wallet.source is None
