@@ -1,7 +1,6 @@
 """Rows are dated when the money moved, and a closed period exports the same rows each time."""
 
 import re
-import threading
 import time
 from datetime import datetime
 
@@ -26,7 +25,6 @@ from worlds.two_clients import Shop, exported, of_kind
 from worlds.unstored import MSAT, ROUTE, sell, sign
 
 from assent._client.service_config import service_file
-from assent._client.watch import follow_events
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.io.storage.files import write_private
 
@@ -260,14 +258,20 @@ def test_an_export_advises_an_update_only_if_the_figures_are_old(purse):
     assert "may be missing" in purse.said and "channel list" in purse.said
 
 
-def test_the_owners_export_explains_all_and_a_closed_month_stays_the_same(tmp_path, monkeypatch, capsys):
+@pytest.fixture
+def owner(tmp_path, monkeypatch, capsys):
+    """A client that may loop out, beside a second one."""
     monkeypatch.setattr(channel_client._Link, "connected", lambda link: True)
     cluster = lay_down(tmp_path, monkeypatch, Shop)
     policy = (CONFIGS / "routing.yaml").read_text().replace("laptop", "client")
     policy = policy.partition("\ntests:")[0].replace("then: ask", "then: approve")
     for name in cluster.node_names:
         _adopt(cluster, name, re.sub("node:[0-9a-f]{66}", f"node:{cluster.peer.node_id.hex()}", policy))
-    owner = Looper(cluster, tmp_path, monkeypatch, capsys)
+    return Looper(cluster, tmp_path, monkeypatch, capsys)
+
+
+def test_the_owners_export_explains_all_and_a_closed_month_stays_the_same(owner):
+    cluster = owner.cluster
     write_private(service_file(owner.datadir), b"public: {url: 'https://news.example'}\n")
     app = paying(owner, "5000sat")
 
@@ -325,10 +329,40 @@ def test_a_host_that_returns_as_host_gives_its_sales_their_dates(purse):
     assert [row["kind"] for row in rows] == ["received"] * 2 and time_s(rows[0]) <= paid_s
 
 
-def test_a_receiver_follows_its_events_without_a_chain_backend(purse, monkeypatch):
-    sell(purse.cluster)
+def test_a_host_that_returns_as_host_completes_a_sale_that_was_taken_from_the_log(purse):
+    cluster = purse.cluster
     exported(purse)
-    with purse.opened() as (_, wallet):
-        monkeypatch.setattr(type(wallet.ledger.party), "receiver", object())
-        assert "invoice.paid" in [it.type for it in follow_events(wallet, None, None, threading.Event())]
-        assert wallet.source is None
+    sell_on_web(cluster)
+    paid_s = cluster.now_s
+    cluster.stop(HOST)
+    cluster.run(ms=LATER_MS)
+    hand_over(cluster, OTHER)
+    exported(purse)
+    cluster.restart(HOST)
+    cluster.run(ms=5_000)
+    hand_over(cluster, HOST)
+    exported(purse)
+    [row] = of_kind(exported(purse), "received", "unexplained")
+    assert (time_s(row) <= paid_s, row["note"], row["origin"]) == (True, ROUTE, "member: web")
+
+
+def test_a_loop_out_that_was_paid_under_a_former_host_is_booked_once(owner):
+    cluster = owner.cluster
+    with owner.provider:
+        owner.start()
+        owner.lock()
+        owner.step()  # the client claims, and is off while the provider takes the payment
+        owner.settle()
+        owner.confirm_claim()
+        owner.network.is_holding = False
+        cluster.run(ms=LATER_MS)
+        sell_on_web(cluster)
+        hand_over(cluster, OTHER)
+        cluster.run(ms=10_000)
+        owner.step()
+        serve(owner, 25_000)
+        exported(owner)
+        rows = exported(owner)
+    kinds = [row["kind"] for row in of_kind(rows, "invoice", "loop-out", "loop-out-fee", "unexplained")]
+    assert sorted(kinds) == ["loop-out", "loop-out-fee"]
+    assert int(rows[-1]["channel_balance_msat"]) == owner.ours_msat()

@@ -84,6 +84,10 @@ _WITH_MEMBERS = """
 SELECT number FROM payment_record WHERE id IN (SELECT ?1 UNION ALL SELECT member FROM batch_member WHERE batch = ?1)
 """
 
+_MOVEMENT_OF_PAYMENT = """
+SELECT movement.number FROM channel_payment CROSS JOIN movement ON id = request_id WHERE payment = ?
+"""
+
 _BLOCKS_OF_PAYMENT = """
 SELECT height FROM payment_attempt CROSS JOIN tx USING (txid)
 WHERE payment IN (SELECT ?1 UNION ALL SELECT batch FROM batch_member WHERE member = ?1)
@@ -210,6 +214,7 @@ def _add_logged(book: WalletDb, changes: Changes) -> tuple[int, int]:
         refs["payment"] |= _column(book, "SELECT payment FROM payment_attempt WHERE txid = ?", txid)
     for payment_id in refs["payment"]:
         refs["block"] |= _column(book, _BLOCKS_OF_PAYMENT, payment_id)
+        refs["movement"] |= _column(book, _MOVEMENT_OF_PAYMENT, payment_id)
         changes.items[Item.PAYMENT] |= _column(book, _WITH_MEMBERS, payment_id)
     changes.items[Item.BLOCK] |= refs["block"] - {None}
     changes.items[Item.INVOICE] |= refs["invoice"]

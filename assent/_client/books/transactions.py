@@ -136,7 +136,8 @@ class RowMaker:
             preimage=entry.preimage or "",
         )
         if entry.member is not None:
-            kind = RowKind.RECEIVED if entry.preimage else PaymentKind.INVOICE
+            sent_kind = RowKind.LOOP_OUT_FEE if entry.is_loop_out else PaymentKind.INVOICE
+            kind = RowKind.RECEIVED if entry.preimage else sent_kind
             origin = f"member: {entry.member}" if entry.member else "member"
             row = replace(row, kind=kind, status=Status.CONFIRMED, origin=origin)
         if payment is None or payment.channel is None:

@@ -154,8 +154,7 @@ class MovementWatch:
         # What the list lacked when it was last read to its end has moved since, so no closed period gains a row.
         moved_ms = min(now_ms, max(movement.at_ms, read_ms + 1))
         for (body,) in ledger.book.rows("SELECT body FROM movement WHERE id = ?", key):
-            booked = msgpack.decode(body, type=MovementRecord)
-            return _completed(booked, movement, moved_ms) if is_former else None
+            return _completed(msgpack.decode(body, type=MovementRecord), movement, moved_ms)
         if is_sent and ledger.book.rows(_IS_OWN, key, is_former):
             return None
         preimage, total_msat = b"", movement.total_msat
@@ -192,7 +191,7 @@ class MovementWatch:
 
 
 def _completed(booked: MovementRecord, listed: ListedMovement, moved_ms: int) -> MovementRecord | None:
-    """Add what only a former host knows to a receipt that the next host took from the log. The amounts stay."""
+    """Add what only its own host knows to a receipt that the next host took from the log. The amounts stay."""
     if booked.member or not listed.member or listed.preimage != booked.preimage:
         return None
     return replace(booked, moved_ms=min(booked.moved_ms, moved_ms), member=listed.member, note=listed.note)

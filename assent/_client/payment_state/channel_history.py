@@ -112,8 +112,18 @@ def moved_amounts(ledger: Ledger) -> Iterator[tuple[int, int]]:
         yield moved_ms, back_msat.get(payment_id, 0) - sent_msat
     for _, moved_ms, paid in _moved(ledger, "own_invoice", "paid"):
         yield moved_ms, _PAID.decode(paid).received_msat
-    for _, moved_ms, msat in _moved(ledger, "movement", "msat"):
-        yield moved_ms, msat
+    loops = _listed_loops(ledger)
+    for _, moved_ms, key, msat in _moved(ledger, "movement", "id, msat"):
+        yield moved_ms, msat + (_back_msat(loops[key]) if key in loops else 0)
+
+
+def _listed_loops(ledger: Ledger) -> dict[bytes, LoopOutRecord]:
+    """Return the loop outs whose payment only a former host's list has, by the id of its request."""
+    query = """
+    SELECT id, loop_out.body FROM loop_out CROSS JOIN channel_payment USING (payment)
+    CROSS JOIN movement ON id = request_id
+    """
+    return {key: decode(body, LoopOutRecord) for key, body in ledger.book.rows(query)}
 
 
 def _moved(ledger: Ledger, table: str, columns: str) -> Iterator[tuple[Any, ...]]:
@@ -125,9 +135,12 @@ def _moved(ledger: Ledger, table: str, columns: str) -> Iterator[tuple[Any, ...]
 
 
 def _loaded(ledger: Ledger, rows: Iterable[tuple[Any, ...]]) -> Iterator[tuple[int, int, Movement]]:
+    loops = _listed_loops(ledger)
     for moved_ms, number, payment_id, body, paid in rows:
         if payment_id is None and paid is None:
-            yield moved_ms, number, Movement(_listed(decode(body, MovementRecord)), None)
+            record = decode(body, MovementRecord)
+            entry = _for_loop_out(_listed(record), record.total_msat, loops.get(record.id))
+            yield moved_ms, number, Movement(entry, None)
         elif payment_id is None:
             entry = _received(decode(body, InvoiceRecord), decode(paid, InvoicePaidRecord))
             yield moved_ms, number, Movement(entry, None)
@@ -180,6 +193,11 @@ def _sent(payment: Payment, moved_ms: int, loop: LoopOutRecord | None) -> Lightn
         source=source_name(record),
         is_note_unverified=bool(channel.order.description) and record.note in ("", channel.order.description),
     )
+    return _for_loop_out(entry, sent_msat, loop)
+
+
+def _for_loop_out(entry: LightningEntry, sent_msat: int, loop: LoopOutRecord | None) -> LightningEntry:
+    """Return a payment's entry without what its loop out brings back, if it has one."""
     if loop is None:
         return entry
     back_msat = _back_msat(loop)
