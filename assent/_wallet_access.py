@@ -14,7 +14,7 @@ from assent._client.payment_state.event_log import WalletEvent
 from assent._client.payments.command import PaymentCommand
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
-from assent._client.state import KnownWallet, SyncedWallet, open_wallet
+from assent._client.state import KnownWallet, SyncedWallet, only_receives, open_wallet
 from assent._client.takeover.starting import prepare
 from assent._client.watch import follow_events
 from assent.events import Progress
@@ -28,10 +28,15 @@ class WalletAccess:
     """The base class of `Wallet`: its keys, and the ways in which its calls open the wallet."""
 
     def __init__(
-        self, _datadir: DataDir, _known: KnownWallet, _keys: UnlockedKeys | None, _progress: Progress
+        self,
+        _datadir: DataDir,
+        _known: KnownWallet,
+        _keys: UnlockedKeys | None,
+        _progress: Progress,
+        _is_receiver: bool = False,
     ) -> None:
         self._datadir, self._wallet, self._keys, self._progress = _datadir, _known.wallet, _keys, _progress
-        self._closed = threading.Event()
+        self._is_receiver, self._closed = _is_receiver, threading.Event()
 
     def _check_open(self) -> None:
         if self._closed.is_set():
@@ -43,12 +48,17 @@ class WalletAccess:
         with with_outcome():
             prepare(self._datadir, self._progress)
 
-    def _unlocked(self, action: str = "make or change payments") -> UnlockedKeys:
+    def _unlocked(
+        self, action: str = "make or change payments", *, reads_receipts: bool = False
+    ) -> UnlockedKeys:
+        """Return the keys. A receiver gets them only for a call that `reads_receipts`."""
         keys = self._keys
         self._check_open()
-        if keys is None:
+        may_be_refused = not reads_receipts if self._is_receiver else keys is None
+        if may_be_refused:
             with opened(self._datadir, "client") as party:
                 reject_viewer(party, action)
+        if keys is None:
             raise passphrase_required("Wallet")
         return keys
 
@@ -69,15 +79,19 @@ class WalletAccess:
     def _reading(self, sync: bool, *, needs_chain: bool = True) -> Iterator[SyncedWallet]:
         check_type(bool, sync=sync)
         with self._opened() as wallet:
-            if sync and (needs_chain or wallet.follows_chain):
+            if needs_chain and not wallet.follows_chain:
+                raise only_receives()
+            if sync and wallet.follows_chain:
                 wallet.sync()
                 wallet.online()  # a program would not notice that the figures are old
                 holdings.resend(wallet)
             yield wallet
 
     @contextmanager
-    def _connected(self, action: str) -> Iterator[tuple[ClientSession, SyncedWallet]]:
-        keys = self._unlocked(action)
+    def _connected(
+        self, action: str, *, reads_receipts: bool = False
+    ) -> Iterator[tuple[ClientSession, SyncedWallet]]:
+        keys = self._unlocked(action, reads_receipts=reads_receipts)
         with self._opened() as wallet:
             party = wallet.ledger.party
             assert party is not None  # the data directory is a client's

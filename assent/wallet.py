@@ -89,7 +89,7 @@ class Wallet(WalletAccess):
     ) -> Self:
         """Open a wallet. Without the passphrase it can read, watch and hand out addresses, but not spend.
 
-        A viewer never spends, and its passphrase is ignored.
+        A viewer never spends, and its passphrase is ignored. A receiver's serves only `invoice` with `wait_s`.
 
         `network` and `name` are needed only if there are several. `progress` gets each `Event`, in the thread of the
         call that it belongs to.
@@ -103,8 +103,10 @@ class Wallet(WalletAccess):
         with opened(client, "client") as party:
             party.need_roster()
             known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
-        keys = None if passphrase is None or party.is_viewer else UnlockedKeys(client, passphrase, party)
-        return cls(client, known, keys, progress)
+        is_receiver = party.receiver is not None
+        has_use = is_receiver or not party.is_viewer
+        keys = UnlockedKeys(client, passphrase, party) if passphrase is not None and has_use else None
+        return cls(client, known, keys, progress, is_receiver)
 
     @property
     def name(self) -> str:
@@ -286,7 +288,7 @@ class Wallet(WalletAccess):
             with self._opened() as wallet:
                 return handing_out.once_kept(wallet, invoices.find_invoice(wallet, invoice))
         check_seconds(wait_s=wait_s)
-        with self._connected("ask about invoices") as (client, wallet):
+        with self._connected("ask about invoices", reads_receipts=True) as (client, wallet):
             return handing_out.once_kept(wallet, invoices.wait_for_invoice(client, wallet, invoice, wait_s))
 
     def invoices(self, most: int = 20) -> tuple[OwnInvoice, ...]:

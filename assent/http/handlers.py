@@ -30,7 +30,7 @@ from assent._client.payments.replacing import ReplacementPlanner
 from assent._client.payments.results import PaymentInfo, known_outcome
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.token_changes import change_payment
-from assent._client.state import SyncedWallet
+from assent._client.state import SyncedWallet, only_receives
 from assent._client.store_gate import StoreGate
 from assent._client.tokens.tokens import TokenStore
 from assent._device.monitoring import Health, device_parties, health, metrics_text
@@ -433,6 +433,8 @@ def _with_outcome(info: PaymentInfo, token: TokenRecord) -> bodies.PaymentReply:
 
 def _last_sync(wallet: SyncedWallet) -> tuple[int, int | None]:
     """Return the height and the time of the last scanned block. Raise ChainError before the first sync."""
+    if not wallet.follows_chain:
+        raise only_receives()
     if wallet.ledger.synced_s is None:
         raise ChainError(
             "the wallet has not been synced with the chain yet; if this lasts, see /healthz",
