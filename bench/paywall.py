@@ -46,8 +46,11 @@ HOST = "coordinator and host"
 METADATA_BAR_KIB = held_metadata.MAX_BYTES // 1024
 """The host may grow by this much more in all, for the metadata of unpaid invoices."""
 
-IDLE_BYTES, IDLE_EVERY_S = 12_360, 20
-"""An idle service too rewrites the channels' capacity, through a write-ahead log that SQLite reuses at 4 MB."""
+IDLE_BYTES, IDLE_EVERY_S = 20_600, 20
+"""An idle service too rewrites the channels' capacity, and the time at which it read the host's list.
+
+This goes through a write-ahead log that SQLite reuses at 4 MB.
+"""
 
 SQL_NOISE = 500
 """The service's periodic work may differ by this many statements between two equal times."""
