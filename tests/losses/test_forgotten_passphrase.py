@@ -55,7 +55,10 @@ def test_the_first_device_keeps_its_test_coins(tmp_path: Path) -> None:
         at.answer("New passphrase: ", PASSPHRASE)
         at.answer("[Rr]epeat.*: ", PASSPHRASE)
         assert at.end() == 0, at.screen
-        unlocks(run)
+        at = owner.gives(*run.split())
+        at.answer("Passphrase: ", PASSPHRASE)
+        at.answer(r"Is it \w+day, .*\? \[y/N\]: ", "y")
+        assert at.end() == 0, at.screen
         assert prints("home", roster) == prints("phone", roster)
         policy.write_text(prints("phone", show.removesuffix(" > mine.yaml")))
         unlocks(set_policy.replace("mine.yaml", str(policy)))

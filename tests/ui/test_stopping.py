@@ -15,6 +15,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 threading.Thread(target=threading.Event().wait).start()
 ui.Dashboard = lambda *_: types.SimpleNamespace(act=None, close=threading.Event().wait, is_confirming=lambda: {})
 ui.Call.locate = lambda _: None
+ui.is_receiver = lambda _: False
 ui._CONFIRMING_S = 600
 from assent.__main__ import run
 sys.exit(run(["ui", "--no-open"]))
