@@ -6,6 +6,7 @@ The process's clock is the cluster's, so a wait costs no time.
 import json
 import math
 import shutil
+import threading
 import time
 from contextlib import contextmanager
 from hashlib import sha256
@@ -186,7 +187,14 @@ class Purse:
         patch.setattr(time, "monotonic", lambda: cluster.now.monotonic_ms / 1000)
         patch.setattr(time, "monotonic_ns", lambda: cluster.now.monotonic_ms * 10**6)
         patch.setattr("assent._client.file_watch._open_inotify", lambda libc: -1)
-        patch.setattr(time, "sleep", lambda seconds: cluster.run(ms=math.ceil(1000 * seconds)))
+        patch.setattr(time, "sleep", self._sleep)
+
+    def _sleep(self, seconds):
+        """Let the cluster's time pass. The uploader really sleeps, since only one thread may run the cluster."""
+        if threading.current_thread().name == "state store":
+            threading.Event().wait(seconds)
+        else:
+            self.cluster.run(ms=math.ceil(1000 * seconds))
 
     def __call__(self, *words, fails=0):
         return json.loads(self.printed(*words, "--json", fails=fails))
