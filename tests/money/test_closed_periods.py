@@ -24,6 +24,7 @@ from worlds.paper_loops import Looper, _adopt
 from worlds.two_clients import Shop, exported, of_kind
 from worlds.unstored import MSAT, ROUTE, sell, sign
 
+from assent._client.payment_state.loop_outs import all_loops
 from assent._client.service_config import service_file
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.io.storage.files import write_private
@@ -366,3 +367,11 @@ def test_a_loop_out_that_was_paid_under_a_former_host_is_booked_once(owner):
     kinds = [row["kind"] for row in of_kind(rows, "invoice", "loop-out", "loop-out-fee", "unexplained")]
     assert sorted(kinds) == ["loop-out", "loop-out-fee"]
     assert int(rows[-1]["channel_balance_msat"]) == owner.ours_msat()
+
+    dashboard = KeptBooks()
+    with owner.opened() as (_, wallet):
+        dashboard.check(wallet)
+        [loop] = all_loops(wallet.book)
+        with wallet.ledger.locked():
+            wallet.ledger.append([replace(loop, failure="loop-claim-lost")])
+        dashboard.check(wallet)  # the whole payment is now a cost, also in a history that stayed open
