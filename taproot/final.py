@@ -17,7 +17,7 @@ from taproot.leaves import Leaf
 from taproot.reading import double_sha256, read_spend
 from taproot.refusals import PsbtRefused, faults_refused
 from taproot.sighash import signing_tasks
-from taproot.spend import SIGHASH_DEFAULT, FinalTransaction, SigningTask, Spend, SpendInput
+from taproot.spend import SIGHASH_DEFAULT, FinalTransaction, SigningTask, Spend
 from taproot.wallet import PublicWallet
 
 if TYPE_CHECKING:
@@ -92,6 +92,15 @@ def finish_transaction(spend: Spend, tasks: tuple[SigningTask, ...], signatures:
         tx = version + _WITH_WITNESSES + rest + witness_data + lock_time
         _verify(tx, spend, tasks)
     return tx
+
+
+def verified_witness(
+    task: SigningTask, script_pubkey: bytes, signatures: Sequence[bytes]
+) -> tuple[bytes, ...]:
+    """Return the witness of one input that spends `script_pubkey`. Raise PsbtRefused unless it is valid."""
+    witness = _witness(task, signatures)
+    _verify_input(witness, script_pubkey, task)
+    return witness
 
 
 def _witnesses(
@@ -174,7 +183,7 @@ def _verify(tx: bytes, spend: Spend, tasks: tuple[SigningTask, ...]) -> None:
             "the final transaction changes when parsed and serialised again, or has an unexpected size",
         )
     for stack, coin, task in zip(stacks, spend.inputs, tasks, strict=True):
-        _verify_input(stack, coin, task)
+        _verify_input(stack, coin.script_pubkey, task)
 
 
 def _split_witnesses(tx: bytes, spend: Spend) -> tuple[bytes, list[tuple[bytes, ...]]]:
@@ -190,9 +199,9 @@ def _split_witnesses(tx: bytes, spend: Spend) -> tuple[bytes, list[tuple[bytes, 
     return version + rest + cursor.take(4), stacks
 
 
-def _verify_input(stack: tuple[bytes, ...], coin: SpendInput, task: SigningTask) -> None:
+def _verify_input(stack: tuple[bytes, ...], script_pubkey: bytes, task: SigningTask) -> None:
     where = f"input {task.index}"
-    keys: tuple[bytes, ...] = (coin.script_pubkey[2:],)
+    keys: tuple[bytes, ...] = (script_pubkey[2:],)
     items = stack
     if task.leaf is not None:
         if stack[-2:] != (task.leaf.script, task.leaf.control_block):

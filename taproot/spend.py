@@ -136,6 +136,13 @@ class ChannelPayment(Struct, frozen=True):
     """The channel that the host is asked to use. Members do not check it."""
 
 
+class Claim(Struct, frozen=True):
+    """A text to sign with each of some addresses of the wallet, to prove control of them (BIP 322)."""
+
+    text: str
+    paths: tuple[WalletPath, ...]
+
+
 class Swap(Struct, frozen=True):
     """The terms of a submarine swap.
 
@@ -234,6 +241,7 @@ class Spend(Struct, frozen=True, dict=True):
 
     If `channel_payment` is set, there is no transaction: no inputs, txid or size, one output whose script is the
     payee's `NODE` marker, and the fee cap as the fee. Both amounts are rounded up to whole sats.
+    If `proof` is set, there is no transaction either, and no input, output, amount or fee.
     """
 
     network: Network
@@ -250,6 +258,7 @@ class Spend(Struct, frozen=True, dict=True):
     leaf: LeafFacts | None = None
     has_annex: bool = False
     channel_payment: ChannelPayment | None = None
+    proof: Claim | None = None
 
     @property
     def txid_hex(self) -> str:
@@ -308,6 +317,11 @@ def spend_of_payment(payment: ChannelPayment) -> Spend:
     invoice, fee_sats = payment.invoice, -(-payment.max_fee_msat // 1000)
     output = SpendOutput(0, invoice.amount_sats, invoice.policy_payee, invoice.payee_name, "lightning", None)
     return Spend(invoice.network, 2, 0, (), (output,), fee_sats, 0, b"", b"", 0, 0, channel_payment=payment)
+
+
+def spend_of_claim(claim: Claim, network: Network) -> Spend:
+    """Return the empty spend that stands for a proof wherever a request has one."""
+    return Spend(network, 0, 0, (), (), 0, 0, b"", b"", 0, 0, proof=claim)
 
 
 class TapLeaf(Struct, frozen=True):

@@ -60,10 +60,10 @@ def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
             ),
             demands,
         )
-    return _decide_allowed(tier, facts, demands, covered)
+    return decide_allowed(tier, facts, demands, covered)
 
 
-def _decide_allowed(tier: Tier, facts: Facts, demands: Conditions, covered: Covered) -> Decided:
+def decide_allowed(tier: Tier, facts: Facts, demands: Conditions, covered: Covered) -> Decided:
     """Work out which approvals and which delay are still due, for a spend that the tier does not refuse outright."""
     action = tier.then
     reasons: list[Reason] = []

@@ -32,6 +32,11 @@ def judge(profile: Profile, facts: Facts) -> Judgement:
 
     An approval satisfies only a tier's `ask`. All other rules still apply to an approved spend.
     """
+    if _is_proof(facts.spend):
+        from policy.judging.proofs import judge_proof_layer  # imported late: few nodes sign a proof
+
+        layers = [judge_proof_layer(file, facts) for file in (profile, *_bases(profile))]
+        return _merged(layers, profile, facts)
     if (is_loan := _is_loan(profile, facts.spend)) is not facts.is_loan:
         facts = replace(facts, is_loan=is_loan)
     if _pays_offer(facts.spend):
@@ -39,6 +44,10 @@ def judge(profile: Profile, facts: Facts) -> Judgement:
 
         return with_signer(profile, facts, _judged)
     return with_refund(with_rescue(profile, facts, _judged), profile, facts, _judged)
+
+
+def _is_proof(spend: object) -> bool:
+    return isinstance(spend, Spend) and spend.proof is not None
 
 
 def _is_loan(profile: Profile, spend: object) -> bool:
@@ -92,7 +101,7 @@ def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgemen
     question: tuple[str, ...] = ()
     booking = None
     try:
-        if outcome is Outcome.APPROVE and facts.clock is not None:
+        if outcome is Outcome.APPROVE and facts.clock is not None and not _is_proof(facts.spend):
             booking = facts.booking(
                 facts.clock.now_ms, next((result.grant for result in decided if result.grant), b"")
             )

@@ -71,8 +71,13 @@ def judge_layer(profile: Profile, facts: Facts) -> Layer:
 
 def rule_reasons(profile: Profile, facts: Facts) -> list[Reason]:
     """Run the rules that apply to every spend, and return their findings."""
+    return findings_of(_checks_for(facts.spend, is_loan=facts.is_loan), profile, facts)
+
+
+def findings_of(checks: Iterable[tuple[str, Check]], profile: Profile, facts: Facts) -> list[Reason]:
+    """Run some rules, each given with its tag, and return their findings. A rule that raises refuses."""
     reasons: list[Reason] = []
-    for tag, check in _checks_for(facts.spend, is_loan=facts.is_loan):
+    for tag, check in checks:
         before = len(reasons)
         try:
             for finding in check(profile, facts):

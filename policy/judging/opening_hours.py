@@ -29,7 +29,7 @@ def judge_open(profile: Profile, facts: Facts, open_until_ms: int) -> Judgement:
     result, clock = judge(profile, facts), facts.clock
     if clock is None or clock.in_doubt or facts.is_offline or facts.spend.channel_payment is not None:
         return result
-    if is_rescue(profile, facts.spend):
+    if facts.spend.proof is not None or is_rescue(profile, facts.spend):
         return result
     if result.outcome is Outcome.REFUSE:
         is_final = result.freezes or _FINAL.intersection(result.codes) or any(not p.yes for p in facts.people)

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Generic, TypeVar, cast
 
 from curve import tagged_hash
-from policy.profile.actions import Action, plain_conditions
+from policy.profile.actions import Action, Ask, plain_conditions
 from policy.profile.cases import Case
 from policy.profile.change_rule import ChangeRule
 from policy.profile.setting import AMOUNT_KEEP, AMOUNT_SHARE, SETTINGS, Setting
@@ -147,6 +147,7 @@ class Profile:
     tests: tuple[Case, ...] = field(default=(), compare=False)
     chain: OracleRule | None = None
     channels: ChannelRule | None = None
+    proofs: Written[Ask | None] = Written(None)
     digest: bytes = field(init=False, default=b"", compare=False)
 
     def __post_init__(self) -> None:
@@ -347,6 +348,7 @@ def canonical(profile: Profile) -> bytes:
             *(() if profile.swaps is None else (profile.swaps.plain(),)),
             *(() if profile.chain is None else (profile.chain.plain(),)),
             *(() if profile.channels is None else (profile.channels.plain(),)),
+            *(() if profile.proofs.value is None else (("proofs", profile.proofs.value.plain()),)),
         )
     )
 

@@ -41,6 +41,10 @@ class Earlier:
 
 def describe(spend: Spend, earlier: Sequence[Earlier] = (), present: Present = UNKNOWN) -> tuple[str, ...]:
     """Return lines that describe a spend: payments, change, fee, total, and any warnings."""
+    if (claim := spend.proof) is not None:
+        count = "1 address" if len(claim.paths) == 1 else f"{len(claim.paths)} addresses"
+        heading = f"sign this text with {count} of the wallet ({spend.network.value}); no coin moves:"
+        return heading, *(f"  | {line}" for line in claim.text.split("\n"))
     if (payment := spend.channel_payment) is not None:
         invoice = payment.invoice
         return (

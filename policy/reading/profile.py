@@ -46,7 +46,7 @@ from policy.reading.alarms import read_drills, read_freeze, read_rescue
 from policy.reading.cases import read_cases
 from policy.reading.growing_list import check_growing_list
 from policy.reading.limits import UNLIMITED, read_settings
-from policy.reading.rules import MAX_RULES, read_denies, read_tiers
+from policy.reading.rules import MAX_RULES, read_ask, read_denies, read_tiers
 from policy.reading.swaps import read_swap_limits
 from taproot import Network
 
@@ -62,7 +62,7 @@ _CASE_TAGS = frozenset(
 _TOP = (
     "schema", "name", "network", "extends", "zone", "evil_nodes", "receive_only", "leaves", "lists", "coins",
     "baseline", "limits", "intents", "deny", "tiers", "rescue", "freeze", "drills", "change", "chain", "channels",
-    "tests",
+    "proofs", "tests",
 )  # fmt: skip
 
 
@@ -84,7 +84,7 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
     change = _change(top.get("change"))
     context = _context(top, network, readers, base, change.payees)
     evil, receive_only, tiers = top.get("evil_nodes"), top.get("receive_only"), top.get("tiers")
-    leaves = top.get("leaves")
+    leaves, proofs = top.get("leaves"), top.get("proofs")
     limits = _limits(top, base)
     written_lists, written_coins = _keys(top.get("lists")), _keys(top.get("coins"))
     profile = Profile(
@@ -113,6 +113,7 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
         swaps=read_swap_limits(limits.get("swaps")),
         chain=_oracles(top.get("chain"), base),
         channels=_channels(top.get("channels"), base),
+        proofs=Written(None) if proofs is None else Written(read_ask(proofs), proofs.line),
         tests=read_cases(top.get("tests"), context, _CASE_TAGS),
     )
     check_growing_list(profile)

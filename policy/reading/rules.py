@@ -190,12 +190,13 @@ def _detailed(node: Mapping, hint: str) -> Action:
         raise ProfileError(grant.line, grant.path, "can only be true; leave it out otherwise")
     return Action(
         grant=grant is not None,
-        ask=None if ask is None else _ask(ask),
+        ask=None if ask is None else read_ask(ask),
         wait=None if wait is None else _wait(wait),
     )
 
 
-def _ask(node: Node) -> Ask:
+def read_ask(node: Node) -> Ask:
+    """Parse whom a rule asks, which is never nobody."""
     if isinstance(node, Scalar) and node.value == "owner":
         return Ask()
     fields = Fields(node, ("owner", "people", "distinct", "within", "match"))

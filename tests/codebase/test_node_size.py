@@ -27,7 +27,7 @@ from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = pytest.mark.slow
 
-MAX_LINES = 65_000
+MAX_LINES = 65_500
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
@@ -41,6 +41,7 @@ OPTIONAL = (
     "cluster.features.channels.signer",
     "cluster.features.oracles.signer",
     "cluster.features.oracles.signer.coin_oracle",
+    "cluster.features.proofs.signer",
     "cluster.io.state_store",
     "cluster.protocol.evidence",
     "cluster.protocol.members.channel_changes",
@@ -52,9 +53,12 @@ OPTIONAL = (
     "lightning",
     "policy.explaining",
     "policy.exposure",
+    "policy.judging.proofs",
     "policy.judging.uncertain",
     "policy.linting",
     "policy.trying",
+    "taproot.message_proofs",
+    "taproot.message_text",
 )
 
 # The `assent` script, which also writes the file of each loaded module to argv[1] when the process exits.

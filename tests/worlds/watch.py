@@ -18,6 +18,7 @@ from cluster.protocol.records.held import SessionRecord
 from cluster.protocol.records.journal import FinalRecord, RequestRecord, SignedRecord
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.chain_report import ChainReport
@@ -79,6 +80,9 @@ class WatchedJudge:
 
     def see_chain(self, news: ChainReport | None) -> None:
         self.inner.see_chain(news)
+
+    def use_proofs(self, rules):
+        self.inner.use_proofs(rules)
 
     def use_oracles(self, lookup):
         self.inner.use_oracles(lookup)
@@ -189,7 +193,7 @@ class Watch:
                     request = self.requests_of_nonce.setdefault((name, pubnonce), entry.request_id)
                     assert request == entry.request_id, "a nonce met two requests"
             elif isinstance(entry, FinalRecord):
-                txid = _txid(entry.transaction)
+                txid = b"" if is_proof(entry.transaction) else _txid(entry.transaction)
                 assert self.txid_of_request.setdefault(entry.request_id, txid) == txid, "two transactions"
             elif isinstance(entry, RequestRecord):
                 self.requests.add(entry.request.letter)

@@ -146,6 +146,9 @@ class ScriptedJudge:
     chain_report: object = None
     paid: PaidByChannel | None = None
 
+    def use_proofs(self, rules: object) -> None:
+        pass
+
     def with_payments(self) -> PaidByChannel:
         self.paid = self.paid or PaidByChannel(MemoryLog())
         return self.paid

@@ -112,6 +112,15 @@ class Parts(Generic[M]):
                     self._load(feature, place)
             place += feature.name in self.loaded
 
+    def load_now(self, name: str) -> bool:
+        """Load a feature that keeps no records, when it is first used. Return False if it is absent or did not load."""
+        place = 0
+        for feature in self.features:
+            if feature.name == name and name not in self.loaded and feature not in self.failed:
+                self._load(feature, place)
+            place += feature.name in self.loaded
+        return name in self.loaded
+
     def _load(self, feature: Feature[M], place: int) -> None:
         try:
             with self.guard():

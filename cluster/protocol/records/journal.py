@@ -256,6 +256,11 @@ class SignedRecord(Body, frozen=True):
     next_receive: Count
     next_change: Count
 
+    @property
+    def is_proof(self) -> bool:
+        """True if a text was signed (BIP 322). Every transaction has a coin, and a proof has none."""
+        return not self.outpoints
+
 
 class FinalRecord(Body, frozen=True):
     """A request's verified, fully signed transaction. The `next_` fields are the address indexes after those it

@@ -9,6 +9,7 @@ from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import is_order
+from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.subject import Subject, describe
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.spend_words import HIGH_RATE
@@ -23,7 +24,7 @@ _FEE_SLACK_SATS = 1_000
 
 def read_draft(wallet: Wallet, psbt: bytes, client: bytes) -> Subject:
     """Parse a drafted PSBT as a node would, which proves that its inputs and change are the wallet's."""
-    if is_order(psbt):
+    if is_order(psbt) or is_proof(psbt):
         raise PeerError("the first device sent a draft that is no transaction", code="invalid-draft")
     try:
         return describe(wallet, Request(psbt, "", NO_ID, None, ""), client)

@@ -24,6 +24,7 @@ from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent, read_intent
 from cluster.protocol.requests.offers import Offers, read_offers
 from cluster.protocol.requests.payment_orders import is_order, read_ordered
+from cluster.protocol.requests.proof_requests import is_proof, read_claimed, write_witnesses
 from cluster.protocol.requests.psbt_id import psbt_id
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.origin import as_in, resharing_obstacle
@@ -32,7 +33,9 @@ from cluster.protocol.wallets.scheme import Signer
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import (
+    Claim,
     FinalTransaction,
+    Leaf,
     OutPoint,
     PsbtRefused,
     SigningTask,
@@ -84,12 +87,17 @@ class Subject:
     @property
     def claims_rescue(self) -> bool:
         """True if the sender calls this request a rescue. That only lets its messages pass a backlog."""
-        return self.note == "rescue"
+        return self.note == "rescue" and self.proof is None
 
     @property
     def is_channel_payment(self) -> bool:
         """True if the request orders a payment through channels, for which there is nothing to sign."""
         return self.spend.channel_payment is not None
+
+    @property
+    def proof(self) -> Claim | None:
+        """The text and the paths, if the request is for a proof (BIP 322) and has no transaction."""
+        return self.spend.proof
 
     def has_transaction(self, digits: str) -> bool:
         """Return True if the txid or the spend id starts with these hex digits, of which there are at least 8."""
@@ -99,8 +107,8 @@ class Subject:
 
     @property
     def count(self) -> int:
-        """The number of messages to sign (signing tasks), one per transaction input."""
-        return len(self.spend.inputs)
+        """The number of messages to sign (signing tasks), one per transaction input or per path of a proof."""
+        return len(self.spend.inputs if self.proof is None else self.proof.paths)
 
     @property
     def nonce_count(self) -> int:
@@ -122,8 +130,15 @@ class Subject:
             while len(self._tasks) >= _MAX_CACHED_LEAVES:
                 del self._tasks[next(iter(self._tasks))]
             with _as_bad_request():
-                self._tasks[name] = signing_tasks(self.psbt, self.spend, self.wallet.public, leaf)
+                self._tasks[name] = self._tasks_by(leaf)
         return self._tasks[name]
+
+    def _tasks_by(self, leaf: Leaf | None) -> tuple[SigningTask, ...]:
+        if self.proof is None:
+            return signing_tasks(self.psbt, self.spend, self.wallet.public, leaf)
+        from taproot.message_proofs import proof_tasks  # imported late: few machines see a proof
+
+        return proof_tasks(self.proof, self.wallet.public, leaf)
 
     def admits(self, nodes: frozenset[int], outsiders: frozenset[int]) -> bool:
         """Return True if `nodes` and the external signers `outsiders` form a quorum that is ready to sign."""
@@ -147,6 +162,8 @@ class Subject:
     def approvals_needed(self, demands: Sequence[int]) -> int:
         """Return the fewest nodes that can sign together, if each answer so far demands this many signers."""
         least, nodes = self.route.approvals, len(self.route.nodes)
+        if self.proof is not None and self.quorums:  # no external signer takes part
+            least = min(map(len, self.quorums))
         sizes = (size for size in range(least, nodes + 1) if sum(d > size for d in demands) <= nodes - size)
         return next(sizes, least)
 
@@ -175,6 +192,8 @@ class Subject:
 
     def finish(self, signed: Signed) -> FinalTransaction:
         """Return the finalised, fully verified transaction. Raises BadRequest if the signatures do not complete it."""
+        if self.proof is not None:
+            raise BadRequest("proof-no-transaction", "a proof has no transaction")
         tasks = self._tasks_of(signed)
         with _as_bad_request():
             return finish(self.psbt, self.spend, tasks, signed.signatures)
@@ -198,10 +217,17 @@ class Subject:
         )
 
     def finalise(self, signed: Signed) -> bytes:
-        """Return the bytes of the finalised, verified transaction. Raises BadRequest if the signatures are invalid."""
+        """Return the bytes of the finalised, verified transaction. Raises BadRequest if the signatures are invalid.
+
+        For a proof, return its verified witnesses in a form that is no transaction.
+        """
         tasks = self._tasks_of(signed)
         with _as_bad_request():
-            return finish_transaction(self.spend, tasks, signed.signatures)
+            if self.proof is None:
+                return finish_transaction(self.spend, tasks, signed.signatures)
+            from taproot.message_proofs import proof_witnesses
+
+            return write_witnesses(proof_witnesses(self.wallet.public, tasks, signed.signatures))
 
     @property
     def leaving_sats(self) -> int:
@@ -321,6 +347,8 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
     if len(body.psbt) > MAX_PSBT_BYTES:
         raise BadRequest("psbt-too-large", f"the PSBT exceeds the limit of {MAX_PSBT_BYTES} bytes")
     _note_bytes(body.note)
+    if is_proof(body.psbt):
+        return _read_proof(wallet, body, client)
     intent = None if body.intent is None else _intent(body.intent, wallet)
     route = wallet.routes.get(body.leaf)
     if route is None:
@@ -343,6 +371,15 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
             "the PSBT has no nonces from the external signers, who must commit first; "
             "prepare it with `assent psbt export`",
         )
+    return subject.asked_with(body.client_nonce)
+
+
+def _read_proof(wallet: Wallet, body: Request, client: bytes) -> Subject:
+    spend, spend_key = read_claimed(body, wallet)
+    route = wallet.routes[""]
+    subject = Subject(wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, tail=body.ext)
+    if subject.quorums == ():  # without offers, only the quorums of nodes remain
+        raise BadRequest("proof-cosigner", "this wallet needs an external co-signer, which signs no proofs")
     return subject.asked_with(body.client_nonce)
 
 

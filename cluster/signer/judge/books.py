@@ -58,6 +58,8 @@ class Books:
 
     def add(self, record: SignedRecord, wallet_id: bytes) -> None:
         """Charge a signed spend to the wallet's budgets, once only, however many requests there are for it."""
+        if record.is_proof:
+            return
         booking = self._booking(record)
         self._bookings.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
         cached = self._cached.get(wallet_id)
@@ -133,7 +135,10 @@ class Books:
     def _read_since(self, wallet_id: bytes, since_ms: int) -> Iterator[tuple[bytes, Booking]]:
         """Yield (spend id, booking) for each spend in the record log since `since_ms`, newest first."""
         for record in self._log.signed(wallet_id):
-            booking = self._booking(read(record))
+            entry = read(record)
+            if isinstance(entry, SignedRecord) and entry.is_proof:
+                continue
+            booking = self._booking(entry)
             if booking.at_ms < since_ms:
                 return
             yield booking.spend_id, booking
@@ -167,7 +172,8 @@ class Books:
 
     def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
         """Return True if the next snapshot must retain this signed spend, so that start-up replays it."""
-        return wallet_id in self._retains and self._retains[wallet_id](self._booking(record))
+        retains = None if record.is_proof else self._retains.get(wallet_id)
+        return retains is not None and retains(self._booking(record))
 
     def put_away(self, since: Iterable[tuple[bytes, int]]) -> None:
         """Free the memory of archived spends. `since` gives, per wallet, the time since which all spends stay."""

@@ -33,6 +33,7 @@ from policy.budget.used_up import UsedUp
 from policy.judging.facts import ChainFacts, ChainUnknown, Facts, WalletFacts
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
+from policy.profile.profile import Profile
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait, Seat
 from policy.verdict import Judgement as PolicyJudgement
 from policy.verdict import Reason
@@ -193,6 +194,13 @@ OracleLookup = Callable[[Subject, Now], ChainFacts | ChainUnknown]
 """Returns the blockchain facts about a spend from a wallet whose profile names oracles, or why there are none."""
 
 
+ProofRules = Callable[[Profile, Facts], PolicyJudgement]
+"""Judges a request for a proof (`cluster.features.proofs.signer.part`)."""
+
+PROOFS_UNSUPPORTED = "proof-unsupported"
+"""The refusal code of a node that lacks the code for proofs, or must be restarted to load it."""
+
+
 class Gated(Struct, frozen=True):
     """What a wallet's channels demand of a spend. If it funds a channel, `funding` says so for the owner.
 
@@ -279,6 +287,9 @@ class Judge(Protocol):
 
     def use_oracles(self, lookup: OracleLookup) -> None:
         """Get the blockchain facts from `lookup` for wallets whose profile names oracles."""
+
+    def use_proofs(self, rules: ProofRules) -> None:
+        """Judge proofs by these rules. Until then, all are refused."""
 
     def book_of(self, wallet_id: bytes) -> Book:
         """Return the wallet's ledger of signed spends."""

@@ -37,10 +37,12 @@ from cluster.signer.judge.frozen import Holds
 from cluster.signer.judge.grants import Grants
 from cluster.signer.judge.judgement import (
     NO_REPLIES,
+    PROOFS_UNSUPPORTED,
     ChannelGate,
     Gated,
     Judgement,
     OracleLookup,
+    ProofRules,
     Replies,
     WaitStart,
 )
@@ -107,6 +109,7 @@ class PolicyJudge(Timekeeper):
         self.chain_report: ChainReport | None = None
         self.channel_gates: dict[bytes, ChannelGate] = {}
         self._oracles: OracleLookup | None = None
+        self._proof_rules: ProofRules | None = None
         self._log = chain
         self.paid: PaidByChannel | None = None
 
@@ -192,6 +195,10 @@ class PolicyJudge(Timekeeper):
         """Get the blockchain facts from `lookup` for wallets whose profile names oracles."""
         self._oracles = lookup
 
+    def use_proofs(self, rules: ProofRules) -> None:
+        """Judge proofs by these rules. Until then, all are refused."""
+        self._proof_rules = rules
+
     def _chain(self, subject: Subject, book: Book, now: Now) -> ChainFacts | ChainUnknown | None:
         wallet_id, news = subject.wallet.wallet_id, self.chain_report
         profile = self.profiles.profile_for(wallet_id)
@@ -230,6 +237,8 @@ class PolicyJudge(Timekeeper):
             text = f"{NO_RESCUE}: a node may request only a spend that the active policy defines as a rescue"
             return Judgement(Decision.REFUSE, (NO_RESCUE,), profile.digest, (text,))
         facts = self.facts(subject, replies, now)
+        if subject.proof is not None:
+            return self._judge_proof(profile, facts, now)
         if subject.is_channel_payment:
             from cluster.signer.judge.gated import waiting_payment
 
@@ -246,6 +255,15 @@ class PolicyJudge(Timekeeper):
         )
         lag_ms = now.wall_ms + self._ahead_ms - self.budget_time(now)
         return judgement_of(result, profile, facts, shadow, again_at_ms=again_at_ms, lag_ms=lag_ms)
+
+    def _judge_proof(self, profile: Profile, facts: Facts, now: Now) -> Judgement:
+        if self._proof_rules is None:
+            text = f"{PROOFS_UNSUPPORTED}: this node has not loaded the code for proofs; restart it"
+            return Judgement(Decision.REFUSE, (PROOFS_UNSUPPORTED,), profile.digest, (text,))
+        result = self._proof_rules(profile, facts)
+        again_at_ms = self._judge_again_at_ms(result, facts, now)
+        lag_ms = now.wall_ms + self._ahead_ms - self.budget_time(now)
+        return judgement_of(result, profile, facts, None, again_at_ms=again_at_ms, lag_ms=lag_ms)
 
     def with_channels(self, result: PolicyJudgement, subject: Subject) -> PolicyJudgement:
         """Add what a channel wallet's channels demand of a spend to the profile's judgement of it."""
@@ -264,7 +282,7 @@ class PolicyJudge(Timekeeper):
     def fits_again(self, subject: Subject, now: Now) -> bool:
         """Return True if a second payment like this one, from other UTXOs, would get no stricter a verdict."""
         profile = self.profiles.profile_for(subject.wallet.wallet_id)
-        if profile is None:
+        if profile is None or subject.proof is not None:
             return False
         facts = self.facts(subject, NO_REPLIES, now)
         assert facts.book is not None  # `facts` always sets it
@@ -281,7 +299,7 @@ class PolicyJudge(Timekeeper):
         ahead_ms, wait = self._ahead_ms, replies.wait
         initiator = self._roster.person_of(subject.client)
         book = self.book_of(wallet.wallet_id)
-        chain = self._chain(subject, book, now)
+        chain = self._chain(subject, book, now) if subject.proof is None else None
         profile = self.profiles.profile_for(wallet.wallet_id)
         facts = Facts(
             spend=subject.spend,

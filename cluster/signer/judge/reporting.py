@@ -59,7 +59,7 @@ def judgement_of(
         owner_within_ms=result.owner_within_ms,
         owner_ends_ms=_owner_ends_ms(result, facts, lag_ms),
         reports=(*rescue, *_needs(result, lag_ms), *_lasts(result), *_forbidden(profile, facts, result)),
-        used_up=used_up(profile, facts) if _demands_more(result) else None,
+        used_up=used_up(profile, facts) if _demands_more(result) and facts.spend.proof is None else None,
     )
 
 
@@ -104,4 +104,4 @@ def _telling(result: PolicyJudgement, profile: Profile, facts: Facts) -> list[Re
         for reason in result.reasons
         if result.outcome is Outcome.APPROVE or (reason.tag, reason.outcome) != (tags.TIER, Outcome.APPROVE)
     ]
-    return [*reasons, *passed_over(result, profile, facts)]
+    return reasons if facts.spend.proof is not None else [*reasons, *passed_over(result, profile, facts)]

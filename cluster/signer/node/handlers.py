@@ -41,6 +41,7 @@ from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.protocol.records.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import Fitness
 from cluster.protocol.wallets.scheme_table import SCHEMES
@@ -51,6 +52,7 @@ from cluster.signer.node.device_notes import NoteKeeper
 from cluster.signer.node.drills import DrillHandler
 from cluster.signer.node.dry_runs import DryRunHandler
 from cluster.signer.node.freezes import FreezeHandler
+from cluster.signer.node.intake import PROOFS_FEATURE
 from cluster.signer.node.kept_settings import SettingsKeeper
 from cluster.signer.node.keygen import KeygenHandler
 from cluster.signer.node.members import MemberHandler
@@ -178,6 +180,7 @@ class Handlers:
         self.members.may_ripen = self.signing.tickets.may_ripen = self.catch_up.may_ripen
         self.catch_up.is_level = self._is_level
         self.heads.lacks_code = self.chain.lacks_code = self.parts.lacks
+        self.signing.intake.load_proofs = lambda: self.parts.load_now(PROOFS_FEATURE)
         self.keygen.tip_height = lambda: self.chain.tip[0] or None
         self.keygen.fitness = lambda: Fitness(
             self.members.counts_delays,
@@ -337,6 +340,8 @@ class Handlers:
         self.beats.settle()
         self.policies.profiles.settle()
         self.signing.tickets.settle(newest_ms)
+        if any(carries_proof(ticket.letter) for ticket in self.signing.tickets.whole.values()):
+            self.parts.load_now(PROOFS_FEATURE)
 
     def _apply(self, entry: Entry, wallet_id: bytes) -> None:
         """Apply one record to every handler, live or during replay."""

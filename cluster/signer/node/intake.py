@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from cluster.protocol.machine.turn import About, Turn
 from cluster.protocol.messages.codec import Message, open_inner
@@ -18,14 +18,17 @@ from cluster.protocol.messages.kinds import (
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.bad_request import NOT_A_MEMBER, BadRequest
 from cluster.protocol.requests.payment_orders import carries_order
-from cluster.protocol.requests.subject import parse_request
+from cluster.protocol.requests.proof_requests import carries_proof
+from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
-from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.judgement import PROOFS_UNSUPPORTED, Judge
 from cluster.signer.node.rescue_gate import check_asker, may_ask
 from cluster.signer.node.ticket import State, TicketTrace
 from cluster.signer.node.tickets import Tickets
 from cluster.signer.node.verdicts import Verdicts
+
+PROOFS_FEATURE = "proofs"
 
 
 class Intake:
@@ -46,6 +49,8 @@ class Intake:
         self._wallets = wallets
         self._tickets = tickets
         self._verdicts = verdicts
+        self.load_proofs: Callable[[], bool] = lambda: False
+        """Loads the code for proofs, and returns False if that fails."""
 
     def propose(
         self, message: Message, request: SignedMessage, turn: Turn, *, silently: bool = False
@@ -83,20 +88,25 @@ class Intake:
             self._busy(inner, coordinator, 60_000, turn)
             return
         try:
-            subject = parse_request(wallet, inner)
+            subject = self._parse(wallet, inner)
         except BadRequest as bad:
             self._send_unstored(inner.header, coordinator, (bad.code,), turn)
-            return
-        if wallet.charter.participant(self._me) not in subject.route.nodes:
-            self._send_unstored(inner.header, coordinator, ("request-leaf",), turn)
-            return
-        if not may_ask(self._roster, self._judge, subject):
-            self._send_unstored(inner.header, coordinator, ("request-stranger",), turn)
             return
         ticket = self._tickets.take(subject, inner, turn)
         self._verdicts.judge_again(ticket, turn)
         if not silently:
             self._verdicts.speak(ticket, coordinator, turn)
+
+    def _parse(self, wallet: Wallet, request: Message) -> Subject:
+        """Parse a request. Raise BadRequest if it is invalid, or is not one for this node or from this sender."""
+        if carries_proof(request) and not self.load_proofs():
+            raise BadRequest(PROOFS_UNSUPPORTED, "this node lacks the code for proofs")
+        subject = parse_request(wallet, request)
+        if wallet.charter.participant(self._me) not in subject.route.nodes:
+            raise BadRequest("request-leaf", "this node has no key in that leaf")
+        if not may_ask(self._roster, self._judge, subject):
+            raise BadRequest("request-stranger", "a node may request only a rescue")
+        return subject
 
     def send_ended(self, ended: TicketTrace, coordinator: bytes, turn: Turn) -> None:
         """Refuse an ended request, unless it is a booked payment, whose approval other members may need."""

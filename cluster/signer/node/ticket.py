@@ -5,7 +5,8 @@ It becomes `refused` (the client must make a new request), `closed` (expired, wi
 too many others) or `may-be-signed`. The last means that this node has released a partial signature, so the request
 never expires, and stays charged to the budget even if its client withdraws it. It is `final` once a verified
 transaction has been seen. A payment through channels is never signed: it ends as `booked` once this node has given
-its verdict to the host, and `cluster.signer.judge.paid` follows it from there.
+its verdict to the host, and `cluster.signer.judge.paid` follows it from there. A partly signed proof
+does expire.
 """
 
 from __future__ import annotations
@@ -140,7 +141,8 @@ class Ticket:
     def verdict_ends_at(self, wall_ms: int) -> int:
         """Return the expiry of a verdict issued at `wall_ms`."""
         until_ms = wall_ms + VERDICT_LIFE_MS
-        return until_ms if self.state is State.MAY_BE_SIGNED else min(until_ms, self.expires_at_ms)
+        never_expires = self.state is State.MAY_BE_SIGNED and self.subject.proof is None
+        return until_ms if never_expires else min(until_ms, self.expires_at_ms)
 
     def verdict(self, turn: Turn, warnings: tuple[str, ...] = ()) -> Verdict:
         """Return the current judgement as a Verdict message. `warnings` are codes about earlier requests."""
