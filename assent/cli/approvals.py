@@ -32,7 +32,7 @@ _out_option = click.option(
 @passphrase_options
 @person_rescue
 def pending(call: Call, *, gatherer: str) -> None:
-    """List the payments, payees, wallets, and changes of policy or members that wait for your answer.
+    """List the payments, proofs, payees, wallets, and changes of policy or members that wait for your answer.
 
     Each entry says how to answer, and by when. Below them comes what waits for others, which you may still refuse.
     An approver's device and an air-gapped signer need the passphrase. A client or viewer has no vote, and says who has.
@@ -85,10 +85,13 @@ def approve(
     setup: bool,
     **member: str,
 ) -> None:
-    """Approve a payment, a payee, a wallet, or a change of policy or members.
+    """Approve a payment, proof, payee or wallet, or a change of policy or members.
 
     ID is at least the first 8 hex digits of an id from `assent pending`. For a payment it may also be its txid, its
     payment id or its key. Only the first device knows the last two, so elsewhere they need your confirmation.
+
+    A proof (`assent prove`) always takes the passphrase, and without a confirmation at least 16 digits of its id. If
+    several have the same text, as for reserves, you can approve them together.
 
     For a channel wallet, --setup asks what this member still needs, waits for the other owners, and verifies a
     backup. A script gives the answers as options instead.

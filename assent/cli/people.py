@@ -16,9 +16,10 @@ from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.entry_rows import payee_entry
 from assent.cli.output import Output, words_table
 from assent.cli.prompts import after_approval
-from assent.cli.request_rows import after_rejection, approval_rows, spend_rows
+from assent.cli.request_rows import AFTER_PROOF, after_rejection, approval_rows, print_addresses, spend_rows
 from assent.events import Event, Level
 from cluster.admin.app_views import channel_payment_of
+from cluster.admin.proof_shown import proof_lines
 from cluster.admin.request_details import named_payments, payment_progress, requester_says
 from cluster.devices.person_requests import RequestView
 from cluster.process.device_connection import PersonConnection, now
@@ -37,7 +38,7 @@ __all__ = ["answer_request", "as_person", "report_to_approver", "request_facts",
 @click.option("--all", "include_ended", is_flag=True, help="Also list recently refused requests.")
 @person_rescue
 def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
-    """List the payments that wait to be signed, and the proposed payees. Run this on an approver's device.
+    """List the payments and proofs that wait, and the proposed payees. Run this on an approver's device.
 
     The details shown come from the message that the requesting client signed, so a coordinator cannot alter
     them. `assent pending` also lists changes of policy and members.
@@ -65,6 +66,8 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
         },
         "\n\n".join(paragraphs) or "nothing is open",
     )
+    for request in listed.readable:
+        print_addresses(call.output, request.view.subject.request_id.hex(), request.proof)
 
 
 def answer_request(call: Call, connection: PersonConnection, view: RequestView, *, approve: bool) -> None:
@@ -78,6 +81,9 @@ def answer_request(call: Call, connection: PersonConnection, view: RequestView, 
     answered = OpenRequest.of(connection, view)
     _print_reply(call.output, answered, roster, verdicts, approve=approve)
     approver.check_delivered(view, roster, approve=approve)
+    if approve and answered.proof is not None:
+        call.output.talk("the nodes have signed it, as the coordinator says" if is_signed else AFTER_PROOF)
+        return
     if is_signed and approve:
         call.output.talk(
             "the nodes have signed it, as the coordinator says; `assent payments` shows its status"
@@ -87,7 +93,7 @@ def answer_request(call: Call, connection: PersonConnection, view: RequestView, 
     approved = after_approval(
         subject.wallet.charter.name, subject.note, by_channel=subject.is_channel_payment
     )
-    outlook = approved if approve else after_rejection(answered.approvals)
+    outlook = approved if approve else after_rejection(answered.approvals, is_proof=bool(answered.proof))
     people = [person.name for person in roster.people]
     call.output.talk("\n".join([*approval_rows(answered.approvals, people), outlook]))
 
@@ -136,7 +142,6 @@ def _print_reply(
 def request_text(request: OpenRequest, roster: Roster) -> str:
     """Return a request as an approver reads it."""
     view, subject = request.view, request.view.subject
-    present = Present(wall_ms=now().wall_ms)
     person = roster.person_of(subject.client)
     whose = f", {person.name}'s device" if person is not None else ""
     until = time.strftime("%Y-%m-%d %H:%M", time.localtime(view.expires_at_ms / 1000))
@@ -145,11 +150,7 @@ def request_text(request: OpenRequest, roster: Roster) -> str:
         f"  {approver.wallet_title(subject.wallet, roster)}",
         f"  from {roster.role_of(subject.client)} {roster.name_of(subject.client)}{whose}, good until {until}",
     ]
-    rows += spend_rows(
-        [*describe(subject.spend, request.replaces, present), *request.precedents],
-        named_payments(subject),
-        requester_says(subject),
-    )
+    rows += spend_rows(_lines(request), named_payments(subject), requester_says(subject))
     rows.append(f"  match words: {request_words(subject.request_id)}")
     is_sending = subject.is_channel_payment and view.state == "signing"
     rows.append(
@@ -158,27 +159,38 @@ def request_text(request: OpenRequest, roster: Roster) -> str:
     return "\n".join([*rows, *approval_rows(request.approvals, [entry.name for entry in roster.people])])
 
 
+def _lines(request: OpenRequest) -> list[str]:
+    if request.proof is not None:
+        return proof_lines(request.proof)
+    present = Present(wall_ms=now().wall_ms)
+    return [*describe(request.view.subject.spend, request.replaces, present), *request.precedents]
+
+
 def request_facts(request: OpenRequest, roster: Roster) -> dict[str, object]:
     """Return the JSON fields of a request on an approver's device."""
     view, subject = request.view, request.view.subject
     present = Present(wall_ms=now().wall_ms)
     person = roster.person_of(subject.client)
-    return {
+    facts: dict[str, object] = {
         "id": subject.request_id.hex(),
         "wallet": subject.wallet.charter.name,
-        "txid": subject.spend.txid_hex or None,
         "client": roster.name_of(subject.client),
         "client_of": person.name if person is not None else "",
         "state": view.state,
         "expires_at_ms": view.expires_at_ms,
-        "sent_sats": subject.spend.sent_sats,
-        "fee_sats": subject.spend.fee_sats,
-        "lines": [*describe(subject.spend, request.replaces, present), *request.precedents],
+        "lines": _lines(request),
         "note": subject.note,
-        "payments": named_payments(subject),
         "requester_says": requester_says(subject),
         "approvals": request.approvals,
         "match_words": request_words(subject.request_id),
+    }
+    if request.proof is not None:
+        return facts | {"proof": request.proof}
+    return facts | {
+        "txid": subject.spend.txid_hex or None,
+        "sent_sats": subject.spend.sent_sats,
+        "fee_sats": subject.spend.fee_sats,
+        "payments": named_payments(subject),
         **({"channel_payment": channel_payment_of(subject.spend)} if subject.is_channel_payment else {}),
         **Unusual.of(subject.spend, request.replaces, present).facts(),
     }

@@ -15,26 +15,32 @@ from assent._client.signing.awaited_words import (
     still_condition,
     still_text,
 )
-from assent.cli.output import foreign
+from assent.cli.output import Output, foreign
 from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MembersShown
-from cluster.admin.pending import ApprovalEnds, Approvals, Payment, RequesterSays, RequestShown
+from cluster.admin.pending import ApprovalEnds, Approvals, Payment, ProofShown, RequesterSays, RequestShown
+from cluster.admin.proof_shown import CAUTION
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
 from policy.judging.tags import HOURS, awaits_chain
 from policy.profile.wording import duration, remaining, sats, share
 
 __all__ = [
+    "AFTER_PROOF",
     "after_rejection",
     "approval_rows",
     "carry_rows",
+    "origin_row",
     "people_in",
+    "print_addresses",
     "request_rows",
     "spend_rows",
     "spend_rows_of",
     "status_rows",
 ]
+
+AFTER_PROOF = "once enough nodes approve, `assent prove` on the requesting device gives the proof"
 
 _ENDED = {
     "may-be-signed": "this node has signed",
@@ -54,8 +60,8 @@ _OPEN = {
 
 def request_rows(request: RequestShown, people: Collection[str]) -> list[tuple[str, Level]]:
     """Return the lines that describe a request at a node, each with its colour level."""
-    warnings = {f"  {one_line(line)}" for line in request.warnings or ()}
-    rows = [f"  wallet {request.wallet}, from client {request.client}, state {request.state}"]
+    warnings = {f"  {one_line(line)}" for line in (*(request.warnings or ()), CAUTION)}
+    rows = [] if request.proof else [f"{origin_row(request)}, state {request.state}"]
     rows += [*spend_rows_of(request), *_balance_rows(request)]
     rows += [f"  match words: {request.match_words}"] if request.match_words else []
     rows += status_rows(request, people)
@@ -105,9 +111,18 @@ def _is_about(line: str, payee: Payment) -> bool:
 
 
 def spend_rows_of(request: RequestShown) -> list[str]:
-    """Return `spend_rows` for a node's description of a request. An older node gives the note as one text."""
+    """Return `spend_rows` for a node's description of a request. An older node gives the note as one text.
+
+    A proof is never shown without its wallet and its requester.
+    """
     says = request.requester_says or RequesterSays(request.note or "", "", 0)
-    return spend_rows(request.lines, request.payments or (), says, request.own_wallets)
+    rows = spend_rows(request.lines, request.payments or (), says, request.own_wallets)
+    return [origin_row(request), *rows] if request.proof else rows
+
+
+def origin_row(request: RequestShown) -> str:
+    """Return the line that names a request's wallet and client."""
+    return f"  wallet {request.wallet}, from client {request.client}"
 
 
 def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
@@ -131,9 +146,11 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
         shown_by = f"`assent pay` and `assent payments {request.id[:16]}` show"
         if request.note == "rescue":  # without a coordinator, it is no payment until it is signed
             shown_by = "`assent rescue` shows"
+        if request.proof is not None:
+            shown_by = "`assent prove` shows"
+        elsewhere = "" if request.proof else ", or on the device that started the payment"
         rows.append(
-            f"  number: approving takes the six digits that {shown_by} "
-            f"on {request.client}, or on the device that started the payment"
+            f"  number: approving takes the six digits that {shown_by} on {request.client}{elsewhere}"
         )
     return rows
 
@@ -147,6 +164,14 @@ def carry_rows(request: RequestShown, approvals: Approvals | None) -> list[str]:
         roles = " and ".join(request.awaited_roles)
         rows.append(f"  the other devices can sign without {roles} in {remaining(request.awaited_ms)}")
     return rows
+
+
+def print_addresses(output: Output, request_id: str, proof: ProofShown | None) -> None:
+    """List the addresses of a proof that has several, with `--verbose`."""
+    if proof is not None and len(proof.addresses) > 1:
+        output.talk(
+            "\n  ".join([f"\nthe addresses of request {request_id[:16]}:", *proof.addresses]), Level.DETAIL
+        )
 
 
 def people_in(shown: MembersShown | None) -> frozenset[str]:
@@ -204,13 +229,13 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
     ]
 
 
-def after_rejection(approvals: Approvals | None) -> str:
+def after_rejection(approvals: Approvals | None, *, is_proof: bool = False) -> str:
     """Say whether a request that the user has just rejected can still be signed. `approvals` is None if unknown."""
     if approvals is not None and not approvals.can_be_signed:
         return "too few nodes are left to sign this request"
     verb = "may still be able to" if approvals is None else "can still"
     return (
-        f"others {verb} sign this payment without you; "
+        f"others {verb} sign this {'text' if is_proof else 'payment'} without you; "
         "to stop it, ask them to reject it too, or freeze the wallet (`assent pages stolen-device`)"
     )
 

@@ -54,6 +54,13 @@ class Ask(PageAct, frozen=True, tag="ask"):
     secret: Short = ""
 
 
+class ApproveProofs(PageAct, frozen=True, tag="approve-proofs"):
+    """Approve several requests to sign one text."""
+
+    ids: Annotated[list[Short], Meta(min_length=1, max_length=20)]
+    secret: Short
+
+
 class Pay(PageAct, frozen=True, tag="pay"):
     """Confirm the draft `spend`."""
 
@@ -160,7 +167,7 @@ class GetBatchFees(Batch, frozen=True, tag="batch-fees"):
 
 Act = (
     State | GetCondition | Prove | Live | Lock | Ask | Pay | GetBalances | GetHistory | Export | ListCoins
-    | GetNodePolicies | ListPayees | AboutProposals | DraftBatch | GetBatchFees | WalletAct
+    | GetNodePolicies | ListPayees | AboutProposals | DraftBatch | GetBatchFees | ApproveProofs | WalletAct
 )  # fmt: skip
 
 

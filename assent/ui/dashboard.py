@@ -28,6 +28,7 @@ from assent.ui.own_service import OwnService
 from assent.ui.passphrase import Passphrases
 from assent.ui.payees import Payees
 from assent.ui.paying import Paying
+from assent.ui.proofs import approve_proofs
 from assent.ui.proposing import Proposing
 from assent.ui.seats import ClientSeat, Facts, Seat, not_allowed
 from assent.ui.services import NodeRelay, Service
@@ -137,6 +138,12 @@ class Dashboard:
                 return {}
             case acts.Ask(request, secret) if request.get("do") != "receive":
                 return self._seat.ask(request, self._passphrases.use(secret) if secret else None)
+            case acts.ApproveProofs(ids, secret):
+                return approve_proofs(self._seat, ids, self._passphrases.use(secret))
+            case _:
+                return self._answer_about_wallet(act)
+
+    def _answer_about_wallet(self, act: acts.Act) -> Facts:
         if self._treasurer is not None:
             self._treasurer.require_unlocked()  # also for what is cached
         if isinstance(act, wallet_acts.AboutInvoices):

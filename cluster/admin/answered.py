@@ -22,6 +22,7 @@ from cluster.protocol.records.sources import RefusedSpend
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import MAGIC
+from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.wallets.wallet import Wallet
 from policy.judging.tags import OWNER_NO
@@ -50,14 +51,19 @@ class Asked:
         """Return True if the request contains one of these scripts or txids. That is much cheaper than parsing it."""
         return any(part in self.request.letter for part in parts)
 
+    @property
+    def is_proof(self) -> bool:
+        """True if the request is to sign a text."""
+        return carries_proof(stored_message(self.request))
+
     def spend(self, wallets: Mapping[bytes, Wallet]) -> Spend | None:
-        """Return the transaction, or None if it no longer parses."""
+        """Return the transaction, or None if the request is for a proof or no longer parses."""
         if self._spend is None and self.wallet_id in wallets:
             try:
                 self._spend = parse_request(wallets[self.wallet_id], stored_message(self.request)).spend
             except BadRequest:
                 return None
-        return self._spend
+        return self._spend if self._spend is not None and self._spend.proof is None else None
 
 
 class Answered:

@@ -125,7 +125,7 @@ def signed_spends(node: Node, request: ListSigned, records: Iterable[Record]) ->
     """Return the latest spends that this node signed, newest first, one for each request.
 
     Incomplete transactions are listed too: the node's signature on them stays usable while their coins are
-    unspent.
+    unspent. Proofs are left out.
     """
     wallet = called(request.wallet, node.keygen.wallets.values())
     latest: deque[SignedRecord] = deque(maxlen=MAX_SIGNED)
@@ -136,7 +136,7 @@ def signed_spends(node: Node, request: ListSigned, records: Iterable[Record]) ->
         entry = read(record)
         if isinstance(entry, FinalRecord):
             final.add(entry.request_id)
-        elif isinstance(entry, SignedRecord) and entry.request_id not in seen:
+        elif isinstance(entry, SignedRecord) and not entry.is_proof and entry.request_id not in seen:
             seen.add(entry.request_id)
             latest.append(entry)
     network = Network(wallet.charter.network)

@@ -1,4 +1,4 @@
-"""Finds in a node's log and state what people must be told of: freezes, suspensions, proposals and delays."""
+"""Finds in a node's log and state what people must be told of: freezes, proposals, delays and proofs."""
 
 from __future__ import annotations
 
@@ -31,6 +31,8 @@ MAX_RECORDS = 2_000
 
 MAX_ITEMS = 100
 
+_HOUR_MS = 3_600_000
+
 _KINDS = frozenset(
     {
         "frozen",
@@ -61,7 +63,12 @@ def news_at(node: Node, records_from: Callable[[int], Iterable[Record]], request
         mark = _mark(record)
         if record.kind in _KINDS and (item := _logged(node, record, now)) is not None:
             items.append(item)
-    items += (*open_proposals(node, now), *_delays(node, now), *_ended_freezes(node, now))
+    items += (
+        *open_proposals(node, now),
+        *_delays(node, now),
+        *_proofs(node, now),
+        *_ended_freezes(node, now),
+    )
     return News(items, first, mark, more=False)
 
 
@@ -137,10 +144,28 @@ def _delays(node: Node, now: Now) -> Iterator[NewsItem]:
         judgement, wallet = ticket.judgement, wallet_name(node, ticket.wallet_id)
         is_delayed = judgement.decision is Decision.WAIT and not awaits_chain(judgement.codes)
         awaits_role = judgement.approves and judgement.role_wait is not None and judgement.role_wait.left_ms
-        if ticket.live and (is_delayed or awaits_role):
+        if ticket.live and (is_delayed or awaits_role) and ticket.subject.proof is None:
             text = (
                 f"Wallet {wallet}: a payment can be signed after a delay, unless somebody refuses it. "
                 f"To review request {ticket.request_id.hex()[:16]}, run: assent pending"
             )
             spend_id = ticket.subject.spend_id.hex()
             yield NewsItem("payment-delayed", spend_id, wallet, ticket.made_at_ms, text, state="open")
+
+
+def _proofs(node: Node, now: Now) -> Iterator[NewsItem]:
+    """Yield an item for each text that waits for a person. It has neither the text nor an address.
+
+    The requests of one proof of reserves share an id, unless an hour begins between them.
+    """
+    for ticket in node.signing.tickets.listed(now.wall_ms):
+        subject = ticket.subject
+        if subject.proof is not None and ticket.live and ticket.judgement.decision is Decision.ASK:
+            wallet = wallet_name(node, ticket.wallet_id)
+            text = (
+                f"Wallet {wallet}: {node.roster.name_of(subject.client)} asks to sign a text, which moves no coins. "
+                f"To review request {ticket.request_id.hex()[:16]}, run: assent pending"
+            )
+            hour_and_text = f"{ticket.made_at_ms // _HOUR_MS} {subject.proof.text}".encode()
+            item_id = sha256(ticket.wallet_id + subject.client + hour_and_text).hexdigest()[:32]
+            yield NewsItem("proof-requested", item_id, wallet, ticket.made_at_ms, text, state="open")

@@ -43,6 +43,18 @@ class InvoiceOrdered(Struct, frozen=True, omit_defaults=True):
     is_blinded: bool = False
 
 
+class ProofShown(Struct, frozen=True):
+    """A text to sign (BIP 322) for `addresses`, which this device has derived from its own wallet.
+
+    `same_text` has the ids of the other open requests in which the same client asks for this text with other
+    addresses of the wallet, as in a proof of reserves.
+    """
+
+    text: str
+    addresses: list[str]
+    same_text: list[str]
+
+
 class Payment(Struct, frozen=True, omit_defaults=True):
     """A payment to one payee. `to` is an address, or `script:HEX` if the script has none.
 
@@ -127,7 +139,8 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
 
     `number` is True if the owner, to approve, must type the number displayed on the requesting device. `unlocked` is
     True if a token from `assent unlock` may be used to approve instead of the passphrase. A request with a
-    `channel_payment` has no transaction, and its `fee_sats` is the fee cap.
+    `channel_payment` has no transaction, and its `fee_sats` is the fee cap. One with a `proof` signs a text, and has
+    no amount, fee or payee.
     """
 
     expires_at_ms: int
@@ -168,6 +181,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     funds_channel: dict[str, int | str] | None = (
         None  # the `sats` and the `peer`, which this node has checked
     )
+    proof: ProofShown | None = None
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):

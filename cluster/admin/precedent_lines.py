@@ -87,9 +87,10 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     stored = {record.party for record in known.refused.of_request(ticket.request_id)}
     others = (entry for entry in node.roster.nodes if entry.name != node.roster.name_of(node.me))
     refusing = [e.name for e in others if e.identity in stored or OWNER_NO in codes.get(e.name, ())]
+    what = "this payment" if subject.proof is None else "this text"
     return [
         *screen.removals(known.removed(subject)),
-        *(screen.elsewhere(name, "this payment") for name in dict.fromkeys(refusing)),
+        *(screen.elsewhere(name, what) for name in dict.fromkeys(refusing)),
         *screen.refusals(known.refused.to_show(subject, wall_ms)),
         *screen.repeats(earlier),
     ]

@@ -83,6 +83,8 @@ def grounds_at_node(
     subject, profile = ticket.subject, judge.profiles.profile_for(ticket.wallet_id)
     if profile is None:  # the node refuses everything
         return {}
+    if subject.proof is not None:
+        return _waits(foreseen or ticket.judgement, judge.budget_time(now), now.wall_ms)
     facts = judge.facts(subject, NO_REPLIES, now)
     book, asks = facts.book, ticket.judgement.decision is Decision.ASK or ticket.judgement.asks_owner
     assert book is not None  # a judge always sets it

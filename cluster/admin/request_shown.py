@@ -9,6 +9,7 @@ from cluster.admin.node_facts import replaced_here
 from cluster.admin.one_owner import has_one_owner
 from cluster.admin.pending import RequestShown
 from cluster.admin.precedent_lines import precedents_at_node
+from cluster.admin.proof_shown import proof_lines, proof_of
 from cluster.admin.request_details import (
     approvals_at_node,
     grounds_at_node,
@@ -39,22 +40,15 @@ def request_shown(
 ) -> RequestShown:
     """Describe a signing request. With `now`, also say who has answered it and why this node asks."""
     subject = ticket.subject
-    unusual = Unusual.of(subject.spend, replaced_here(judge, subject), _present(node, judge, ticket, now))
-    gate = judge.channel_gates.get(ticket.wallet_id)
-    gated = Gated() if gate is None else gate.check(subject)
-    earlier = precedents_at_node(node, ticket, ticket.made_at_ms if now is None else now.wall_ms)
+    wall_ms = ticket.made_at_ms if now is None else now.wall_ms
+    earlier = precedents_at_node(node, ticket, wall_ms)
     shown = RequestShown(
         id=subject.request_id.hex(),
         wallet=subject.wallet.charter.name,
         state=ticket.state,
         expires_at_ms=ticket.expires_at_ms,
-        lines=[
-            *([gated.funding] if gated.funding else []),
-            *describe(subject.spend, unusual.replaces, unusual.present),
-            *earlier,
-        ],
-        warnings=[*unusual.lines(), *earlier],
-        warning_kinds=warning_kinds([*unusual.lines(), *earlier]),
+        lines=earlier,
+        warnings=earlier,
         why=list(lines),
         reasons=list(ticket.judgement.reasons),
         decision=Decision(ticket.judgement.decision).name.lower(),
@@ -64,21 +58,44 @@ def request_shown(
         client=node.roster.name_of(subject.client),
         note=subject.note,
         match_words=request_words(subject.request_id),
+        requester_says=requester_says(subject),
+    )
+    if proof := proof_of(subject, (other.subject for other in node.signing.tickets.listed(wall_ms))):
+        shown = replace(shown, proof=proof, lines=[*proof_lines(proof), *earlier])
+    else:
+        shown = _with_payment(shown, node, judge, ticket, now)
+    shown = replace(shown, warning_kinds=warning_kinds(shown.warnings or []))
+    return shown if now is None else _with_outlook(shown, node, judge, ticket, now)
+
+
+def _with_payment(
+    shown: RequestShown, node: Node, judge: Judge, ticket: Ticket, now: Now | None
+) -> RequestShown:
+    subject, earlier = ticket.subject, shown.lines
+    unusual = Unusual.of(subject.spend, replaced_here(judge, subject), _present(node, judge, ticket, now))
+    gate = judge.channel_gates.get(ticket.wallet_id)
+    gated = Gated() if gate is None else gate.check(subject)
+    return replace(
+        shown,
+        lines=[
+            *([gated.funding] if gated.funding else []),
+            *describe(subject.spend, unusual.replaces, unusual.present),
+            *earlier,
+        ],
+        warnings=[*unusual.lines(), *earlier],
         sent_sats=subject.spend.sent_sats,
         fee_sats=subject.spend.fee_sats,
         change_sats=None if subject.is_channel_payment else subject.spend.change_sats,
         payments=named_payments(subject),
         invoices=invoices_of(subject.spend) or None,
-        requester_says=requester_says(subject),
         txid=subject.spend.txid_hex or None,
         channel_payment=channel_payment_of(subject.spend),
         payment_progress=payment_progress([ticket.closed]),
         may_cancel=_may_cancel(node, ticket),
         funds_channel=gated.funded and {"sats": gated.funded[0], "peer": gated.funded[1].hex()},
         own_wallets=own_channel_wallets(node, subject.spend) or None,
+        **unusual.facts(),
     )
-    shown = replace(shown, **unusual.facts())
-    return shown if now is None else _with_outlook(shown, node, judge, ticket, now)
 
 
 def _with_outlook(shown: RequestShown, node: Node, judge: Judge, ticket: Ticket, now: Now) -> RequestShown:

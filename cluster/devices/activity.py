@@ -15,6 +15,7 @@ from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Kind, Request
 from cluster.protocol.messages.tails import OWN_SEEN, QUERY_OWN, TAIL_REVISION
 from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.subject import Signed, Subject, read_once
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
@@ -166,6 +167,8 @@ def _read_entry(entry: ActivityEntry, wallet: Wallet, roster: Roster) -> ListedR
     is_signed_before = entry.final is not None and roster.has_left(header.sender)
     if not is_ours or not (roster.client(header.sender) or is_signed_before):
         raise BadMessage("request-stranger", "the request is not from a client of this cluster and wallet")
+    if is_proof(body.psbt):
+        raise BadMessage("activity-request", "the request is for a proof, which is no payment")
     subject = read_once(wallet, body, header.sender)
     if not subject.request_id == header.request_id == entry.request_id:
         raise BadRequest("request-id", "the request id does not match the PSBT, client and note")

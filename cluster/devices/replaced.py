@@ -11,6 +11,7 @@ from cluster.protocol.messages.kinds import ApproverReply, Kind, Request
 from cluster.protocol.records.journal import ApproverReplyRecord, RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier
 from taproot import PsbtFacts, Spend, inspect_psbt
@@ -49,6 +50,8 @@ def approved_before(
         assert isinstance(entry, RequestRecord)  # the record kind was checked above
         body, wallet = open_inner(entry.request, Kind.REQUEST).body, wallets[record.wallet_id]
         assert isinstance(body, Request)
+        if is_proof(body.psbt):  # its text can contain a txid
+            continue
         facts = inspect_psbt(
             body.psbt,
             wallet.public.network,

@@ -171,8 +171,9 @@ def seeds() -> Answers:
 
 
 def clusters() -> Answers:
-    """Key generation, a restart and a payment; without the first node MuSig2 signs by a leaf of its tree."""
+    """Key generation, a restart, a payment and a proof; without the first node MuSig2 signs by a leaf of its tree."""
     sys.meta_path.append(OtherMachines)
+    from worlds.message_proofs import prove, signatures_of
     from worlds.policed import FRIENDS, PolicedWorld
     from worlds.spends import STRANGER, payment
 
@@ -188,6 +189,7 @@ def clusters() -> Answers:
             assert world.run(lambda view=view: view.final is not None, ms=600_000), view
             yield f"{scheme} without {away}", view.final
             world.restart(away)
+        yield f"{scheme} proof", signatures_of(prove(world, wallet))
 
 
 def resharing() -> Answers:

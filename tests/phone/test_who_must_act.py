@@ -32,7 +32,7 @@ def test_people_come_before_devices_and_only_devices_call_for_a_trip():
     assert said(f"page.stillLines({answers(cold, TREASURER)})") == [
         "1 of 2 treasurers; ben or cara must approve.",
         "“vault” must take part but is not connected. Switch it on or, if it is air-gapped, "
-        "carry the payment to it.",
+        "carry the request to it.",
     ]
     assert said(f"[{answers(TREASURER)}, {answers(cold, TREASURER)}].map(page.needsDevices)") == [False, True]
 

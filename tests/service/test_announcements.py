@@ -7,6 +7,8 @@ import json
 import pytest
 from msgspec import to_builtins
 from worlds.controlled import shown
+from worlds.message_proofs import request_proof
+from worlds.proof_texts import part
 from worlds.spends import payment
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorld, address
 
@@ -269,3 +271,14 @@ def test_the_removal_of_an_address_that_was_never_listed_claims_no_change(world,
     world.disallow("ann", address(99))
     assert service.once() == ["proposal"]
     assert "needed no change" in service.sent[0]["text"]
+
+
+def test_the_requests_of_one_proof_send_one_message_without_its_text_or_addresses(world, service):
+    world.advance(HOUR_MS - world.now.wall_ms % HOUR_MS)
+    world.run(ms=6_000)
+    for number in range(2):
+        request_proof(world, world.wallet, "a secret challenge", part(number))
+    assert service.once() == ["proof-requested"]
+    assert "secret" not in json.dumps(service.sent) and "bcrt1" not in json.dumps(service.sent)
+    request_proof(world, world.wallet, "another challenge")
+    assert service.once() == ["proof-requested"]

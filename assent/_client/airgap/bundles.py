@@ -37,6 +37,7 @@ from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, Si
 from cluster.protocol.messages.members import Members
 from cluster.protocol.messages.offline import BundleAsk, BundleReply, Drilled, Outcome, Reserved
 from cluster.protocol.requests.drills import proves_alone
+from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.votes import is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 
@@ -110,7 +111,7 @@ class ExportedBundle:
 class SignedByOffline:
     """The final transaction that a coordinator returned after receiving an air-gapped signer's answer.
 
-    Its signatures have not been verified on this device.
+    Its signatures have not been verified on this device. For a proof, `txid` and `transaction` are empty.
     """
 
     request_id: bytes
@@ -312,7 +313,7 @@ def _import_error(
     said, text = None if verdict is None else open_inner(verdict, Kind.VERDICT), str(error)
     if said is not None and isinstance(said.body, Verdict) and is_owners_refusal(said.body):
         text = f"{relay.roster.name_of(said.header.sender)} did not sign, because its owner refused"
-    return Refused(f"{text}; if the payment still waits, {cancel} ends it and frees its coins")
+    return Refused(f"{text}; if a payment still waits, {cancel} ends it and frees its coins")
 
 
 def _has_restarted(relay: Relay, answer: SignedMessage) -> bool:
@@ -348,6 +349,8 @@ def _deliver(relay: Relay, answer: SignedMessage, *, may_change_roster: bool) ->
 
 
 def _signed(header: Header, transaction: bytes) -> SignedByOffline:
+    if is_proof(transaction):
+        return SignedByOffline(header.request_id, b"", b"")
     try:
         return SignedByOffline(header.request_id, ChainTx.read(transaction).txid, transaction)
     except (ChainFault, ValueError):

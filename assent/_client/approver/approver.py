@@ -17,9 +17,11 @@ from typing import ClassVar, Protocol, TypeVar
 from assent._client.approver.shown_ids import check_prefix, store_shown
 from assent._client.values import rescue_coordinator_of
 from assent.events import Event, Level, Progress
-from cluster.admin.pending import Approvals
+from cluster.admin.pending import Approvals, ProofShown
 from cluster.admin.precedent_lines import precedents_at_approver
+from cluster.admin.proof_shown import proof_of
 from cluster.admin.request_details import approvals_at_approver
+from cluster.devices.client_views import ENDED
 from cluster.devices.person_requests import RequestView, without_renewed
 from cluster.errors import PeerError, Refused, UsageError, Waiting
 from cluster.features.pairing.process.carrier import carry
@@ -117,11 +119,15 @@ class OpenRequest:
     replaces: tuple[Earlier, ...]
     approvals: Approvals
     precedents: tuple[str, ...] = ()
+    proof: ProofShown | None = None
 
     @classmethod
     def of(cls, connection: PersonConnection, view: RequestView) -> OpenRequest:
         """Add to a downloaded request what this device knows about it."""
         approvals = approvals_at_approver(connection.person, view)
+        waiting = (other.subject for other in connection.person.views.values() if other.state not in ENDED)
+        if proof := proof_of(view.subject, waiting):
+            return cls(view, (), approvals, proof=proof)
         earlier = precedents_at_approver(connection.person, view, connection.answered, now().wall_ms)
         return cls(view, tuple(connection.replaced_by(view.subject.spend)), approvals, tuple(earlier))
 

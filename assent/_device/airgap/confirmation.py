@@ -11,11 +11,20 @@ from dataclasses import dataclass
 
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import amount_sats
-from cluster.protocol.requests.subject import request_number
+from cluster.protocol.requests.subject import Subject, request_number
 from cluster.signer.node.ticket import Ticket
 from taproot import Spend
+from taproot.spend import Claim
 
-__all__ = ["AddressCheck", "AmountCheck", "Check", "NumberCheck", "checks_for", "required_number"]
+__all__ = [
+    "AddressCheck",
+    "AmountCheck",
+    "Check",
+    "NumberCheck",
+    "TextCheck",
+    "checks_for",
+    "required_number",
+]
 
 MAX_ADDRESS_CHECKS = 5
 """In a batch, only the addresses of this many of the largest payments are checked."""
@@ -68,13 +77,25 @@ class NumberCheck:
         return "".join(typed.split()) == self.number
 
 
-Check = AmountCheck | AddressCheck | NumberCheck
+@dataclass(frozen=True, slots=True)
+class TextCheck:
+    """A check that makes an air-gapped signer's owner confirm the text of a proof, which is too long to retype."""
+
+    def accepts(self, typed: str) -> bool:
+        """Return True if `typed` is the whole word `yes`."""
+        return typed.lower() == "yes"
+
+
+Check = AmountCheck | AddressCheck | NumberCheck | TextCheck
 
 
 def checks_for(ticket: Ticket) -> list[Check]:
     """Return the checks that the owner must pass to approve a request, in order."""
-    number = required_number(ticket)
-    return [*_payment_checks(ticket.subject.spend), *([NumberCheck(number)] if number else [])]
+    number, subject = required_number(ticket), ticket.subject
+    checks = (
+        _payment_checks(subject.spend) if subject.proof is None else _proof_checks(subject, subject.proof)
+    )
+    return [*checks, *([NumberCheck(number)] if number else [])]
 
 
 def required_number(ticket: Ticket) -> str:
@@ -83,6 +104,12 @@ def required_number(ticket: Ticket) -> str:
     It is needed if the policy asks for it, or if the owner rejected this transaction before.
     """
     return request_number(ticket.request_id) if ticket.judgement.number or ticket.is_rejected else ""
+
+
+def _proof_checks(subject: Subject, claim: Claim) -> list[Check]:
+    if len(claim.paths) > 1:  # the owner has no outside list of a wallet's funded addresses
+        return [TextCheck()]
+    return [TextCheck(), AddressCheck(subject.wallet.public.address(claim.paths[0]), None)]
 
 
 def _payment_checks(spend: Spend) -> list[Check]:

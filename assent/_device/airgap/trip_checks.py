@@ -57,14 +57,15 @@ def export_request(
 
 def obstacle(datadir: DataDir, request: RequestShown) -> str:
     """Return why this node will not sign a request with an air-gapped signer, and what to do, or ""."""
+    what, command = ("proof", "assent prove") if request.proof else ("payment", "assent payments")
     if request.state == "final":
-        return "this request is already signed; `assent payments` shows the payment"
+        return f"this request is already signed; `{command}` shows the {what}"
     if request.expires_at_ms <= now().wall_ms:
-        return "this request has expired; start the payment again"
+        return f"this request has expired; start the {what} again"
     if FROZEN in request.codes:
-        return "the wallet is frozen; start the payment again after `assent thaw`"
+        return f"the wallet is frozen; start the {what} again after `assent thaw`"
     if request.state == "closed":
-        return "this request has ended; `assent payments` shows why"
+        return f"this request has ended; `{command}` shows why"
     if request.decision == "refuse":
         return (
             f"{with_codes('this node refuses', request.codes)}; `assent explain {request.id[:16]}` shows why"

@@ -25,7 +25,15 @@ from cluster.process.device_connection import PersonConnection
 if TYPE_CHECKING:
     from assent._client.payments.results import PaymentInfo
 
-__all__ = ["ApproverInbox", "Entry", "Listed", "find_at_approver", "find_or_report", "inbox_at_approver"]
+__all__ = [
+    "ApproverInbox",
+    "Entry",
+    "Listed",
+    "find_at_approver",
+    "find_or_report",
+    "inbox_at_approver",
+    "waiting_parts",
+]
 
 T = TypeVar("T")
 
@@ -70,6 +78,18 @@ def inbox_at_approver(connection: PersonConnection, progress: Progress) -> Appro
     unread |= {change.id: change.code for change in changes.unread}
     asked = [change for change in members.changes if change.needs_answer]
     return ApproverInbox(pending, asked, others, unread, members)
+
+
+def waiting_parts(connection: PersonConnection, view: RequestView, progress: Progress) -> list[OpenRequest]:
+    """Fetch the other requests with a proof's text that wait for this approver, and that nobody has refused."""
+    requests = list_requests(connection, progress, include_ended=False).readable
+    proof = OpenRequest.of(connection, view).proof
+    return [
+        request
+        for request in requests
+        if proof is not None and request.view.subject.request_id.hex() in proof.same_text
+        if _waits_for(request, connection.person.name) and not request.approvals.refused
+    ]
 
 
 def _waits_for(request: OpenRequest, name: str) -> bool:

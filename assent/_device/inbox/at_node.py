@@ -14,7 +14,7 @@ from cluster.admin.pending import ChangeShown, Matter, PayeeProposed, RequestSho
 from cluster.errors import ClusterError, UsageError
 from cluster.process.config import read_config
 
-__all__ = ["NodeInbox", "find_at_node", "inbox_at_node", "is_blocked", "is_open"]
+__all__ = ["NodeInbox", "find_at_node", "inbox_at_node", "is_blocked", "is_open", "waiting_parts"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +48,15 @@ def inbox_at_node(node: Node) -> NodeInbox:
     others: list[Matter] = [matter for matter in (*requests, *proposals) if matter.id not in asked]
     changes = [change for change in (members.changes if members else ()) if change.needs_answer]
     return NodeInbox(pending, changes, others, members)
+
+
+def waiting_parts(node: Node, request: RequestShown) -> list[RequestShown]:
+    """Return the other requests with a proof's text that wait for the owner, and need no look of their own."""
+    same_text = request.proof.same_text if request.proof else []
+    requests = (
+        matter for matter in (node.pending() if same_text else ()) if isinstance(matter, RequestShown)
+    )
+    return [part for part in requests if part.id in same_text and not part.number and not part.warnings]
 
 
 def is_open(proposal: ChangeShown | PayeeProposed) -> bool:

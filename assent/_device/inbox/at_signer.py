@@ -140,9 +140,12 @@ class SignerInbox:
         """Store the owner's refusal. Raise StateError if it comes too late, or is not this owner's to give."""
         subject = bytes.fromhex(entry.id)
         if isinstance(entry, RequestShown) and entry.state == State.MAY_BE_SIGNED:
+            what, cancel = (
+                ("text", "") if entry.proof else ("payment", ", and run `assent cancel` on the first device")
+            )
             raise StateError(
-                "this device has signed that payment, which cannot be taken back; to stop it, do not import the "
-                "answer, and run `assent cancel` on the first device",
+                f"this device has signed that {what}, which cannot be taken back; to stop it, do not import the "
+                f"answer{cancel}",
                 code="command-not-applicable",
             )
         if isinstance(entry, PayeeProposed):

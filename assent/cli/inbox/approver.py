@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
-from assent._client.approver.approver import OpenRequest, find_request, list_requests
+from assent._client.approver.approver import (
+    OpenRequest,
+    check_delivered,
+    find_request,
+    list_requests,
+    send_reply,
+)
 from assent._client.approver.payees import reply_to_payee, require_say
 from assent._client.members.news import member_news
 from assent._device.inbox.at_approver import (
@@ -12,11 +18,13 @@ from assent._device.inbox.at_approver import (
     find_at_approver,
     find_or_report,
     inbox_at_approver,
+    waiting_parts,
 )
 from assent._device.inbox.found import Found
 from assent._device.members.voters import ApproverVoter
 from assent.cli.call import Call
 from assent.cli.entry_rows import payee_text, to_answer
+from assent.cli.inbox.proofs import confirm_proof
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import (
     NOTHING_WAITS,
@@ -26,6 +34,7 @@ from assent.cli.inbox.rows import (
     print_others,
 )
 from assent.cli.people import answer_request, as_person, request_facts, request_text
+from assent.cli.request_rows import print_addresses
 from assent.events import Level
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.pending import PayeeProposed
@@ -67,6 +76,9 @@ def show(call: Call, gatherer: str) -> None:
     for news in member_news(inbox.members):
         if news.code == "member-change-open" and news.change_id not in asked:
             output.talk(f"note: {news}", Level.WARNING)
+    for entry in (*inbox.pending, *inbox.others):
+        if isinstance(entry, OpenRequest):
+            print_addresses(output, entry.view.subject.request_id.hex(), entry.proof)
 
 
 def answer(call: Call, reply: Reply) -> None:
@@ -74,6 +86,8 @@ def answer(call: Call, reply: Reply) -> None:
     with as_person(call, reply.gatherer) as (connection, roster):
         found = _find(call, connection, reply)
         match found.entry:
+            case RequestView() as view if view.subject.proof is not None and reply.approves:
+                _approve_proof(call, connection, view, reply)
             case RequestView() as view:
                 call.output.talk(request_text(OpenRequest.of(connection, view), roster))
                 reply.confirm(call, found, "Approve this request?")
@@ -95,6 +109,19 @@ def answer(call: Call, reply: Reply) -> None:
                 _print_payee(call, reply_to_payee(connection, payee.id, consent=reply.approves), reply)
             case MemberChange():
                 reply.to_members(call, ApproverVoter(connection))
+
+
+def _approve_proof(call: Call, connection: PersonConnection, view: RequestView, reply: Reply) -> None:
+    """Show a proof, and approve it. The approver may include the others that have its text."""
+    output, roster = call.output, connection.person.roster
+    parts = {it.view.subject.request_id.hex(): it for it in waiting_parts(connection, view, output.report)}
+    output.talk(request_text(OpenRequest.of(connection, view), roster))
+    others = {part_id: part.proof for part_id, part in parts.items() if part.proof}
+    for part_id in confirm_proof(call, reply, Found(view, view.subject.request_id.hex()), others):
+        send_reply(connection, parts[part_id].view, output.report, approve=True)
+        check_delivered(parts[part_id].view, roster, approve=True)
+        output.talk(f"approved {part_id}", Level.APPROVAL)
+    answer_request(call, connection, view, approve=True)
 
 
 def explain(call: Call, typed_id: str) -> None:
@@ -150,7 +177,10 @@ def _other_text(call: Call, entry: Listed) -> str:
         return entry_text(call.output, entry)
     subject = entry.view.subject
     return other_request(
-        subject.request_id.hex(), subject.spend.sent_sats, entry.approvals, entry.view.expires_at_ms
+        subject.request_id.hex(),
+        entry.proof or subject.spend.sent_sats,
+        entry.approvals,
+        entry.view.expires_at_ms,
     )
 
 

@@ -6,16 +6,24 @@ import click
 
 from assent._client.members.news import member_news, members_if_known
 from assent._device.approvals import approve_matter, check_approval
-from assent._device.inbox.at_node import find_at_node, inbox_at_node, is_blocked
+from assent._device.inbox.at_node import find_at_node, inbox_at_node, is_blocked, waiting_parts
 from assent._device.inbox.found import Found
 from assent.cli.call import Call
 from assent.cli.entry_rows import payee_text
+from assent.cli.inbox.proofs import confirm_proof
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import matter_rows, print_inbox
 from assent.cli.output import Output
 from assent.cli.owner import owner_signer
 from assent.cli.prompts import after_approval
-from assent.cli.request_rows import after_rejection, approval_rows, carry_rows, people_in, spend_rows_of
+from assent.cli.request_rows import (
+    AFTER_PROOF,
+    after_rejection,
+    approval_rows,
+    carry_rows,
+    people_in,
+    spend_rows_of,
+)
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.member_replies import MemberChange
@@ -66,6 +74,8 @@ def answer(call: Call, reply: Reply) -> None:
         _refuse(call, node, found.entry)
     elif isinstance(found.entry, ChangeShown):
         _consent(call, node, found.entry, reply)
+    elif isinstance(found.entry, RequestShown) and found.entry.proof is not None:
+        _approve_proof(call, node, found.entry, reply)
     else:
         _approve(call, node, Found(found.entry, found.id, found.doubt), reply)
 
@@ -105,6 +115,30 @@ def _approve(call: Call, node: Node, found: Found[Matter], reply: Reply) -> None
         call.output.talk(after_approval(matter.wallet, matter.note, by_channel=by_channel))
 
 
+def _approve_proof(call: Call, node: Node, request: RequestShown, reply: Reply) -> None:
+    """Show a proof, and approve it with the passphrase. The owner may include the others that have its text."""
+    assert request.proof is not None
+    output, number = call.output, reply.number
+    for text, level in matter_rows(request, people_in(members_if_known(node.datadir))):
+        output.talk(text, level)
+    others = {part.id: part.proof for part in waiting_parts(node, request) if part.proof}
+    also = confirm_proof(call, reply, Found(request, request.id), others)
+    if call.passphrase.asks and request.number and not number:
+        number = click.prompt("Number shown on the requesting device", err=True).strip()
+    signer = owner_signer(call, node)
+    result = node.approve(request.id, signer, number=number)
+    approvals = _approvals_now(node, request)
+    _print_result(output, result, approvals, "approved", Level.APPROVAL)
+    for request_id in also:
+        node.approve(request_id, signer)
+        output.talk(f"approved {request_id}", Level.APPROVAL)
+    if rows := _answer_rows(node, approvals):
+        output.talk("\n".join(rows))
+    check_approval(result)
+    if not is_blocked(approvals):
+        output.talk("\n".join(carry_rows(request, approvals)) or AFTER_PROOF)
+
+
 def _consent(call: Call, node: Node, change: ChangeShown, reply: Reply) -> None:
     from assent._device.policies.reviewing import consent_to, require_consent_wanted, review_change
     from assent.cli.policy.shown import after_consent, change_shown
@@ -139,7 +173,7 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
         call.output.talk(outcome, Level.INFO if withdrawn else Level.WARNING)
     elif isinstance(matter, RequestShown):
         undo = f"your refusal stands; to take it back, run `assent approve {matter.id[:16]}`"
-        outlook = undo if is_blocked(approvals) else after_rejection(approvals)
+        outlook = undo if is_blocked(approvals) else after_rejection(approvals, is_proof=bool(matter.proof))
         if matter.may_cancel and matter.txid:
             outlook = f"`assent cancel {matter.txid[:16]}` ends the payment and frees its coins; until then, {outlook}"
         call.output.talk("\n".join([*_answer_rows(node, approvals), outlook]))

@@ -9,11 +9,20 @@ from assent._device.inbox.at_node import NodeInbox
 from assent.cli.entry_rows import payee_entry, to_answer
 from assent.cli.output import Output, words_table
 from assent.cli.policy.shown import change_shown
-from assent.cli.request_rows import people_in, request_rows
+from assent.cli.request_rows import people_in, print_addresses, request_rows
 from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MemberChange
-from cluster.admin.pending import Approvals, ChangeShown, Matter, PayeeProposed, RequestShown, WalletProposed
+from cluster.admin.pending import (
+    Approvals,
+    ChangeShown,
+    Matter,
+    PayeeProposed,
+    ProofShown,
+    RequestShown,
+    WalletProposed,
+)
+from cluster.admin.proof_shown import proof_summary
 from cluster.errors import one_line
 from policy.profile.wording import sats
 
@@ -40,12 +49,17 @@ def print_inbox(
     facts = {"pending": inbox.pending, "member_changes": inbox.member_changes, "others": inbox.others}
     output.give(facts, text or NOTHING_WAITS)
     others = [
-        other_request(matter.id, matter.sent_sats or 0, matter.approvals, matter.expires_at_ms)
+        other_request(
+            matter.id, matter.proof or matter.sent_sats or 0, matter.approvals, matter.expires_at_ms
+        )
         if isinstance(matter, RequestShown)
         else entry_text(output, matter, people)
         for matter in inbox.others
     ]
     print_others(output, [*others, *more])
+    for matter in (*inbox.pending, *inbox.others):
+        if isinstance(matter, RequestShown):
+            print_addresses(output, matter.id, matter.proof)
 
 
 def print_others(output: Output, blocks: Iterable[str]) -> None:
@@ -54,9 +68,12 @@ def print_others(output: Output, blocks: Iterable[str]) -> None:
         output.talk(f"\nOpen, and not waiting for your approval:\n\n{text}")
 
 
-def other_request(request_id: str, sent_sats: int, approvals: Approvals | None, expires_at_ms: int) -> str:
-    """Return the short form of a request that waits for others."""
-    rows = [f"request {request_id[:16]} pays {sats(sent_sats)}, and expires {local_date(expires_at_ms)}"]
+def other_request(
+    request_id: str, asked: ProofShown | int, approvals: Approvals | None, expires_at_ms: int
+) -> str:
+    """Return the short form of a request that waits for others. `asked` is a proof, or the sats that it pays."""
+    what = proof_summary(asked) if isinstance(asked, ProofShown) else f"pays {sats(asked)}"
+    rows = [f"request {request_id[:16]} {what}, and expires {local_date(expires_at_ms)}"]
     rows += [f"  refused by: {', '.join(approvals.refused)}"] if approvals and approvals.refused else []
     if approvals and approvals.still and (awaited := still_text(approvals.still)):
         rows.append(f"  {awaited_line(awaited, still_condition(approvals.still))}")

@@ -19,7 +19,7 @@ from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.signing import check_not_refused, give_answer
 from assent.cli.offline.transfer import Giving, Taking, take
 from assent.cli.output import Output
-from assent.cli.request_rows import spend_rows_of
+from assent.cli.request_rows import origin_row, spend_rows_of
 from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.pending import RequestShown, WalletProposed
@@ -58,7 +58,7 @@ def show(call: Call) -> None:
 def _bundled_text(output: Output, matter: RequestShown | WalletProposed, bundle: Path | None) -> str:
     """Return an entry that needs its bundle. A payment has no status, since the others' answers are in there."""
     if isinstance(matter, RequestShown):
-        rows = [f"request {matter.id}", f"  wallet {matter.wallet}, from client {matter.client}"]
+        rows = [f"request {matter.id}", *([] if matter.proof else [origin_row(matter)])]
         for row in spend_rows_of(matter):
             level = Level.WARNING if row.strip() in (matter.warnings or ()) else Level.INFO
             rows.append(output.styled(output.amounts(row), level))

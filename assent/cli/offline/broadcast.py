@@ -18,8 +18,14 @@ def finish_payment(call: Call, signed: SignedByOffline, *, was_broadcast: bool) 
 
     If the payment was started on this device, its driver fetches the signatures again, verifies them, and broadcasts
     it. Otherwise only print the transaction. `was_broadcast` is from before the import, since the wallet service may
-    broadcast right after it.
+    broadcast right after it. A proof is left to the command that asked for it.
     """
+    if not signed.transaction:
+        facts = {"state": "final", "request_id": signed.request_id.hex()}
+        call.output.give(
+            facts, "signed; `assent prove` gives the proof, so repeat that command if it has ended"
+        )
+        return
     attempt = find_wanted(call.locate("client"), signed.request_id.hex())
     if attempt is None:
         call.output.talk(

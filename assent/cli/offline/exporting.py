@@ -116,7 +116,7 @@ def describe_bundle(call: Call, bundle: ExportedBundle) -> dict[str, object]:
         until = time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(bundle.expires_at_ms // 1000))
         talk(f"request {request_id.hex()[:16]}, for {signer}")
         talk(
-            f"  take along the match words “{words}”, the number {number}, and the address as the payee sent it"
+            f"  take along the match words “{words}”, the number {number}, and the address or text as you got it"
         )
         talk(
             f"  import the answer by {until}; until then, the online nodes that approved must not restart or sleep"

@@ -8,7 +8,14 @@ from dataclasses import dataclass
 
 import click
 
-from assent._device.airgap.confirmation import AddressCheck, AmountCheck, Check, checks_for, required_number
+from assent._device.airgap.confirmation import (
+    AddressCheck,
+    AmountCheck,
+    Check,
+    TextCheck,
+    checks_for,
+    required_number,
+)
 from assent._device.airgap.members import reviewed
 from assent._device.airgap.signer import AirGappedSigner
 from assent.cli.offline.member_screen import show_change
@@ -21,6 +28,7 @@ from cluster.admin.end_words import end_date
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.policies import find_changes
 from cluster.admin.precedent_lines import precedents_at_node
+from cluster.admin.proof_shown import proof_lines, proof_of
 from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
 from cluster.errors import Refused, one_line
 from cluster.features.airgap.protocol.refusals import others_can_sign
@@ -38,6 +46,11 @@ from policy.profile.wording import sats
 __all__ = ["OwnerPrompts"]
 
 _TRIES = 3
+
+_SOURCES = {
+    "payment": "Copy your answers from the invoice or the payee's message, not from this screen.",
+    "proof": "Compare this with the message of whoever needs the proof, and copy any address from there.",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +83,7 @@ class OwnerPrompts:
         return confirmed_by_user("Continue, with every budget of this device counted as spent? Type yes")
 
     def shown(self, ticket: Ticket, others: Sequence[str]) -> None:
-        """Print the payment as this device parsed it, and the online nodes (`others`) that approved it."""
+        """Print the request as this device parsed it, and the online nodes (`others`) that approved it."""
         subject, judge = ticket.subject, self.signer.premises.judge
         profile = judge.profiles.profile_for(ticket.wallet_id)
         for remark in () if profile is None else offline(profile):
@@ -81,7 +94,8 @@ class OwnerPrompts:
         self.tell(
             f"\nrequest {subject.request_id.hex()[:16]} of wallet {subject.wallet.charter.name}, from {client}"
         )
-        lines = describe(subject.spend, replaced_here(judge, subject))
+        proof = proof_of(subject)
+        lines = proof_lines(proof) if proof else describe(subject.spend, replaced_here(judge, subject))
         for row in spend_rows(lines, named_payments(subject), requester_says(subject)):
             self.tell(row)
         for warning in precedents_at_node(self.signer.premises.node, ticket, ticket.made_at_ms):
@@ -107,25 +121,27 @@ class OwnerPrompts:
     def confirms(self, ticket: Ticket) -> Answer:
         """Have the owner approve a payment by typing its amount and the last characters of each address.
 
-        Typing `no` rejects the request. `later` or three wrong entries raise Refused, which leaves it undecided.
+        For a proof the owner confirms its text instead of an amount. Typing `no` rejects the request. `later` or
+        three wrong entries raise Refused, which leaves it undecided.
         """
+        what = "payment" if ticket.subject.proof is None else "proof"
         if not self.rejects:
             self.tell(
-                "Copy your answers from the invoice or the payee's message, not from this screen. `no` rejects, and "
-                f"`later` postpones; the request expires {end_date(ticket.expires_at_ms)}."
+                f"{_SOURCES[what]} `no` rejects, and `later` postpones; "
+                f"the request expires {end_date(ticket.expires_at_ms)}."
             )
-        approves = not self.rejects and all(self._passes(check) for check in checks_for(ticket))
+        approves = not self.rejects and all(self._passes(check, what) for check in checks_for(ticket))
         if not approves:
             node = self.signer.premises.node
             if others_can_sign(ticket.subject, ticket.votes, node.roster, node.me):
-                self.tell("The other devices can still sign this payment without this one.", Level.WARNING)
+                self.tell(f"The other devices can still sign this {what} without this one.", Level.WARNING)
             self.tell(
                 "Carry the answer back: the other devices know of your refusal only once it is imported.",
                 Level.WARNING,
             )
         return Answer(ticket.request_id, approves, required_number(ticket) if approves else "")
 
-    def _passes(self, check: Check) -> bool:
+    def _passes(self, check: Check, what: str) -> bool:
         """Return True once the owner types the right value, or False on `no`. Raise Refused after three mismatches."""
         for _ in range(_TRIES):
             typed = click.prompt(with_btc(_question(check), sys.stderr), err=True).strip()
@@ -137,10 +153,15 @@ class OwnerPrompts:
                 )
             if check.accepts(typed):
                 return True
-            self.tell("That does not match this payment.", Level.WARNING)
+            hint = (
+                "Type yes, no or later."
+                if isinstance(check, TextCheck)
+                else f"That does not match this {what}."
+            )
+            self.tell(hint, Level.WARNING)
         raise Refused(
-            "nothing was signed, because your entries do not match this payment; "
-            "if they were correct, an online device has altered the payment",
+            f"nothing was signed, because your entries do not match this {what}; "
+            f"if they were correct, an online device has altered the {what}",
             code="payment-mismatch",
         )
 
@@ -227,5 +248,7 @@ def _question(check: Check) -> str:
         case AddressCheck():
             which = "" if check.sats is None else f" that receives {sats(check.sats)}"
             return f"The last six characters of the address{which}"
+        case TextCheck():
+            return "Is this exactly the text that you want signed? Type yes"
         case _:
             return "The number that the export showed"

@@ -81,7 +81,7 @@ class RoundTrip:
         self._await_votes()
         self._check()
         Folder(self.path, lambda *_: None).poll(pattern, self._import_refusal)
-        self._step(1, "approve the payment on this device")
+        self._step(1, f"approve the {self._what} on this device")
         self._approve()
         result = folder.poll(pattern, self._import)
         while not isinstance(result, SignedByOffline):
@@ -107,6 +107,16 @@ class RoundTrip:
     @property
     def _suffix(self) -> str:
         return f"-{self.request_id.hex()[:8]}.bundle"
+
+    @property
+    def _what(self) -> str:
+        request = self._own()
+        return "proof" if request is not None and request.proof is not None else "payment"
+
+    @property
+    def _how_to_stop(self) -> str:
+        short_id = self.request_id.hex()[:16]
+        return f"`assent {'refuse' if self._what == 'proof' else 'cancel'} {short_id}` stops"
 
     def _step(self, number: int, text: str) -> None:
         self.call.output.talk(f"\nStep {number} of 4: {text}")
@@ -146,7 +156,7 @@ class RoundTrip:
 
     def _check_refusals(self, refusing: list[str]) -> None:
         """Stop at a refusal that is newer than this command, so that nothing is sent before the owner knows of it."""
-        cancel = f"`assent cancel {self.request_id.hex()[:16]}` stops the payment"
+        cancel = f"{self._how_to_stop} the {self._what}" if refusing else ""
         if self._refusing is not None and (new := sorted(set(refusing) - self._refusing)):
             raise Refused(
                 f"{' and '.join(new)} refused meanwhile; {cancel}, and `{self.resume}` goes on all the same",
@@ -187,7 +197,7 @@ class RoundTrip:
                 self.call.output.talk(text, level)
         if not confirmed_by_user("Approve? Type yes"):
             raise Refused(
-                f"not approved, and the payment still waits; `assent cancel {request.id[:16]}` stops it",
+                f"not approved, and the {self._what} still waits; {self._how_to_stop} it",
                 code="not-confirmed",
             )
         number = request_number(self.request_id) if self.is_requester else ""
@@ -240,7 +250,7 @@ class RoundTrip:
         if answered != self.request_id:
             raise UsageError(f"it answers another request, {answered.hex()[:16]}", code="wrong-request")
         self._check()  # the payment may have been withdrawn or refused a moment ago
-        self._step(4, "import the answer, and finish the payment")
+        self._step(4, f"import the answer, and finish the {self._what}")
         try:
             result = import_answer(self.relay, content.answer, self.call.output.report)
         except (NonceError, Waiting) as error:

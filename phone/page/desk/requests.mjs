@@ -1,8 +1,9 @@
-// The payments that wait for approvals, with who has given theirs.
+// The payments and proofs that wait for approvals, with who has given theirs.
 import { hideable } from "../amounts.mjs";
 import { banner, button, card, el } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { holdings } from "../views/balance.mjs";
+import { proofTitle } from "../views/proof-text.mjs";
 import { precedents } from "../views/spend.mjs";
 import { stillLines } from "../views/still.mjs";
 import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
@@ -39,25 +40,25 @@ function payee(paid, unlisted) {
 }
 
 // Only `by` has signed the request. `origin`, the names and `note` are its own words.
-function item({ otherWallet, sats, by, origin, paid, note, answers, isAsked, untilMs, flags = [], act }) {
+function item({ otherWallet, proof, sats, by, origin, paid, note, answers, isAsked, untilMs, flags = [], act }) {
   const from = t(origin ? "desk.request.through" : "desk.request.by", { name: visible(by), origin: visible((origin ?? "").slice(0, 32)) });
   return el("li", { class: isAsked && "asks" },
     el("span", { class: "lines" },
-      el("span", { class: "payee" }, payee(paid, t(sats ? "desk.kind.pay" : "spend.nobody"))),
+      el("span", { class: "payee" }, proof ? el("b", {}, proofTitle(proof)) : payee(paid, t(sats ? "desk.kind.pay" : "spend.nobody"))),
       el("small", {}, from, note && [" · ", el("bdi", {}, quoted(note))]),
       otherWallet && el("small", {}, t("desk.request.wallet", { wallet: otherWallet })),
       flags.length > 0 && el("b", { class: "flags" }, flags.join(" · "))),
     el("span", { class: "lines progress" },
       progress(answers, isAsked).map((line) => el("small", {}, line)),
       untilMs > Date.now() && el("small", {}, t("desk.request.until", { time: moment(untilMs) }))),
-    el("b", {}, hideable(sats)),
+    proof ? el("span", { class: "soft" }, t("text-proof.no-coins")) : el("b", {}, hideable(sats)),
     act);
 }
 
 async function ofRequest(app, one, isAsked, members) {
   const { id, wallet } = one, says = one.requester_says ?? {};
   return item({
-    sats: one.sent_sats, by: asker(one.client), origin: says.origin, note: says.note, answers: await answersTo(app, one, members), isAsked, untilMs: one.expires_at_ms,
+    proof: one.proof, sats: one.sent_sats, by: asker(one.client), origin: says.origin, note: says.note, answers: await answersTo(app, one, members), isAsked, untilMs: one.expires_at_ms,
     otherWallet: wallet !== app.wallet && wallet, flags: precedents(one), paid: (one.payments ?? []).map(({ to, unverified_name: name }) => ({ to, name })),
     act: isAsked ? button(t("desk.request.review"), () => app.go("approval", { id }), "small") : button(t("desk.request.show"), () => app.go("payment", { wallet, request: id }), "quiet small"),
   });

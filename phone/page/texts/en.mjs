@@ -6,6 +6,7 @@ import errors from "./en/errors.mjs";
 import invoices from "./en/invoices.mjs";
 import joining from "./en/joining.mjs";
 import payments from "./en/payments.mjs";
+import proofs from "./en/proofs.mjs";
 import refusals from "./en/refusals.mjs";
 import settings from "./en/settings.mjs";
 import system from "./en/system.mjs";
@@ -13,4 +14,4 @@ import wallet from "./en/wallet.mjs";
 
 export const locale = "en-GB";
 
-export const texts = { ...channels, ...common, ...desk, ...errors, ...invoices, ...joining, ...payments, ...refusals, ...settings, ...system, ...wallet };
+export const texts = { ...channels, ...common, ...desk, ...errors, ...invoices, ...joining, ...payments, ...proofs, ...refusals, ...settings, ...system, ...wallet };

@@ -8,6 +8,7 @@ import { fundingNote } from "./channels.mjs";
 import { grantNote } from "./grants.mjs";
 import { lockNote, withReportedHeight } from "./lock-time.mjs";
 import { remember } from "./payment-facts.mjs";
+import { proofApproval } from "./proof.mjs";
 import { askedLead, awaitedRoles, whyAsked } from "./reasons.mjs";
 import { isRefusedElsewhere, overruling, refuse } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, requestProof, totalRow, warnings } from "./spend.mjs";
@@ -98,15 +99,16 @@ async function rescueCheck(app, one) {
 export async function approval(app, { id }, isOld) {
   const one = await waiting(app, id, isOld);
   if (!one) return undefined;
+  const wrong = async () => {
+    await app.ask({ do: "answer", id, yes: false }).catch(() => {}); // the request may have just ended; freeze anyway
+    await freeze(app, one.wallet);
+  };
+  if (one.proof) return proofApproval(app, one, wrong);
   const answers = await answersTo(app, one);
   const { payments, warning } = await rescueCheck(app, one);
   const lasts = nextEnd(answers?.ends?.next_lasts_ms, one.expires_at_ms);
   const step = one.number ? "number" : isRefusedElsewhere(one) && "overrule";
   const look = `${isRefusedElsewhere(one) ? "no" : "yes"} whole`;
-  const wrong = async () => {
-    await app.ask({ do: "answer", id, yes: false }).catch(() => {}); // the request may have just ended; freeze anyway
-    await freeze(app, one.wallet);
-  };
   return {
     title: t(one.is_own ? "approval.title.own" : "approval.title", { name: asker(one.client) }),
     lead: askedLead(one),

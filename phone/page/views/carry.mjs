@@ -2,7 +2,7 @@
 import { button, card, choice, command, el, facts, fault, field, folded, notice, qr, row, typed } from "../dom.mjs";
 import { scan } from "../scan.mjs";
 import { download } from "../system.mjs";
-import { t } from "../text.mjs";
+import { has, t } from "../text.mjs";
 import { firstDevice, grouped, moment, names } from "../words.mjs";
 import { warnings } from "./spend.mjs";
 
@@ -11,6 +11,9 @@ const MAX_FILE_BYTES = 8 * 1024 ** 2; // the largest bundle as text
 
 const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 const turn = (app, view, request) => app.go(view, { request }, { replace: true });
+
+// Some texts have a variant for a request that signs a text.
+const worded = (trip, key, values) => t(trip.is_proof && has(key + ".proof") ? key + ".proof" : key, values);
 
 async function fetched(app, request, to = "") {
   if (app.connection !== "up") throw new Error(t("carry.offline", { first: firstDevice() }));
@@ -60,10 +63,10 @@ export async function codes(app, { request }, isOld) {
   }, isOld);
   return {
     title: t("carry.show", { name: one.to }),
-    lead: t("carry.show.lead", { name: one.to }),
+    lead: worded(one, "carry.show.lead", { name: one.to }),
     back: app.home,
     body: [
-      one.good_until_ms < Date.now() && notice("bad", t("carry.expired")),
+      one.good_until_ms < Date.now() && notice("bad", worded(one, "carry.expired")),
       one.needs_own && notice("wait", t("carry.locks")),
       warnings(one),
       stage,
@@ -74,7 +77,7 @@ export async function codes(app, { request }, isOld) {
         [t("carry.number"), one.number && el("code", {}, one.number)],
         [t("carry.until"), moment(one.good_until_ms)],
         [t("carry.approved"), names(one.approved)],
-      ]), el("p", { class: "soft" }, t("carry.take-along"))),
+      ]), el("p", { class: "soft" }, worded(one, "carry.take-along"))),
       folded(t("carry.more"),
         el("div", { class: "pair even" }, form, size),
         button(t("carry.save"), () => download(new File([file], `to-${one.to}-${request.slice(0, 8)}.bundle`, { type: "application/octet-stream" })), "quiet"),
@@ -123,7 +126,7 @@ export async function stands(app, request) {
   const waits = KINDS[one.outcome] === "wait";
   const trouble = waits && app.connection === "up" && app.chores.every(15_000, `hand-in ${request}`, () => app.phone.act("hand-in", { request }));
   const key = `carry.is.${Object.hasOwn(KINDS, one.outcome) ? one.outcome : "unfit"}`;
-  const said = one.outcome && { kind: KINDS[one.outcome] ?? "bad", title: t(key), lead: t(`${key}.text`, { who: one.who ?? "", first: firstDevice() }) };
+  const said = one.outcome && { kind: KINDS[one.outcome] ?? "bad", title: worded(one, key), lead: worded(one, `${key}.text`, { who: one.who ?? "", first: firstDevice() }) };
   return { ...one, waits, trouble, ...said };
 }
 

@@ -4,6 +4,7 @@ import { el, icon, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { firstDevice, moment, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
+import { proofTitle } from "./proof-text.mjs";
 import { stageOf, stageOfEntry, stageOfRequest, toneOf } from "./stages.mjs";
 import { moreButton, waiting } from "./waiting.mjs";
 
@@ -14,9 +15,10 @@ const SIGNS = { in: "+", out: "−" };
 // A batch is named by its number of payees, since its first payee gets only a part of the sum.
 const titleOf = (count, name, note) => (count > 1 ? [t("spend.batch", { count }), note].filter(Boolean).join(" · ") : name || note);
 
-const ofRequest = (one) => ({
-  stage: stageOfRequest(one), sats: one.sent_sats, title: titleOf(one.payments?.length, one.payments?.[0]?.unverified_name, one.requester_says?.note), args: { request: one.id },
-});
+function ofRequest(one) {
+  const title = one.proof ? proofTitle(one.proof) : titleOf(one.payments?.length, one.payments?.[0]?.unverified_name, one.requester_says?.note);
+  return { stage: stageOfRequest(one), sats: one.sent_sats, title, isProof: Boolean(one.proof), args: { request: one.id } };
+}
 
 // The first device does not say "refused here" or "waiting for you", so a waiting payment is looked up on this device.
 // One that is known to ask the owner needs no details.
@@ -43,13 +45,13 @@ export async function activity(app, held, requests = []) {
   return all.sort((one, other) => isOpen(other) - isOpen(one) || (other.atMs ?? Date.now()) - (one.atMs ?? Date.now()));
 }
 
-function item(app, wallet, { stage, sats, title, atMs, args, isOverruled }) {
+function item(app, wallet, { stage, sats, title, atMs, args, isOverruled, isProof }) {
   const tone = toneOf(stage), sign = isHidden() ? "" : (SIGNS[tone] ?? "");
   return el("li", {}, el("button", { type: "button", class: `item ${tone}`, onclick: () => app.go("payment", { wallet, ...args }) },
     el("span", { class: "mark" }, icon(ICONS[tone])),
     el("span", { class: "name" }, title ? el("bdi", {}, visible(title)) : t(UNNAMED[stage] ?? "history.payment")), " ",
-    el(tone === "stopped" ? "s" : "span", { class: "sum" }, `${sign}${hideable(sats)}`), " ",
-    el("span", { class: isOverruled ? "status wrong" : "status" }, t(isOverruled ? "history.overruled" : `stage.${stage}.short`)), " ",
+    el(tone === "stopped" ? "s" : "span", { class: "sum" }, !isProof && `${sign}${hideable(sats)}`), " ",
+    el("span", { class: isOverruled ? "status wrong" : "status" }, t(isOverruled ? "history.overruled" : isProof ? "text-proof.no-coins" : `stage.${stage}.short`)), " ",
     atMs > 0 && el("time", {}, moment(atMs))));
 }
 

@@ -29,10 +29,14 @@ const isForChannels = ({ scheme }) => / LN1 /.test(scheme);
 
 export const chosenWallet = (wallets) => wallets.find((one) => one.name === localStorage.wallet) ?? wallets.find((one) => !isForChannels(one)) ?? wallets[0];
 
+function paymentTitle(one) {
+  const count = one.payments?.length, sum = hideable(one.sent_sats);
+  return t(one.is_own ? "home.asks.own" : "home.asks", { name: asker(one.client), amount: count > 1 ? t("home.asks.batch", { amount: sum, count }) : sum });
+}
+
 export function waitingBanner(app, one) {
   if (one.kind !== "request") return proposalBanner(app, one);
-  const count = one.payments?.length, sum = hideable(one.sent_sats);
-  const title = t(one.is_own ? "home.asks.own" : "home.asks", { name: asker(one.client), amount: count > 1 ? t("home.asks.batch", { amount: sum, count }) : sum });
+  const title = one.proof ? t("text-proof.title", { name: asker(one.client) }) : paymentTitle(one);
   const text = [...precedents(one), t("home.asks.lead", { length: until(one.expires_at_ms) })].join(". ");
   return banner("asks", title, text, () => app.go("approval", { id: one.id }));
 }

@@ -175,8 +175,9 @@ const unknown = (app, { fault, id }) => ({
   acts: [button(t("do.done"), app.home)],
 });
 
-export async function payment(app, args) {
+export async function payment(app, args, isOld) {
   const one = await paymentFacts(app, args), { stage } = one;
+  if (one.request?.proof) return void (isOld() || (await app.go("proof", { id: one.request.id }, { replace: true })));
   if (!stage) return unknown(app, one);
   // A fee bump or a cancellation of a signed payment needs approvals of its own.
   const awaitsChange = one.payment?.request_id && one.isSigned && toneOf(stage) !== "stopped", alarm = await alarmOf(app, one);

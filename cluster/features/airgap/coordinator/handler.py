@@ -126,7 +126,8 @@ class OfflineHandler(Part):
             return BundleReply(Outcome.WHICH_NODE, offline or members)
         bundle_job = self._begin(message, ask, nodes, None if job is None else self._round_trip(job), turn)
         # A signer that has not answered yet may name oracles, and a round trip costs more than a larger bundle.
-        if job is not None and self._packer.known.wants_statements.get(nodes[0], bool(self._oracles.offered)):
+        wants_statements = self._packer.known.wants_statements.get(nodes[0], bool(self._oracles.offered))
+        if job is not None and job.subject.proof is None and wants_statements:
             bundle_job.poll = StatementPoll(self._oracles, self._signing.jobs, job, nodes[0], turn)
         return None
 

@@ -14,6 +14,7 @@ from cluster.protocol.messages.oracles import MAX_ORACLES, MAX_STATED_COINS, Coi
 from cluster.protocol.messages.policies import PolicyRelay
 from cluster.protocol.oracles.bundled import grouped
 from cluster.protocol.oracles.statements import is_authentic
+from cluster.protocol.requests.proof_requests import is_proof
 from taproot.framing import Cursor
 
 PATIENCE_MS = 3_000
@@ -92,7 +93,7 @@ def _earlier_coins(jobs: Jobs, job: Job, signer: bytes, wall_ms: int) -> Iterato
         and trace.made_at_ms > wall_ms - _RECENT_MS
     ]
     for final in sorted(finals, key=lambda final: index not in final.signers):
-        if final.transaction:
+        if final.transaction and not is_proof(final.transaction):
             yield from _inputs(final.transaction)
 
 

@@ -84,7 +84,7 @@ def check_shares(run: OfflineRun) -> None:
 
 def _show_statements(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
     profile = run.premises.judge.profiles.profile_for(ticket.wallet_id)
-    if profile is not None and profile.oracles is not None:
+    if profile is not None and profile.oracles is not None and ticket.subject.proof is None:
         from cluster.features.airgap.device.statements import screen_lines
 
         for line in screen_lines(run.stated(ticket.subject), profile.oracles, ticket.subject):

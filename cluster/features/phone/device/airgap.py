@@ -105,6 +105,7 @@ class Carrying:
             "warning_kinds": warning_kinds(warnings),
             "number": self._own_number(header.request_id),
             "needs_own": self._needs_own(brought),
+            "is_proof": self._is_proof(header.request_id),
             "outcome": reply.outcome.value if reply else "held" if record.answer else "",
             "who": names(reply, self._roster) if reply else "",
         }
@@ -154,6 +155,10 @@ class Carrying:
         ticket = self._node.node.ticket(request_id)
         entered = {kept.psbt_id for kept in OwnApprovals(self._node, self._journal, self._world).entered}
         return request_number(request_id) if ticket is not None and ticket.psbt_id in entered else ""
+
+    def _is_proof(self, request_id: bytes) -> bool:
+        asked = self._node.answered.requests.get(request_id)
+        return asked is not None and asked.is_proof
 
     def _needs_own(self, brought: VerifiedBundle) -> bool:
         """Return True if every quorum in a bundle has this phone, whose nonces last only while it is unlocked."""

@@ -26,6 +26,7 @@ from cluster.features.phone.device.others import Others, kind_of
 from cluster.features.phone.device.running import SIGNATURE_BYTES, Running
 from cluster.features.phone.device.shares import expects_dealing
 from cluster.features.phone.device.vault import NO_FILTERS, AskingJudge, LentVault, locked
+from cluster.features.proofs.feature import PROOFS
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now, Step
@@ -59,7 +60,7 @@ ADDRESSES_AT_ONCE = 5
 
 ANCHOR = "anchor"
 
-FEATURES = (AIR_GAP, PAYEES, ORACLES, CHANNEL_KEYGEN, CHANNELS)
+FEATURES = (AIR_GAP, PAYEES, ORACLES, CHANNEL_KEYGEN, CHANNELS, PROOFS)
 """A phone refuses to join a channel wallet. It lacks their code, so it would sign nothing for one."""
 
 _MAKING = frozenset({Stage.AGREED, Stage.RUNNING, Stage.UNDECIDED})

@@ -11,6 +11,7 @@ from cluster.admin.answered import Answered
 from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.payee_requests import FindPayee
 from cluster.admin.precedent_lines import precedents_at_approver
+from cluster.admin.proof_shown import proof_lines, proof_of
 from cluster.admin.request_details import (
     approvals_at_approver,
     named_payments,
@@ -132,23 +133,16 @@ class ApproverViews:
 
     def describe(self, view: RequestView) -> dict[str, object]:
         """Return a signing request's details for the page, including which nodes have stored this approver's reply."""
-        subject, spend = view.subject, view.subject.spend
-        unusual = Unusual.of(
-            spend, approved_before(self.records, self.person.wallets, spend), Present(wall_ms=self.now_ms)
-        )
-        earlier = precedents_at_approver(self.person, view, self.answered, self.now_ms)
+        subject = view.subject
         approvals = approvals_at_approver(self.person, view)
         has_lapsed = self.person.name in approvals.lapsed
-        return {
+        facts: dict[str, object] = {
             "kind": "request",
             "id": subject.request_id.hex(),
             "wallet": subject.wallet.charter.name,
             "state": view.state if view.state in _ENDED else "open",
             "match_words": request_words(subject.request_id),
             "expires_at_ms": view.expires_at_ms,
-            "lines": [*describe(spend, unusual.replaces, unusual.present), *earlier],
-            "warnings": [*unusual.lines(), *earlier],
-            "warning_kinds": warning_kinds([*unusual.lines(), *earlier]),
             "why": [],
             "reasons": [],
             "decision": "ask",
@@ -158,6 +152,25 @@ class ApproverViews:
             "note": subject.note,
             "requester_says": to_builtins(requester_says(subject)),
             "approvals": to_builtins(approvals),
+            "asked_because": [{"why": "lapsed" if has_lapsed else "people"}],
+            "said": None if view.body is None or has_lapsed else view.body.yes,
+            "kept_by": sorted(self.person.roster.name_of(node) for node in view.acknowledged_nodes()),
+        }
+        waiting = (other.subject for other in self.person.views.values() if other.state not in _ENDED)
+        if proof := proof_of(subject, waiting):
+            return facts | {"proof": to_builtins(proof), "lines": proof_lines(proof)}
+        return facts | self._payment_facts(view, has_lapsed=has_lapsed)
+
+    def _payment_facts(self, view: RequestView, *, has_lapsed: bool) -> dict[str, object]:
+        subject, spend = view.subject, view.subject.spend
+        unusual = Unusual.of(
+            spend, approved_before(self.records, self.person.wallets, spend), Present(wall_ms=self.now_ms)
+        )
+        earlier = precedents_at_approver(self.person, view, self.answered, self.now_ms)
+        return {
+            "lines": [*describe(spend, unusual.replaces, unusual.present), *earlier],
+            "warnings": [*unusual.lines(), *earlier],
+            "warning_kinds": warning_kinds([*unusual.lines(), *earlier]),
             "sent_sats": spend.sent_sats,
             "fee_sats": spend.fee_sats,
             "change_sats": spend.change_sats,
@@ -172,9 +185,6 @@ class ApproverViews:
             "payment_progress": payment_progress(
                 view.codes, is_sending=subject.is_channel_payment and view.state == "signing"
             ),
-            "asked_because": [{"why": "lapsed" if has_lapsed else "people"}],
             "invoices": to_builtins(invoices_of(spend)),
-            "said": None if view.body is None or has_lapsed else view.body.yes,
-            "kept_by": sorted(self.person.roster.name_of(node) for node in view.acknowledged_nodes()),
             **unusual.facts(),
         }

@@ -8,7 +8,7 @@ export default {
   "still.people": "{tally}; {who} must approve.",
   "still.too-few": "{tally}; too few are left, as the requester never counts. Somebody else must request it.",
   "still.owner": { one: "The owner of {who} must approve.", other: "The owners of {who} must approve." },
-  "still.connect": { one: "{who} must take part but is not connected. Switch it on or, if it is air-gapped, carry the payment to it.", other: "{who} must take part but are not connected. Switch them on, or carry the payment to one that is air-gapped." },
+  "still.connect": { one: "{who} must take part but is not connected. Switch it on or, if it is air-gapped, carry the request to it.", other: "{who} must take part but are not connected. Switch them on, or carry the request to one that is air-gapped." },
   "still.carry.optional": "It waits for the air-gapped {who}, but an online device can approve instead.",
   "still.carry": { one: "The air-gapped signer {who} must sign.", other: "The air-gapped signers {who} must sign." },
   "still.carry.how": "To carry it on a drive, type this on your computer:",
