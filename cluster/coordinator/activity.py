@@ -91,7 +91,8 @@ class ActivityHandler:
 
     def _unsigned(self, wallet_id: bytes) -> list[Job]:
         jobs = (job for job in self._jobs.whole.values() if job.state in {State.OPEN, State.COSIGNING})
-        return [job for job in jobs if job.wallet_id == wallet_id and not job.withdrawn]
+        payments = (job for job in jobs if job.subject.proof is None)
+        return [job for job in payments if job.wallet_id == wallet_id and not job.withdrawn]
 
     def _others_page(self, wallet_id: bytes, asker: bytes, after: bytes) -> Activity:
         ended = self._jobs.ended

@@ -13,6 +13,7 @@ from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import HeldFinal, HeldParts, Kind, SignedMessage
 from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.requests.request_store import Purpose
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -50,7 +51,8 @@ class HeldRequests:
             return
         # A rejected request is either invalid or uses addresses not yet known here. The node will offer it
         # again.
-        if self._jobs.has_capacity(header.sender, turn.now.wall_ms) and not fault_of(wallet, inner):
+        has_room = self._jobs.has_capacity(header.sender, turn.now.wall_ms, Purpose.of(inner))
+        if has_room and not fault_of(wallet, inner):
             turn.store(RequestRecord(turn.now.wall_ms, request), header.wallet_id)
 
     def parts(self, message: Message, parts: HeldParts, turn: Turn) -> None:

@@ -31,8 +31,7 @@ from cluster.protocol.records.journal import (
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog
 from cluster.protocol.records.snapshots import SnapshotRecord
-from cluster.protocol.requests.payment_orders import carries_order
-from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, RequestStore, Trace
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, Purpose, RequestStore, Trace
 from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -76,9 +75,12 @@ class Jobs(RequestStore[Job, JobTrace]):
         """Return the open signing requests, oldest first."""
         return [job for job in self.whole.values() if job.state == State.OPEN]
 
-    def has_capacity(self, client: bytes, wall_ms: int, *, is_payment: bool = False) -> bool:
+    def has_capacity(self, client: bytes, wall_ms: int, purpose: Purpose) -> bool:
         """Return True if the global limit and the client's quota allow one more request."""
-        return len(self.open()) < MAX_OPEN and not self.crowded(client, wall_ms, is_payment=is_payment)
+        counted = sum(
+            job.subject.proof is None for job in self.open()
+        )  # the clients' quotas bound the proofs
+        return counted < MAX_OPEN and not self.crowded(client, wall_ms, purpose)
 
     def given_before(self, job: Job) -> tuple[SignerPart, ...]:
         """Return the nodes' partial signatures from an earlier request that `job` repeats, or () if there is
@@ -217,8 +219,8 @@ class Jobs(RequestStore[Job, JobTrace]):
             if is_new:
                 self.failed(item, at_ms + FAILED_WINDOW_MS)
         elif item.request is not None:
-            size, is_payment = len(item.request.letter), carries_order(stored_message(item.request))
-            self.count_failure(item.client, request_id, item.made_at_ms, size, is_payment=is_payment)
+            size, purpose = len(item.request.letter), Purpose.of(stored_message(item.request))
+            self.count_failure(item.client, request_id, item.made_at_ms, size, purpose)
             self._close(request_id)
 
     def _item(self, request_id: bytes) -> Job | JobTrace:

@@ -115,11 +115,12 @@ class PeopleHandler:
             if header.wallet_id in self._wallets.listed(whole=True):
                 turn.reply(message, Kind.WALLET_SHOWN, self._wallets.shown(header.wallet_id))
         else:
-            turn.send(Kind.OPEN_LIST, header.sender, self._list())
+            turn.send(Kind.OPEN_LIST, header.sender, self._list(header.sender))
 
-    def _list(self) -> OpenList:
+    def _list(self, person: bytes) -> OpenList:
         # An approver would report a former client's request as a forgery.
         jobs = [job for job in self._jobs.whole.values() if not self._roster.has_left(job.client)]
+        jobs = [job for job in jobs if self._presence.can_read(person, job.subject)]
         jobs.sort(key=lambda job: (job.state != State.OPEN, -job.made_at_ms))
         return OpenList(
             self._wallets.listed(whole=True),
@@ -289,7 +290,7 @@ class PeopleHandler:
         """Return True if a node has yet to confirm an approver's rejection of an open request."""
         for request_id, replies in self._replies.items():
             job = self._jobs.whole.get(request_id)
-            if job is None or job.state != State.OPEN or node not in job.nodes:
+            if job is None or job.state != State.OPEN or not self._concerns(job, node):
                 continue
             if node in job.verdicts and job.verdicts[node][0].spend_id != job.subject.spend_id:
                 continue  # the node did not take this request
@@ -314,7 +315,7 @@ class PeopleHandler:
         """
         for request_id, replies in self._replies.items():
             job = self._jobs.whole.get(request_id)
-            if job is None or not job.is_rejected or node not in job.nodes:
+            if job is None or not job.is_rejected or not self._concerns(job, node):
                 continue
             if node in job.verdicts and job.verdicts[node][0].spend_id != job.subject.spend_id:
                 continue  # the node did not take this request
@@ -327,6 +328,10 @@ class PeopleHandler:
                 is_known = node in job.verdicts or job.state != State.CLOSED
                 if is_unsent and is_known and not _body(reply).yes and _heeds(job, _body(reply)):
                     self._send_reply(node, job, reply, turn)
+
+    def _concerns(self, job: Job, node: bytes) -> bool:
+        """Return False for a node that cannot take a request. It would count a reply to it as a fault."""
+        return node in job.nodes and self._presence.can_read(node, job.subject)
 
     def _relay(self, job: Job, turn: Turn) -> None:
         replies = self._replies.get(job.request_id, {})
@@ -366,7 +371,7 @@ class PeopleHandler:
             return False
         if node in job.verdicts:
             return job.verdicts[node][0].spend_id == job.subject.spend_id
-        return job.state == State.REFUSED
+        return job.state == State.REFUSED and self._presence.can_read(node, job.subject)
 
     def _send_status(self, job: Job, person: bytes, turn: Turn) -> None:
         """Send an approver a request's status, including which nodes have confirmed receiving their decision."""

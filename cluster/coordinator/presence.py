@@ -9,6 +9,8 @@ from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.hello import RESTART_EVERY_MS
 from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
+from cluster.protocol.requests.proof_requests import PROOFS_REVISION
+from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
@@ -98,6 +100,10 @@ class Presence:
     def revision(self, who: bytes) -> int:
         """Return the revision of the peer's latest `Hello`, or 0 if there was none."""
         return int.from_bytes(self._revisions.get(who, b""), "big")
+
+    def can_read(self, who: bytes, subject: Subject) -> bool:
+        """Return False for a proof and a peer that is known to be too old for one."""
+        return subject.proof is None or not 0 < self.revision(who) < PROOFS_REVISION
 
     def has_greeted(self, who: bytes) -> bool:
         """Return True if the peer has sent a `Hello` since this coordinator started, and is not too old."""

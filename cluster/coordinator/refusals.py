@@ -70,6 +70,8 @@ class RefusalKeeper(Part):
         )
         if not isinstance(verdict, Verdict) or job is None or verdict.spend_id != job.subject.spend_id:
             return
+        if job.subject.proof is not None:
+            return  # it has no payees, and must not displace the refusal of a payment
         if (count := job.kept_verdicts.get(node, 0)) >= MAX_STORED or not self._is_news(
             message.header, verdict
         ):

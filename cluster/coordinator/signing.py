@@ -29,6 +29,7 @@ from cluster.protocol.records.journal import ClosedRecord, CosigningRecord, Requ
 from cluster.protocol.records.past import RecordLog
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.requests.request_store import Purpose
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -83,7 +84,7 @@ class SigningHandler:
             else:
                 self._replies.reject(header, "request-wallet", turn)
             return
-        if not self.jobs.has_capacity(header.sender, turn.now.wall_ms):
+        if not self.jobs.has_capacity(header.sender, turn.now.wall_ms, Purpose.of(message)):
             self._busy(header, turn)
             return
         code = "" if self._is_read_later(wallet, message, turn) else fault_of(wallet, message)
@@ -100,7 +101,7 @@ class SigningHandler:
     def adopt(self, message: Message, turn: Turn) -> bool:
         """Store and propose a valid request to pay through channels. Return False if its client is over its quota."""
         header = message.header
-        if not self.jobs.has_capacity(header.sender, turn.now.wall_ms, is_payment=True):
+        if not self.jobs.has_capacity(header.sender, turn.now.wall_ms, Purpose.CHANNEL_PAYMENT):
             return False
         turn.store(RequestRecord(turn.now.wall_ms, message.signed), header.wallet_id)
         self.read(turn)

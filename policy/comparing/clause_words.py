@@ -119,6 +119,11 @@ def change_words(rule: ChangeRule) -> str:
     return f"{', '.join(who) or 'the owner'} after {duration(rule.cooldown_ms)}{cancel}{members}{payees}{amounts}"
 
 
+def proofs_words(ask: Ask | None) -> str:
+    """Format whom a file asks about a proof."""
+    return "not written" if ask is None else _ask(ask)
+
+
 def rescue_words(rule: RescueRule | None) -> str:
     """Format the rule for a rescue (emergency sweep): its destinations, maximum fee and action."""
     if rule is None:

@@ -10,6 +10,7 @@ from policy.comparing.clause_words import (
     action_words,
     change_words,
     clause_words,
+    proofs_words,
     quorum_words,
     rescue_words,
     value_words,
@@ -136,6 +137,7 @@ def _layer_edits(pair: _Pair) -> Iterator[Part]:
     yield from _plain(pair)
     yield from _settings(pair)
     yield from _channels(pair)
+    yield from _proofs(pair)
     yield from _velocity(pair)
     yield from _deny(pair)
     yield from _tiers(pair)
@@ -229,6 +231,12 @@ def _channels(pair: _Pair) -> Iterator[Part]:
 
         text = f"`channels`: {channel_change(pair.old.channels, rule)}"
         yield "channels", 0 if rule is None else rule.line, text, replace(pair.old, channels=rule)
+
+
+def _proofs(pair: _Pair) -> Iterator[Part]:
+    if pair.old.proofs != (ask := pair.new.proofs):
+        text = f"`proofs`: {proofs_words(pair.old.proofs)} -> {proofs_words(ask)}"
+        yield "proofs", pair.now.proofs.line, text, replace(pair.old, proofs=ask)
 
 
 def _velocity(pair: _Pair) -> Iterator[Part]:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from policy.comparing.implying import Ground, ground_of
 from policy.judging.rescuing import reads_chain, rescue_tier
+from policy.profile.actions import Ask
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import Clause, Deny, IntentRule, Profile, RescueRule, Tier
 from policy.profile.setting import FEE_MAX, SETTINGS
@@ -46,6 +47,7 @@ class Layer:
     refuses_swaps: bool
     oracles: Plain
     channels: ChannelRule | None
+    proofs: Ask | None
 
 
 Layers = tuple[Layer, ...]
@@ -89,6 +91,7 @@ def _layer(profile: Profile, listed: frozenset[bytes]) -> Layer:
         profile.swaps is None and profile.base is None,
         None if profile.oracles is None else profile.oracles.plain(),
         profile.channels,
+        profile.proofs.value,
     )
 
 

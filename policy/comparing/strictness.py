@@ -14,6 +14,7 @@ from policy.comparing.demands import at_least_the_action, at_least_the_signers
 from policy.comparing.effort import Effort
 from policy.comparing.implying import Fit, Ground, Held, Known, clash, covers, denied, fits, implies, may_fit
 from policy.comparing.layers import Layer, Layers, rescue_ways
+from policy.comparing.proofs import at_least_as_strict_on_proofs
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import Deny, IntentRule
 from policy.profile.setting import SETTINGS, Stricter
@@ -409,7 +410,7 @@ class _Pair:
 
 PARTS: tuple[Callable[[Layers, Layers], bool], ...] = (
     _network, _evil, _settings, _receive_only, _leaves, _frozen, _intents, _change, _verdict_overflow, _alarms, _swaps,
-    _channels,
+    _channels, at_least_as_strict_on_proofs,
 )  # fmt: skip
 """The cheap comparisons, which run first. Each returns True if the new layers are at least as strict."""
 

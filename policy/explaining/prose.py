@@ -21,11 +21,12 @@ from policy.profile.actions import Action, Ask
 from policy.profile.change_rule import ANY_NODE, ChangeRule
 from policy.profile.payee_lists import missing_list
 from policy.profile.profile import Clause, Deny, Profile, Tier
+from policy.profile.proof_rule import proof_tier
 from policy.profile.setting import SETTINGS
 from policy.profile.values import INVOICES, Destinations
 from policy.profile.windows import Zone
 from policy.profile.wording import counted, duration, sats
-from policy.quorum import Conditions
+from policy.quorum import NO_DEMANDS, Conditions
 from taproot.spend import node_of, offer_of
 
 OFFER_PROVES = (
@@ -74,6 +75,7 @@ def _layer(profile: Profile) -> list[Sentence]:
         *[Sentence("Never", rule.line, _deny(rule, profile.zone)) for rule in profile.deny],
         *_tiers(profile),
         *_channels(profile),
+        *_proofs(profile),
         *_alarms(profile),
         *_change(profile),
     ]
@@ -302,6 +304,18 @@ def quorum_words(demands: Conditions) -> str:
         for role, digests in demands.policies
     ]
     return " ".join(parts)
+
+
+def _proofs(profile: Profile) -> list[Sentence]:
+    tier = proof_tier(profile)
+    if tier.then.refuse or profile.receive_only.value:
+        return [Sentence("Proofs", 0, "It signs no text (`assent prove`).")]
+    ask, signers = tier.then.ask, quorum_words(tier.quorum or NO_DEMANDS)
+    if ask is None or (profile.base is not None and not tier.line and not ask.people.groups):
+        return [Sentence("Proofs", 0, signers)] if signers else []
+    within = "" if ask.within_ms is None else f" An approval counts for {duration(ask.within_ms)}."
+    text = f"Asks {ask_words(ask)} before it signs a text (`assent prove`).{within} {signers}"
+    return [_setting("Proofs", tier.line, text.strip())]
 
 
 # Emergencies.

@@ -71,6 +71,7 @@ _KEYS = (
         "`{by_others_up_to: 72h}`: how long other nodes and approvers may freeze a wallet here; default 72h",
     ),
     ("`drills`", "`{a_day: 10}` or `none`: how many drills a day this node takes part in; default 10"),
+    ("`proofs`", "who must approve a signed text, written as a tier's `ask`; see [below](#proofs)"),
     ("`change`", "the approvals and the delay needed to replace this profile with a looser one"),
     ("`chain`", "the oracles that a node without a chain backend believes; see [below](#oracles)"),
     ("`channels`", "enables Lightning channels in a channel wallet; see [below](#channels)"),

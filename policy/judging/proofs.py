@@ -15,6 +15,7 @@ from policy.judging.layer import Layer, error_reason, findings_of
 from policy.profile.profile import Profile
 from policy.profile.proof_rule import PROOFS, proof_tier
 from policy.quorum import NO_DEMANDS
+from policy.verdict import Outcome, Reason
 from taproot.spend import spend_of_claim
 
 
@@ -41,6 +42,9 @@ def judge_proof_layer(layer: Profile, facts: Facts) -> Layer:
 def _decided(layer: Profile, facts: Facts) -> Decided:
     try:
         tier = proof_tier(layer)
+        if tier.then.refuse:
+            text = "the profile approves no payment and has no `proofs`, so it signs no proof"
+            return Decided((Reason(tags.NO_TIER, layer.tiers_line, text, Outcome.REFUSE),))
         if tier.then.ask is None:
             return Decided((), tier.quorum or NO_DEMANDS)
         decided = decide_allowed(tier, facts, tier.quorum or NO_DEMANDS, Covered())

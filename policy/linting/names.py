@@ -147,6 +147,8 @@ def _people(profile: Profile, roster: Names) -> Iterator[Remark]:
                 yield Remark.warning(
                     line, f"{path}.wait.cancel", f"nobody has the role {role}", _add(role, roster)
                 )
+    if profile.proofs.value is not None:
+        yield from _approvers(profile.proofs.value, profile.proofs.line, "proofs", roster)
     for rule in rules_in(profile):
         for path, clause in rule.places():
             if isinstance(clause.value, People):

@@ -40,6 +40,8 @@ def offline(profile: Profile) -> Iterator[Remark]:
         yield from _action(f"tiers.{tier.name}", tier.then, tier.line)
     if profile.rescue is not None:
         yield from _action("rescue", profile.rescue.then, profile.rescue.line)
+    if profile.proofs.value is not None and profile.proofs.value.within_ms is not None:
+        yield _lacks("clock", profile.proofs.line, "proofs.within")
     if profile.intents is not None:
         yield _lacks("clock", profile.intents.line, "intents")
     if profile.base is not None:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from policy.profile.actions import Action, Ask
 from policy.profile.profile import Profile, Tier
+from policy.profile.values import People
 from policy.quorum import NO_DEMANDS, Conditions
 
 PROOFS = "proofs"
@@ -11,43 +14,55 @@ PROOFS = "proofs"
 
 def proof_tier(layer: Profile) -> Tier:
     """Return what one file, apart from its base, demands of a proof, in the form of a tier."""
-    return Tier(PROOFS, (), (), Action(ask=_ask_of(layer)), layer.proofs.line, quorum=_common_quorum(layer))
+    tiers = None if not layer.tiers and layer.base is not None else layer.tiers
+    written, people = layer.proofs.value, layer.change.people
+    return tier_for_proofs(written, people, tiers, layer.proofs.line, is_inherited=_has_key(layer.base))
 
 
 def proof_tiers(profile: Profile) -> tuple[Tier, ...]:
-    """Return the demands of a profile and of each of its bases, which all apply. The last always asks somebody."""
+    """Return the demands of a profile and of each of its bases, which all apply. The last one asks or refuses."""
     below = () if profile.base is None else proof_tiers(profile.base)
     return proof_tier(profile), *below
 
 
-def _ask_of(layer: Profile) -> Ask | None:
-    """Return whom a file asks. Without the key it leaves that to a base that has it, or else takes the default."""
-    if layer.proofs.value is not None:
-        return layer.proofs.value
-    return None if _has_key(layer.base) else Ask(people=layer.change.people)
+def tier_for_proofs(
+    written: Ask | None, people: People, tiers: Sequence[Tier] | None, line: int = 0, *, is_inherited: bool
+) -> Tier:
+    """Return the demands of a file with these `proofs`, `change.people` and tiers (None if its base decides).
+
+    Without the key, a file leaves the asking to a base that has it (`is_inherited`). If it approves no payment, it
+    refuses proofs too, so that refusing everything remains a tightening.
+    """
+    signing = [tier for tier in tiers or () if not tier.then.refuse and not tier.then.freeze]
+    if written is None and tiers is not None and not signing:
+        return Tier(PROOFS, (), (), Action(refuse=True), line)
+    ask = written or (None if is_inherited else Ask(people=people))
+    return Tier(PROOFS, (), (), Action(ask=ask), line, quorum=_common_quorum(signing))
 
 
 def _has_key(profile: Profile | None) -> bool:
     return profile is not None and (profile.proofs.value is not None or _has_key(profile.base))
 
 
-def _common_quorum(layer: Profile) -> Conditions:
-    """Return what every signing tier demands of the signers, so that nodes which can never pay cannot prove either."""
-    signing = [tier for tier in layer.tiers if not tier.then.refuse and not tier.then.freeze]
-    quorums = [tier.quorum or NO_DEMANDS for tier in signing]
+def _common_quorum(tiers: Sequence[Tier]) -> Conditions:
+    """Return what every tier demands of the signers for good, so that nodes which can never pay cannot prove."""
+    quorums = [tier.quorum or NO_DEMANDS for tier in tiers]
     if not quorums:
         return NO_DEMANDS
-    first, has_wait = quorums[0], any(tier.or_after_ms is not None for tier in signing)
+    roles = set(quorums[0].roles).intersection(*(quorum.roles for quorum in quorums))
+    excluded = dict.fromkeys(never for quorum in quorums for never in quorum.never_only)
+    policies = [dict(quorum.policies) for quorum in quorums]
     return Conditions(
         min(quorum.need_nodes for quorum in quorums),
-        () if has_wait else tuple(role for role in first.roles if all(role in q.roles for q in quorums)),
+        () if any(tier.or_after_ms is not None for tier in tiers) else tuple(sorted(roles)),
+        tuple(never for never in excluded if all(_excludes(quorum, never) for quorum in quorums)),
         tuple(
-            dict.fromkeys(
-                roles
-                for quorum in quorums
-                for roles in quorum.never_only
-                if all(any(roles <= other for other in q.never_only) for q in quorums)
-            )
+            (role, frozenset[bytes]().union(*(digests[role] for digests in policies)))
+            for role in policies[0]
+            if all(role in digests for digests in policies)
         ),
-        tuple(entry for entry in first.policies if all(entry in q.policies for q in quorums)),
     )
+
+
+def _excludes(quorum: Conditions, roles: frozenset[str]) -> bool:
+    return any(roles <= never for never in quorum.never_only)

@@ -23,6 +23,7 @@ from cluster.protocol.requests.approvals import check_cluster
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import read_intent
 from cluster.protocol.requests.precedents import BINDS_MS, MAX_CHANGES, MAX_REFUSALS
+from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.psbt_id import without_signing_fields
 from cluster.protocol.requests.subject import Subject, read_once, request_id_of
 from cluster.protocol.roster.roster import Roster
@@ -146,6 +147,8 @@ class RejectionStore:
 
     def keep(self, passed: PassedReply, turn: Turn) -> None:
         """Store a verified reply if it is a new rejection, or takes one back."""
+        if carries_proof(stored_message(passed.request)):
+            return  # it has no payees, and must not use up the room for the rejections of payments
         new = KeptReply.of(passed)
         if self._is_news(new, turn.now.wall_ms):
             turn.store(KeptReplyRecord(turn.now.wall_ms, passed), new.header.wallet_id)

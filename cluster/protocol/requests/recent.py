@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.kinds import Final, SignedMessage
 from cluster.protocol.records.journal import FinalRecord
+from cluster.protocol.requests.proof_requests import is_proof
 
 MAX_SIGNED, MAX_SIGNED_BYTES = 256, 4 * 1024 * 1024
 """How many of a client's newest signed requests for a wallet, and how many bytes of them, are kept."""
@@ -40,6 +41,8 @@ class RecentlySigned:
 
     def add(self, wallet_id: bytes, signed: RecentRequest) -> None:
         """Keep a request that has just been signed, and drop the oldest beyond the limits."""
+        if signed.final is not None and is_proof(signed.final.transaction):
+            return  # clients read these lists as payments
         key = wallet_id, signed.client
         kept = self._kept.setdefault(key, {})
         if kept.setdefault(signed.request_id, signed) is signed:

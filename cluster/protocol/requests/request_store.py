@@ -11,14 +11,18 @@ import heapq
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import Generic, Protocol, TypeVar
 
+from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog, request_mark
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.charter import Charter
 
@@ -55,13 +59,28 @@ def used_up(charter: Charter, *, signed: int, ordered: int, coordinators: int) -
     return ordered >= (most if spare else most - SPARE_SESSIONS)
 
 
+class Purpose(Enum):
+    """What a request asks for. Each purpose has a quota of its own, so that none can hold up a rescue."""
+
+    TRANSACTION = auto()
+    CHANNEL_PAYMENT = auto()
+    PROOF = auto()
+
+    @classmethod
+    def of(cls, request: Message) -> Purpose:
+        """Return the purpose of a request, without parsing it."""
+        if carries_order(request):
+            return cls.CHANNEL_PAYMENT
+        return cls.PROOF if carries_proof(request) else cls.TRANSACTION
+
+
 @dataclass(frozen=True, slots=True)
 class Quota:
     """Limits on the number and total size of one client's requests. A client at a limit is told to retry later.
 
     Separate limits cover open requests, partly signed ones of the last 30 days (`halfway`), and failures of the
     last hour. They bound memory, which holds open and partly signed requests, and disk, which holds all for
-    ever. Payments through channels count apart, so that their failures never hold up a transaction, such as a rescue.
+    ever. Fewer proofs may be open (`proofs`), because a few bytes ask for hundreds of signatures.
     """
 
     open: int = 1_000
@@ -70,6 +89,7 @@ class Quota:
     halfway_bytes: int = 16 * 1024 * 1024
     failed: int = 256
     failed_bytes: int = 16 * 1024 * 1024
+    proofs: int = 64
 
 
 class HasQuota(Protocol):
@@ -124,7 +144,7 @@ class _Failure:
     request_id: bytes
     made_at_ms: int
     size: int
-    is_payment: bool
+    purpose: Purpose
 
 
 class RequestStore(Generic[W, T]):
@@ -154,15 +174,15 @@ class RequestStore(Generic[W, T]):
     def failed(self, item: W, until_ms: int) -> None:
         """Count a failed request against its client, and keep it in full until `until_ms`."""
         subject = item.subject
-        size, is_payment = len(item.request.letter), self._is_payment(item)
-        self.count_failure(subject.client, subject.request_id, item.made_at_ms, size, is_payment=is_payment)
+        size = len(item.request.letter)
+        self.count_failure(subject.client, subject.request_id, item.made_at_ms, size, self._purpose(item))
         self.keep_until(subject.request_id, until_ms)
 
     def count_failure(
-        self, client: bytes, request_id: bytes, made_at_ms: int, size: int, *, is_payment: bool
+        self, client: bytes, request_id: bytes, made_at_ms: int, size: int, purpose: Purpose
     ) -> None:
         """Count a failed request of `size` bytes against its client."""
-        self._failures.setdefault(client, []).append(_Failure(request_id, made_at_ms, size, is_payment))
+        self._failures.setdefault(client, []).append(_Failure(request_id, made_at_ms, size, purpose))
 
     def keep_until(self, request_id: bytes, until_ms: int) -> None:
         """Keep a failed request in full until `until_ms`."""
@@ -195,14 +215,12 @@ class RequestStore(Generic[W, T]):
             if item is not None and item.state not in {StatusState.OPEN, *HALFWAY}:
                 self.end(item)
 
-    def crowded(self, client: bytes, wall_ms: int, *, is_payment: bool = False) -> bool:
+    def crowded(self, client: bytes, wall_ms: int, purpose: Purpose = Purpose.TRANSACTION) -> bool:
         """Return True if a client has reached its quota of open, partly signed or recently failed requests."""
         failures = [f for f in self._failures.get(client, []) if f.made_at_ms > wall_ms - FAILED_WINDOW_MS]
         self._failures[client] = failures
-        failures = [failure for failure in failures if failure.is_payment == is_payment]
-        mine = [
-            i for i in self.whole.values() if self._client(i) == client and self._is_payment(i) == is_payment
-        ]
+        failures = [failure for failure in failures if failure.purpose is purpose]
+        mine = [i for i in self.whole.values() if self._client(i) == client and self._purpose(i) is purpose]
         since_ms = wall_ms - HALFWAY_WINDOW_MS
         halfway = [
             len(item.request.letter) for item in mine if item.state in HALFWAY and item.made_at_ms > since_ms
@@ -210,6 +228,7 @@ class RequestStore(Generic[W, T]):
         waiting = [len(item.request.letter) for item in mine if item.state == StatusState.OPEN]
         return (
             len(waiting) >= self.quota.open
+            or (purpose is Purpose.PROOF and len(waiting) + len(halfway) >= self.quota.proofs)
             or sum(waiting) >= self.quota.open_bytes
             or len(halfway) >= self.quota.halfway
             or sum(halfway) >= self.quota.halfway_bytes
@@ -220,8 +239,10 @@ class RequestStore(Generic[W, T]):
     def _client(self, item: W) -> bytes:
         return item.subject.client
 
-    def _is_payment(self, item: W) -> bool:
-        return item.subject.is_channel_payment
+    def _purpose(self, item: W) -> Purpose:
+        if item.subject.is_channel_payment:
+            return Purpose.CHANNEL_PAYMENT
+        return Purpose.TRANSACTION if item.subject.proof is None else Purpose.PROOF
 
     # Archived requests.
 

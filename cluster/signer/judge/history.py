@@ -25,6 +25,7 @@ from cluster.protocol.records.journal import (
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import NO_REPLIES
@@ -66,7 +67,8 @@ def history_of(
             match entry:
                 case RequestRecord(request=request):
                     message = open_inner(request, Kind.REQUEST)
-                    requests.append(_Request(message, entry.at_ms, judge.frozen(wallet.wallet_id)))
+                    if not carries_proof(message):
+                        requests.append(_Request(message, entry.at_ms, judge.frozen(wallet.wallet_id)))
                 case JudgedRecord(request_id=request_id, decision=decision, codes=codes):
                     # With oracles, the first verdict often only waits for their answers.
                     (waiting if awaits_chain(codes) else outcomes).setdefault(request_id, Outcome(decision))

@@ -282,7 +282,7 @@ class PolicyJudge(Timekeeper):
     def fits_again(self, subject: Subject, now: Now) -> bool:
         """Return True if a second payment like this one, from other UTXOs, would get no stricter a verdict."""
         profile = self.profiles.profile_for(subject.wallet.wallet_id)
-        if profile is None or subject.proof is not None:
+        if profile is None:
             return False
         facts = self.facts(subject, NO_REPLIES, now)
         assert facts.book is not None  # `facts` always sets it

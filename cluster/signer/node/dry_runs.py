@@ -14,6 +14,7 @@ from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import MAX_CODES, Decision, DryRunRelay, DryRunReply, Kind, Request
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.bill_questions import FORGOTTEN, QUESTIONS_PER_DRY_RUN, asked_script
+from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.query_limit import QueryLimit
 from cluster.protocol.requests.report_codes import output_code, outputs_in, people_in, person_code
 from cluster.protocol.requests.subject import Subject, describe
@@ -84,6 +85,8 @@ class DryRunHandler:
         if not self._tries.try_acquire(client, now_ms) or self._tickets.crowded(client, now_ms):
             return DryRunReply(client, Decision.WAIT, (TRIAL_BUSY,), again=False)
         assert isinstance(inner.body, Request)
+        if is_proof(inner.body.psbt):  # people decide every one
+            return DryRunReply(client, Decision.REFUSE, ("proof-dry-run",), again=False)
         try:
             subject = describe(wallet, inner.body, client)
         except BadRequest as bad:

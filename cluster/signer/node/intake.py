@@ -17,8 +17,8 @@ from cluster.protocol.messages.kinds import (
 )
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.bad_request import NOT_A_MEMBER, BadRequest
-from cluster.protocol.requests.payment_orders import carries_order
 from cluster.protocol.requests.proof_requests import carries_proof
+from cluster.protocol.requests.request_store import Purpose
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -84,7 +84,7 @@ class Intake:
         if inner.header.expires_at_ms < turn.now.wall_ms:
             self._send_unstored(inner.header, coordinator, ("request-expired",), turn)
             return
-        if self._tickets.crowded(inner.header.sender, turn.now.wall_ms, is_payment=carries_order(inner)):
+        if self._tickets.crowded(inner.header.sender, turn.now.wall_ms, Purpose.of(inner)):
             self._busy(inner, coordinator, 60_000, turn)
             return
         try:

@@ -56,9 +56,9 @@ from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.recent import RecentlySigned, RecentRequest
-from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, RequestStore
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, Purpose, RequestStore
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge, Judgement, OwnerReply, PeerReplies, Replies
@@ -399,6 +399,10 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         signed = RecentRequest(ticket.request_id, client, ticket.made_at_ms, ticket.request, entry)
         self.recently_signed.add(ticket.wallet_id, signed)
         self.forgive(client, ticket.request_id)
+        if carries_proof(
+            ticket.letter
+        ):  # or a second request, made for the key path, gets the same signers at once
+            self._expire_approvals(ticket)
         self.end(ticket)
 
     def _add_session(self, entry: SessionRecord, wallet_id: bytes) -> None:
@@ -497,10 +501,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:
         """Count a refused or expired request against its client's quota, and stop the request's delay timer."""
-        size, is_payment = len(ticket.request.letter), self._is_payment(ticket)
-        self.count_failure(
-            ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size, is_payment=is_payment
-        )
+        size, purpose = len(ticket.request.letter), self._purpose(ticket)
+        self.count_failure(ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size, purpose)
         self.keep_until(ticket.request_id, until_ms)
         if ticket.judged is not None:
             self._waits.stop(ticket.judged.spend_id, ticket.request_id)
@@ -508,8 +510,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     def _client(self, item: Ticket) -> bytes:
         return item.letter.header.sender
 
-    def _is_payment(self, item: Ticket) -> bool:
-        return carries_order(item.letter)
+    def _purpose(self, item: Ticket) -> Purpose:
+        return Purpose.of(item.letter)
 
     def end(self, item: Ticket) -> None:
         """Replace an ended request's full state with a short summary."""

@@ -22,6 +22,7 @@ from cluster.protocol.messages.tails import PAYMENT_ASKED, PAYMENT_LENT, marked
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import is_order
+from cluster.protocol.requests.request_store import Purpose
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.signing import SigningHandler
@@ -151,7 +152,7 @@ class Payments:
         subject = self._parse(message)
         self._check_place(payment_of(subject))
         self._check_able(payment_of(subject))
-        if self._tickets.crowded(header.sender, wall_ms, is_payment=True):
+        if self._tickets.crowded(header.sender, wall_ms, Purpose.CHANNEL_PAYMENT):
             raise Refusal(
                 NOT_READY, "this client has too many open payments, or too many refused within an hour"
             )

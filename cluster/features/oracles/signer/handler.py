@@ -217,7 +217,8 @@ class OracleHandler:
         """Send due queries and raise alarms. Return the ids of the open requests whose view has changed."""
         requests: dict[bytes, list[Subject]] = {}
         for ticket in self._tickets.live():
-            requests.setdefault(ticket.wallet.wallet_id, []).append(ticket.subject)
+            if ticket.subject.proof is None:
+                requests.setdefault(ticket.wallet.wallet_id, []).append(ticket.subject)
         views: dict[bytes, _View] = {}
         for wallet_id, watched in self._all():
             subjects = requests.get(wallet_id, [])

@@ -15,7 +15,7 @@ from cluster.features.channels.protocol.payments import PayTrouble, Progress
 from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID, CloseRequest
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.requests.request_store import Quota
+from cluster.protocol.requests.request_store import Purpose, Quota
 
 pytestmark = pytest.mark.slow
 
@@ -155,7 +155,7 @@ def test_failed_payments_hold_up_payments_but_no_transaction(world, monkeypatch)
             with monkeypatch.context() as patch:
                 patch.setattr(store, "quota", Quota(failed=1))
                 assert not store.crowded(client, world.now.wall_ms)
-                assert store.crowded(client, world.now.wall_ms, is_payment=True)
+                assert store.crowded(client, world.now.wall_ms, Purpose.CHANNEL_PAYMENT)
         world.restart(HOST)
 
 
