@@ -57,6 +57,7 @@ rescue:              # with your approval, all funds can go there, even while fr
   fee: 200_000sat    # a rescue may cost more than `limits` allow
 freeze: {by_others_up_to: 72h}   # how long another node may freeze this one in an emergency, once in 30 days
 drills: {a_day: 10}
+# proofs: {owner: true, match: true}   # who approves a signed text (`assent prove`); by default you and `change.people`
 
 change:              # tightening is immediate; loosening also needs the phone's owner, and waits a day
   nodes: [phone]

@@ -16,6 +16,7 @@ from policy.explaining.reference_text import (
     LATER,
     ORACLES,
     PLACES,
+    PROOFS,
     RULES,
     SWAPS,
     UNITS,
@@ -220,6 +221,7 @@ def reference() -> str:
         *channel_reference(),
         BAD_DAYS,
         _table(("in `rescue`", "meaning"), _RESCUE),
+        PROOFS,
         "## Changing a profile\n\nA tighter profile applies at once.\n"
         "A looser one must satisfy the active profile's `change` section.\n\n",
         _table(("in `change`", "meaning"), _CHANGE),

@@ -306,6 +306,28 @@ With `extends`, a rescue may pay only destinations that both files allow, and no
 
 """
 
+PROOFS = """\
+## Proofs
+
+`assent prove` has the wallet sign a text (BIP 322).
+A signed text can be a login or a contract, so people approve each one.
+
+```yaml
+proofs: {people: {treasurer: 2}, within: 24h}
+```
+
+`proofs` is written as a tier's `ask`, and cannot name nobody.
+The requester's own approval does not count.
+Without it, the node asks its owner and the approvers of `change.people`.
+Asking fewer people loosens the policy.
+
+- Tiers, deny rules, limits, grants, intents and `assent unlock` play no part, and no budget is charged.
+- A proof needs the signers that every signing tier's `quorum` demands, apart from roles with `or_after`.
+- A freeze and `receive_only` refuse it, and so does a file without `proofs` whose tiers all refuse.
+- With `extends`, every file's demand applies, but a file without `proofs` adds nobody if its base has the key.
+
+"""
+
 CASES = """\
 ## Test cases
 

@@ -1,15 +1,236 @@
-"""A cluster signs a text once its people have approved it."""
+"""A cluster signs a text once its people have approved it, and nothing else changes."""
 
-from worlds.message_proofs import TEXT, prove, signatures_of
+import pytest
+from msgspec.structs import replace
+from worlds.evil import signed_by
+from worlds.message_proofs import PATHS, TEXT, approve_proof, prove, request_proof, signatures_of
+from worlds.nodes import OPEN, started
+from worlds.older_release import run_older
+from worlds.oracles import OracleWorld
+from worlds.outside import Outsiderly
 from worlds.policed import FRIENDS, PolicedWorld
+from worlds.spends import payment
 
+from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.proof_requests import MAX_PATHS, read_witnesses, witnesses_of, write_claim
+from cluster.protocol.requests.report_codes import tallies_in
+from cluster.protocol.requests.subject import Signed
+from cluster.signer.judge.history import history_of
+from taproot import Claim, WalletPath
 from taproot.message_proofs import verify_message
 
+TREASURERS = {"ann": ("treasurer",), "bob": ("treasurer",)}
+BY_TREASURERS = FRIENDS + "proofs: {people: {treasurer: 2}}\n"
+ONE_A_DAY = FRIENDS.replace("velocity: unlimited", "velocity: [{window: 24h, count: 2}]")
 
-def test_a_frost_wallet_signs_a_text_with_each_address():
-    world = PolicedWorld(FRIENDS)
-    signatures = signatures_of(prove(world, world.make_wallet()))
-    assert len(signatures) == 2
+
+def assert_valid(view, text=TEXT):
+    signatures = signatures_of(view)
+    assert len(signatures) == view.subject.count
     for address, signature in signatures.items():
-        assert verify_message(address, TEXT, signature)
-        assert not verify_message(address, TEXT + ".", signature)
+        assert signature.startswith("smp")
+        assert verify_message(address, text, signature)
+        assert verify_message(address, text, signature[3:])
+        assert not verify_message(address, text + ".", signature)
+
+
+def witness_size(view):
+    return len(read_witnesses(view.final.tx)[0])
+
+
+def pays(world, wallet, label="coin"):
+    view = world.request(wallet, payment(wallet, label=label))
+    return world.run(lambda: view.final is not None)
+
+
+def complaints(world):
+    machines = (seat.machine for seat in world.seats.values())
+    return [
+        dict(it.complaints.counts) for it in machines if hasattr(it, "complaints") and it.complaints.counts
+    ]
+
+
+@pytest.mark.parametrize(("scheme", "t"), [("frost", 2), ("musig2", 3), ("musig2", 2)])
+def test_each_scheme_signs_a_text_by_the_key_path(scheme, t):
+    world = PolicedWorld(FRIENDS, t)
+    world.scheme = scheme
+    view = prove(world, world.make_wallet())
+    assert_valid(view)
+    assert witness_size(view) == 1
+    assert complaints(world) == []
+
+
+def test_a_tree_signs_by_a_leaf_and_asks_again_for_a_second_proof():
+    world = PolicedWorld(FRIENDS)
+    world.scheme = "musig2"
+    wallet = world.make_wallet()
+    by_leaf = prove(world, wallet, owners=["node1", "node2"])
+    assert_valid(by_leaf)
+    assert witness_size(by_leaf) == 3
+    again = request_proof(world, wallet)
+    assert not world.run(lambda: again.final is not None, ms=5_000)
+    approve_proof(world, again, ["node0", "node1"])
+    assert world.run(lambda: again.final is not None)
+    assert witness_size(again) == 1
+
+
+def test_a_wallet_that_can_sign_without_its_external_key_proves_without_it():
+    world = PolicedWorld(FRIENDS, 2, 2)
+    world.scheme, world.outsiders = "musig2", (Outsiderly("core").entry(cosigns=True),)
+    assert_valid(prove(world, world.make_wallet()))
+
+
+def test_a_reshared_wallet_signs_with_its_new_members():
+    world = started()
+    world.change_nodes(
+        world.node_edits("node0", world.new_node("office"), t=3), OPEN, "node0", "node1", "node2"
+    )
+    world.stop("node1")
+    assert_valid(prove(world, world.current(world.wallet), owners=["node0", "node2", "office"]))
+
+
+def test_one_request_covers_250_addresses_and_a_text_of_1000_bytes():
+    world, text = PolicedWorld(FRIENDS), "ü" * 500
+    wallet = world.make_wallet()
+    view = prove(world, wallet, text, [WalletPath(0, 999 - i) for i in range(MAX_PATHS)])
+    address, signature = signatures_of(view).popitem()
+    assert verify_message(address, text, signature)
+
+
+def test_a_proof_yields_no_transaction_and_every_witness_is_verified():
+    world = PolicedWorld(FRIENDS)
+    view = prove(world, world.make_wallet())
+    final = world.coordinator.signing.jobs.trace(view.subject.request_id).final
+    signed = Signed(final.signatures, final.signers)
+    assert witnesses_of(view.subject, signed) == read_witnesses(view.final.tx)
+    first = signed.signatures[0]
+    for attempt, code in (
+        (lambda: view.subject.finish(signed), "proof-no-transaction"),
+        (lambda: witnesses_of(view.subject, replace(signed, signatures=(first, first))), "wrong-signature"),
+        (lambda: witnesses_of(view.subject, replace(signed, signatures=(first,))), "final-count"),
+    ):
+        with pytest.raises(BadRequest) as bad:
+            attempt()
+        assert bad.value.code == code
+
+
+def test_by_default_the_owner_and_the_approvers_of_a_policy_change_must_all_approve():
+    policy = FRIENDS + "change: {people: {treasurer: 2}, cooldown: 1h}\n"
+    world = PolicedWorld(policy, people=TREASURERS)
+    view = request_proof(world, world.make_wallet())
+    request_id = view.subject.request_id
+    approve_proof(world, view, world.node_names)
+    world.says("ann", request_id, True)
+    assert not world.run(lambda: view.final is not None, ms=3_000)
+    (tally,) = tallies_in(world.node("node0").ticket(request_id).judgement.reports)
+    assert (tally.role, tally.have, tally.need) == ("treasurer", 1, 2)
+    world.says("bob", request_id, True)
+    assert world.run(lambda: view.final is not None)
+
+
+def test_a_proof_touches_no_budget_gap_limit_or_list_of_payments():
+    world = PolicedWorld(ONE_A_DAY, 2, 2)
+    wallet = world.make_wallet()
+    for number in range(3):
+        prove(world, wallet, f"text {number}", [WalletPath(0, 999), WalletPath(1, 999)])
+    world.run(ms=1_000)
+    node = world.node("node0")
+    assert [record.is_proof for record in signed_by(world, "node0")] == [True] * 3
+    assert node.judge.book_of(wallet.wallet_id).size == 0
+    assert node.keygen.wallets[wallet.wallet_id].next_indexes == (0, 0)
+    assert not list(node.signing.tickets.recently_signed.of(wallet.wallet_id))
+    assert history_of(world.seats["node0"].disk, wallet, world.judge("node0")) == ()
+    request_proof(world, wallet, "still open")
+    activity, client = world.coordinator._activity, world.seats["client"].identity.public
+    assert not activity._others_page(wallet.wallet_id, b"", b"").entries
+    assert not activity._own_page(wallet.wallet_id, client, b"").entries
+    assert pays(world, wallet)
+
+
+def test_a_proof_needs_no_oracle():
+    world = OracleWorld()
+    assert_valid(prove(world, world.wallet))
+
+
+def test_open_proofs_leave_the_quota_of_payments_alone():
+    world = PolicedWorld(FRIENDS)
+    wallet = world.make_wallet()
+    stores = [world.coordinator.signing.jobs, *(world.node(n).signing.tickets for n in world.node_names)]
+    for store in stores:
+        store.quota = type(store.quota)(open=3, proofs=3)
+    for number in range(3):
+        request_proof(world, wallet, f"text {number}")
+    extra = world.request(wallet, write_claim(Claim("one too many", PATHS)))
+    assert pays(world, wallet)
+    assert all(extra.subject.request_id not in store.whole for store in stores)
+
+
+def test_the_rejection_of_a_proof_stops_it_and_takes_no_room_from_those_of_payments():
+    world = PolicedWorld(BY_TREASURERS, people=TREASURERS)
+    wallet = world.make_wallet()
+    by_person, by_owners = request_proof(world, wallet), request_proof(world, wallet, "another")
+    world.says("ann", by_person.subject.request_id, False)
+    approve_proof(world, by_owners, world.node_names, yes=False)
+    assert world.run(lambda: by_person.state == by_owners.state == "refused")
+    kinds = {record.kind for seat in world.seats.values() for record in seat.disk}
+    assert not {kind for kind in kinds if "kept" in kind or "refusal" in kind}
+    again = request_proof(world, wallet)
+    assert world.run(lambda: again.state == "refused")
+    assert pays(world, wallet)
+
+
+def test_proofs_survive_restarts_snapshots_and_a_longer_budget_window():
+    world = PolicedWorld(FRIENDS)
+    wallet = world.make_wallet()
+    assert pays(world, wallet)
+    done = prove(world, wallet, "signed before")
+    world.advance(40 * 86_400_000)
+    view = request_proof(world, wallet)
+    approve_proof(world, view, ["node0"])
+    for name in (*world.node_names, "coord"):
+        world.snapshot(name)
+        world.restart(name)
+    assert world.coordinator.signing.jobs.trace(done.subject.request_id).final.transaction == done.final.tx
+    assert world.node("node1").ticket(view.subject.request_id).judgement.decision is Decision.ASK
+    approve_proof(world, view, ["node1"])
+    assert world.run(lambda: view.final is not None)
+    assert_valid(view)
+    world.snapshot("node0")
+    world.adopt("node0", FRIENDS.replace("velocity: unlimited", "velocity: [{window: 90d, count: 9}]"))
+    assert world.node("node0").judge.book_of(wallet.wallet_id).size == 1
+
+
+def test_a_coordinator_that_lost_its_disk_finishes_an_open_proof():
+    world = PolicedWorld(FRIENDS)
+    view = request_proof(world, world.make_wallet())
+    world.seats["coord"].disk.clear()
+    world.restart("coord")
+    world.run(ms=30_000)
+    approve_proof(world, view, world.node_names)
+    assert world.run(lambda: view.final is not None)
+    assert complaints(world) == []
+
+
+def test_older_approvers_are_not_listed_a_proof_and_older_nodes_get_no_reply_to_one():
+    world = PolicedWorld(BY_TREASURERS, people=TREASURERS)
+    wallet = world.make_wallet()
+    run_older(world, "bob", "node2", revision=9)
+    world.restart("bob")
+    world.run(ms=6_000)
+    relayed, deliver = [], world.deliver
+
+    def without_verdicts(envelope):
+        relayed.append((envelope.kind, envelope.addressee))
+        if (envelope.kind, envelope.sender) != (Kind.VERDICT, "node2"):
+            deliver(envelope)
+
+    world.deliver = without_verdicts
+    view = request_proof(world, wallet)
+    world.perform("bob", world.person("bob").look(None, world.now, world.entropy()))
+    world.says("ann", view.subject.request_id, False)
+    world.run(ms=5_000)
+    assert view.state == "refused"
+    assert not world.person("bob").listed
+    assert (Kind.PERSON_RELAY, "node1") in relayed
+    assert (Kind.PERSON_RELAY, "node2") not in relayed
