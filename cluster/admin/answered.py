@@ -22,7 +22,6 @@ from cluster.protocol.records.sources import RefusedSpend
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import MAGIC
-from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.wallets.wallet import Wallet
 from policy.judging.tags import OWNER_NO
@@ -50,11 +49,6 @@ class Asked:
     def mentions(self, parts: Iterable[bytes]) -> bool:
         """Return True if the request contains one of these scripts or txids. That is much cheaper than parsing it."""
         return any(part in self.request.letter for part in parts)
-
-    @property
-    def is_proof(self) -> bool:
-        """True if the request is to sign a text."""
-        return carries_proof(stored_message(self.request))
 
     def spend(self, wallets: Mapping[bytes, Wallet]) -> Spend | None:
         """Return the transaction, or None if the request is for a proof or no longer parses."""

@@ -14,7 +14,7 @@ from cluster.admin.requests import Request
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.requests.payment_orders import carries_order
-from cluster.protocol.requests.proof_requests import carries_proof, is_proof
+from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.recent import RecentRequest
 from taproot.txids import txid_of
 
@@ -108,7 +108,4 @@ def _recent(node: Node, wallet_id: bytes, now: Now) -> list[RecentRequest]:
         and not carries_order(ticket.letter)
         and not carries_proof(ticket.letter)
     )
-    signed = (
-        it for it in tickets.recently_signed.of(wallet_id) if it.final and not is_proof(it.final.transaction)
-    )
-    return [*signed, *unsigned]
+    return [*tickets.recently_signed.of(wallet_id), *unsigned]

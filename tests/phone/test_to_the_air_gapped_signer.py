@@ -14,6 +14,7 @@ from worlds.air_gapped import DAY_MS, SafeWorld, needing
 from worlds.air_gapped_nodes import SPARE, DealingWorld
 from worlds.air_gapped_oracles import SafeOracleWorld, answers
 from worlds.pairings import raises_code
+from worlds.proof_texts import PLAIN, part
 
 from cluster.errors import PeerError, UsageError
 from cluster.features.airgap.encodings import armour
@@ -23,7 +24,9 @@ from cluster.features.phone.device.airgap import Carrying
 from cluster.features.phone.device.browser import round_trip_acts
 from cluster.features.phone.device.host import ROUND_TRIP, Journal
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.requests.proof_requests import write_claim
 from cluster.signer.node.owner_commands import Answer
+from taproot import Claim
 
 
 class Three(SafeWorld):
@@ -102,6 +105,20 @@ def test_the_phone_shows_the_refusal_that_its_bundle_carries(pocket):
     pocket.world.run(ms=1_000)
     pocket.export()
     assert pocket.act("trip")["warnings"] == ("REFUSED ELSEWHERE: this payment was refused on home",)
+
+
+def test_the_phone_carries_a_proof_and_calls_it_one():
+    world = Three().with_wallet()
+    view = world.request(world.wallet, write_claim(Claim(PLAIN, tuple(part(0)))))
+    world.run(ms=1_500)
+    world.answer("home", Answer(view.subject.request_id, False))
+    world.answer("phone", Answer(view.subject.request_id, True))
+    world.run(ms=1_000)
+    pocket = Pocket(world, view)
+    pocket.take(world.visit(pocket.export()))
+    trip = pocket.act("trip")
+    assert trip["is_proof"] and trip["warnings"] == ("REFUSED ELSEWHERE: this text was refused on home",)
+    assert pocket.hand_in() == "final"
 
 
 def test_a_retiring_signer_is_told_from_its_successor_also_in_a_second_export():

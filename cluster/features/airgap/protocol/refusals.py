@@ -2,26 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from cluster.protocol.messages.activity import Activity
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
-from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, SignedMessage, Verdict
+from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Propose, SignedMessage, Verdict
 from cluster.protocol.messages.offline import Bundle, Reserved
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
 from cluster.protocol.requests.precedents import labelled
+from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.report_codes import refusals_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.votes import Votes, is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 from policy.quorum import NO_DEMANDS
 
-__all__ = ["others_can_sign", "refusal_warnings"]
+__all__ = ["asks_for_proof", "others_can_sign", "refusal_warnings"]
+
+
+def asks_for_proof(messages: Iterable[Message]) -> bool:
+    """Return True if the request among a bundle's messages is to sign a text."""
+    requests = (message.body.request for message in messages if isinstance(message.body, Propose))
+    with suppress(BadMessage):
+        return any(carries_proof(open_inner(request, Kind.REQUEST)) for request in requests)
+    return False
 
 
 def refusal_warnings(
-    request_id: bytes, bundle: Bundle, messages: Iterable[Message], roster: Roster
+    request_id: bytes, bundle: Bundle, messages: Sequence[Message], roster: Roster
 ) -> tuple[str, ...]:
     """Return a line for each node whose owner, by the bundle's signed verdicts, refused its payment or a payee."""
     refused: dict[str, str] = {}
@@ -32,7 +41,7 @@ def refusal_warnings(
             if sender is None or message.header.request_id != request_id:
                 continue
             if is_owners_refusal(verdict):
-                refused[sender.name] = "this payment"
+                refused[sender.name] = "this text" if asks_for_proof(messages) else "this payment"
             parties = tuple(refusal.party for refusal in refusals_in(verdict.codes))
             for name in (node.name for node in roster.nodes if node.identity.startswith(parties)):
                 refused.setdefault(name, "an earlier payment to the same payee")

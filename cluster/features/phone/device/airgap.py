@@ -20,7 +20,7 @@ from cluster.features.airgap.encodings.limits import TooManyFrames
 from cluster.features.airgap.encodings.qr import modules
 from cluster.features.airgap.encodings.series import Series, series
 from cluster.features.airgap.protocol.bundles import read_answer, read_bundle
-from cluster.features.airgap.protocol.refusals import refusal_warnings
+from cluster.features.airgap.protocol.refusals import asks_for_proof, refusal_warnings
 from cluster.features.phone.device.host import ROUND_TRIP, Journal, PhoneHost
 from cluster.features.phone.device.node import PhoneNode
 from cluster.features.phone.device.own_approvals import OwnApprovals
@@ -105,7 +105,7 @@ class Carrying:
             "warning_kinds": warning_kinds(warnings),
             "number": self._own_number(header.request_id),
             "needs_own": self._needs_own(brought),
-            "is_proof": self._is_proof(header.request_id),
+            "is_proof": asks_for_proof(brought.letters),
             "outcome": reply.outcome.value if reply else "held" if record.answer else "",
             "who": names(reply, self._roster) if reply else "",
         }
@@ -155,10 +155,6 @@ class Carrying:
         ticket = self._node.node.ticket(request_id)
         entered = {kept.psbt_id for kept in OwnApprovals(self._node, self._journal, self._world).entered}
         return request_number(request_id) if ticket is not None and ticket.psbt_id in entered else ""
-
-    def _is_proof(self, request_id: bytes) -> bool:
-        asked = self._node.answered.requests.get(request_id)
-        return asked is not None and asked.is_proof
 
     def _needs_own(self, brought: VerifiedBundle) -> bool:
         """Return True if every quorum in a bundle has this phone, whose nonces last only while it is unlocked."""

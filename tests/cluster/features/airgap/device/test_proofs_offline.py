@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 from worlds.air_gapped import Keeper, SafeWorld
 from worlds.message_proofs import approve_proof, signatures_of
+from worlds.older_release import run_older
 from worlds.proof_texts import IMITATION, PLAIN, part
 
 from assent._client.airgap.bundles import _signed
@@ -13,6 +14,7 @@ from assent.cli.offline.prompts import OwnerPrompts
 from cluster.admin.proof_shown import proof_lines, proof_of
 from cluster.errors import Refused
 from cluster.features.airgap.coordinator.statements import _earlier_coins
+from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.offline import ROUND_TRIP_MS, Outcome
 from cluster.protocol.requests.proof_requests import write_claim
 from taproot import Claim
@@ -84,3 +86,20 @@ def test_an_open_or_signed_proof_leaves_other_bundles_as_they_were():
     assert signed.subject.request_id in jobs.ended
     assert not any(_earlier_coins(jobs, jobs.whole[payment.subject.request_id], world.key("node2"), 0))
     assert world.round_trip(payment).outcome is Outcome.FINAL
+
+
+def test_a_node_of_release_14_is_not_asked_for_nonces():
+    world, reserving = SafeWorld(2).with_wallet(), set()
+    run_older(world, "node1", revision=9)
+    world.restart("node1")
+    world.run(ms=6_000)
+    world.online = ["node0"]
+    view = asked(world)
+
+    def note(envelope):
+        reserving.update([envelope.addressee] if envelope.kind is Kind.RESERVE else [])
+        return [envelope]
+
+    world.hook = note
+    assert world.round_trip(view).outcome is Outcome.FINAL
+    assert reserving == {"node0"}
