@@ -380,7 +380,7 @@ def test_whatever_put_a_witness_together_it_is_looked_at_as_the_chain_would() ->
     [[one, two, three]] = signed_by_all((task,))
     assert task.leaf is not None
     script, control = task.leaf.script, task.leaf.control_block
-    _verify_input((b"", two, one, script, control), spend.inputs[0], task)
+    _verify_input((b"", two, one, script, control), spend.inputs[0].script_pubkey, task)
     for stack, text in (
         ((b"", two, one, script, control[:-1] + bytes([control[-1] ^ 1])), "does not end with the leaf"),
         ((b"", two, one, script[:-1] + b"\x51", control), "does not end with the leaf"),
@@ -394,7 +394,7 @@ def test_whatever_put_a_witness_together_it_is_looked_at_as_the_chain_would() ->
         ((b"", b"", one, script, control), "wrong number of signatures"),
     ):
         with pytest.raises(PsbtRefused, match=text):
-            _verify_input(stack, spend.inputs[0], task)
+            _verify_input(stack, spend.inputs[0].script_pubkey, task)
     assert finish_transaction(spend, (task,), [[one, two, b""]])
     for row in ([one, two, three], [one, b"", b""], [one, two], [one, two, b"", b""], []):
         with pytest.raises(PsbtRefused, match="2 signatures, with one entry for each of its 3 keys"):

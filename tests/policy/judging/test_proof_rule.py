@@ -1,5 +1,7 @@
 """The key `proofs`: whom a policy asks about a signed text, and which edits of that are delayed."""
 
+from itertools import product
+
 import pytest
 from msgspec.structs import replace
 from worlds.policed import FRIENDS
@@ -8,6 +10,9 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.strict_yaml import SettingsError
 from policy.budget.clock import ClockReading
 from policy.comparing.diff import Direction, compare
+from policy.comparing.effort import Effort
+from policy.comparing.layers import layers_of
+from policy.comparing.strictness import at_least_as_strict
 from policy.explaining.prose import explain_profile
 from policy.judging.facts import Facts, OwnerSaid, PersonSaid, WalletFacts
 from policy.judging.judge import judge
@@ -145,3 +150,20 @@ def test_lint_finds_a_vacant_role_and_a_time_limit_without_a_clock():
     roster = Names(nodes=frozenset("abc"), people={}, clients=frozenset())
     assert [remark.path for remark in vacancies(read(CLERK), roster)] == ["proofs.people"]
     assert "proofs.within" in [remark.path for remark in offline(read("proofs: {owner: true, within: 1h}\n"))]
+
+
+def test_no_change_that_applies_at_once_approves_a_proof_that_waited_before():
+    keys = ["", BOARD, CLERK, BOTH, BOARD + "proofs: owner\n", "proofs: {distinct: 1}\n"]
+    profiles = [read(key, text=text) for key in keys for text in (FRIENDS, REFUSING)]
+    profiles += [read(base, extension) for base in keys for extension in keys]
+    replies = list(product((None, OWNER), ((), ("board",), ("clerk",), ("board", "clerk"))))
+    approved = {
+        profile: {
+            reply for reply in replies if outcome(profile, *reply[1], owner=reply[0]) is Outcome.APPROVE
+        }
+        for profile in profiles
+    }
+    assert not any((None, ()) in approvals for approvals in approved.values())
+    for old, new in product(profiles, repeat=2):
+        if not approved[new] <= approved[old]:
+            assert not at_least_as_strict(layers_of(new), layers_of(old), Effort(10**6))

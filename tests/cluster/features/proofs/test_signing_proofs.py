@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.evil import signed_by
 from worlds.message_proofs import PATHS, TEXT, approve_proof, prove, request_proof, signatures_of
+from worlds.misdeeds import Bad, lies
 from worlds.nodes import OPEN, started
 from worlds.older_release import run_older
 from worlds.oracles import OracleWorld
@@ -11,12 +12,25 @@ from worlds.outside import Outsiderly
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import payment
 
+from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
+from cluster.features.airgap.device.judge import OfflineJudge
+from cluster.features.phone.device.vault import AskingJudge
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.evidence.file import read_evidence
+from cluster.protocol.evidence.proof import prove as prove_misdeed
+from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.proof_requests import MAX_PATHS, read_witnesses, witnesses_of, write_claim
 from cluster.protocol.requests.report_codes import tallies_in
 from cluster.protocol.requests.subject import Signed
+from cluster.protocol.wallets.backup import backup_of
+from cluster.signer.judge.always_asking import AlwaysAskingJudge
 from cluster.signer.judge.history import history_of
+from cluster.signer.judge.judgement import OwnerReply, Replies
+from cluster.signer.peers.heads import ROLLBACK
+from policy.judging.judge import judge as policy_judge
 from taproot import Claim, WalletPath
 from taproot.message_proofs import verify_message
 
@@ -129,6 +143,18 @@ def test_by_default_the_owner_and_the_approvers_of_a_policy_change_must_all_appr
     assert world.run(lambda: view.final is not None)
 
 
+def test_approvers_approve_the_same_text_anew_after_it_was_signed():
+    world = PolicedWorld(BY_TREASURERS, people=TREASURERS)
+    wallet = world.make_wallet()
+    for _ in range(2):
+        view = request_proof(world, wallet)
+        for name in TREASURERS:
+            assert not world.run(lambda view=view: view.final is not None, ms=2_000)
+            world.says(name, view.subject.request_id, True)
+        assert world.run(lambda view=view: view.final is not None)
+        world.run(ms=1_000)
+
+
 def test_a_proof_touches_no_budget_gap_limit_or_list_of_payments():
     world = PolicedWorld(ONE_A_DAY, 2, 2)
     wallet = world.make_wallet()
@@ -234,3 +260,47 @@ def test_older_approvers_are_not_listed_a_proof_and_older_nodes_get_no_reply_to_
     assert not world.person("bob").listed
     assert (Kind.PERSON_RELAY, "node1") in relayed
     assert (Kind.PERSON_RELAY, "node2") not in relayed
+
+
+def test_a_false_partial_signature_of_a_proof_is_blamed_and_the_others_finish():
+    world = PolicedWorld(FRIENDS)
+    wallet = world.make_wallet()
+    world.hook = Bad(world, {"node0": lies})
+    assert_valid(prove(world, wallet))
+    making = next(iter(world.coordinator.keygen.makings.values()))
+    acks = tuple(making.acks[i] for i in range(3))
+    held = WalletWithBackup(wallet, backup_of(encode(world.roster), wallet, making.exact, acks))
+    handler = EvidenceHandler(lambda: world.seats["coord"].disk, world.roster, lambda _: held)
+    (listed,) = handler.handle({}).evidence
+    evidence = read_evidence(str(handler.handle({"id": listed.id}).file).encode())
+    assert prove_misdeed(evidence).name == "node0"
+
+
+def test_a_node_restored_from_before_a_proof_is_noticed_and_signs_no_proof():
+    world = PolicedWorld(FRIENDS)
+    wallet = world.make_wallet()
+    older = list(world.seats["node0"].disk)
+    prove(world, wallet, owners=["node0", "node1"])
+    world.run(ms=12_000)
+    world.seats["node0"].disk, world.vouched = older, False
+    world.watch.signed_spends.clear()
+    world.restart("node0")
+    world.run(ms=20_000)
+    view = request_proof(world, wallet, "after the restore")
+    approve_proof(world, view, ["node0", "node1"])
+    assert not world.run(lambda: view.final is not None, ms=10_000)
+    assert world.node("node0").ticket(view.subject.request_id).judgement.codes == (ROLLBACK,)
+
+
+@pytest.mark.parametrize("judge_type", [AlwaysAskingJudge, AskingJudge, OfflineJudge])
+def test_every_kind_of_judge_asks_about_a_proof_and_refuses_it_without_the_rules(judge_type):
+    world = PolicedWorld(BY_TREASURERS, people=TREASURERS)
+    subject = request_proof(world, world.make_wallet()).subject
+    seat = world.seats["node0"]
+    judge = judge_type(world.roster, seat.identity.public, profile_of_texts, seat.chain)
+    for record in seat.disk:
+        judge.apply(read(record), record.wallet_id)
+    replies = Replies(OwnerReply(True, world.now.wall_ms))
+    assert judge.judge(subject, replies, world.now).codes == ("proof-unsupported",)
+    judge.use_proofs(policy_judge)
+    assert judge.judge(subject, replies, world.now).codes == ("policy-ask-people",)
