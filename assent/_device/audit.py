@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from assent.events import Event, Progress, ignore
-from cluster.errors import StateError
+from cluster.errors import StateError, one_line
 from cluster.features.audit import ChainFile, Report, Row, Run, SpokenFile, Unreadable, audit
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.storage.files import read_private
@@ -34,7 +34,21 @@ class Replaying(Event, frozen=True):
         return f"replayed {self.done:_} of {self.total:_} records about channels"
 
 
-def audit_files(paths: Iterable[Path], progress: Progress = ignore) -> Report:
+class Checking(Event, frozen=True):
+    """The audit has checked `done` of the `total` items of a long step."""
+
+    what: str
+    done: int
+    total: int
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return one_line(f"checking {self.what}: {self.done:_} of {self.total:_}")
+
+
+def audit_files(
+    paths: Iterable[Path], progress: Progress = ignore, *, databases_only: bool = False
+) -> Report:
     """Check the history in `paths` for protocol and policy violations, and return the report.
 
     Each path is a database, a data directory, or a transcript (recording of messages). Raise StateError if a
@@ -48,10 +62,10 @@ def audit_files(paths: Iterable[Path], progress: Progress = ignore) -> Report:
         else:
             logs.append(load_record_log(file))
     try:
-        run = Run.of(logs, transcripts, profile_of_texts)
+        run = Run.of(logs, transcripts, profile_of_texts, lambda *step: progress(Checking(*step)))
     except Unreadable as error:
         raise StateError(str(error), code="audit-unreadable") from None
-    return audit(run, lambda done, total: progress(Replaying(done, total)))
+    return audit(run, lambda done, total: progress(Replaying(done, total)), databases_only=databases_only)
 
 
 def load_transcript(file: Path) -> SpokenFile:

@@ -154,6 +154,14 @@ def creates_the_enterprise(page):
     assert keygen.end() == 0, keygen.screen
 
 
+def passes_the_audit(page, *names):
+    for name in names:
+        page.owner(name).stop()
+    folders = " ".join(str(page.owner(name).home / ".local/share/assent") for name in names)
+    assert page.run(f"audit --databases-only {folders}", "desk").count(": holds (") == 6
+    assert "--databases-only" in page.run(f"audit {folders}", "desk", 3)
+
+
 def next_working_day(now_s):
     """Return the seconds until ten in Berlin on the first Monday to Thursday that is over 24 hours away."""
     day = datetime.fromtimestamp(now_s, ZoneInfo("Europe/Berlin")).replace(hour=10) + timedelta(days=2)
@@ -198,4 +206,5 @@ def test_the_enterprise_policies_pay_unchanged(tmp_path, stack):
     page.until(page.take("payments")[0], "desk", r"confirmed.* 300_000_000sat")
     assert "list `payroll`" in treasurer_reads(page, "desk", "cold")
     assert "approve" in page.run("explain ID", "ann")
+    passes_the_audit(page, "relay", "treasury", "operations", "security", "audit", "cold")
     assert page.left == []

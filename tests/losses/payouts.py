@@ -82,12 +82,12 @@ def pay_without_treasurer(owners: Owners, lost: str) -> None:
 
 def replace_treasurer(owners: Owners, lost: str, delay_s: int) -> None:
     replace, join, approve = steps(PAGE, "Replace a treasurer", 3)
-    host = owners.running[0]
+    host, before = owners.running[0], epoch(owners)
     inviter = owners.begins(replace, host, prompts=True, ben=lost)
     fingerprint, _ = introduce(owners, inviter, host, join, "cara")
     for name in (*other_owners(owners), *owners.treasurers):
         approve_newcomer(owners, approve, name, fingerprint)
-    wait_out(owners, delay_s, lambda: epoch(owners) == 2)
+    wait_out(owners, delay_s, lambda: epoch(owners) > before)
     owners.treasurers.append("cara")
 
 

@@ -285,12 +285,9 @@ class Losses:
                         pass
 
     def explains(self, rule: str, finding: Finding) -> bool:
-        """Return True if a finding is due only to a removed disk, whose log forks and whose requests never end."""
-        files = [str(file) for file in self.world.left]
+        """Return True for a true fork: the node signed from an older disk, since nobody could tell it of the loss."""
         forked = rule == "N5" and finding.text.startswith("its record log forked")
-        if forked:
-            return any(file in finding.line for file in files)
-        return rule == "N1" and finding.file in files and finding.text.endswith("never completed or closed")
+        return forked and any(str(file) in finding.line for file in self.world.left)
 
     def expects(self, gap: str) -> bool:
         """Return True if a finding is due to a coordinator's lost database, or to an attacker with its key."""

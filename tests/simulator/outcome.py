@@ -60,9 +60,11 @@ class Outcome:
         return finding.party == "coord" and known and self.faults["evil coordinator"] > 0
 
     def _expects(self, gap: str) -> bool:
-        """Return True for a gap that a lost database explains, or a link signed with a compromised node's key."""
+        """Return True for a gap that a lost database explains, or a link or head signed with a stolen key."""
         name, _, text = gap.partition(": ")
-        return self.losses.expects(gap) or (name in self.evil and text.startswith("signed the link"))
+        return self.losses.expects(gap) or (
+            name in self.evil and text.startswith(("signed the link", "its records from before"))
+        )
 
     @property
     def faulty(self) -> str:

@@ -21,7 +21,9 @@ def log_of(name: str, identity: bytes, records: list[Record]) -> ChainFile:
     return ChainFile(name, tuple(rows), identity=identity)
 
 
-def audit_of(world: World, *left: ChainFile, **disks: list[Record] | None) -> Report:
+def audit_of(
+    world: World, *left: ChainFile, databases_only: bool = False, **disks: list[Record] | None
+) -> Report:
     """Audit the nodes and coordinators, with these records in place of a seat's own, or None to leave it out.
 
     `left` has further logs, such as disks that were replaced.
@@ -32,6 +34,8 @@ def audit_of(world: World, *left: ChainFile, **disks: list[Record] | None) -> Re
     # These worlds store no roster. It gets a log of its own, since a record in another would move that one's heads.
     roster = note(RosterRecord(0, encode(world.roster)))
     logs.append(log_of("roster", world.seats["client"].identity.public, [roster]))
+    if databases_only:
+        return audit(Run.of([*logs, *left], [], profile_of_texts), databases_only=True)
     frames = tuple(
         Frame(0, True, seat.identity.public, sent.addressee, sent.letter, sent.signature)
         for seat in world.seats.values()

@@ -88,8 +88,7 @@ def breaches(world: HistoryWorld, liars: Collection[str] = ()) -> Iterator[str]:
     for rule, finding in audit_of(world, *left).findings:
         name = _seat_of(world, finding.party)
         is_fork = rule == "N5" and finding.text.startswith("its record log forked") and name in forked
-        is_cut_off = rule == "N1" and finding.file.startswith("left") and "never completed" in finding.text
-        if name not in liars and not is_fork and not is_cut_off:
+        if name not in liars and not is_fork:
             yield f"{rule}: {name}: {finding.line}"
 
 

@@ -9,7 +9,8 @@ all its members, and stored signatures must finalise their transaction.
 from cluster.features.audit.record_logs import ChainFile, Row
 from cluster.features.audit.report import RULES, Finding, Report, Result
 from cluster.features.audit.rules import audit
-from cluster.features.audit.run import Run, SpokenFile, Unreadable
+from cluster.features.audit.run import Run, SpokenFile
+from cluster.features.audit.sources import Unreadable
 
 __all__ = [
     "ChainFile",

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from cluster.features.audit import drills
+from cluster.features.audit.losses import missing_records
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
+from cluster.features.audit.signers import check_signers, lost_signatures
 from cluster.protocol.messages.kinds import Kind, PartialSignatures, PartlySigned, SignerPart
 from cluster.protocol.records.journal import CosigningRecord, SignedRecord
 
@@ -17,10 +19,13 @@ def every_record(run: Run) -> Result:
         signed_records.setdefault(chain.identity, []).extend(body for _, body in chain.of(SignedRecord))
     _messages(run, signed_records, result)
     _parts(run, signed_records, result)
+    check_signers(run, result)
     drills.check_records(run, result)
-    result.gaps += [f"no database of {name}" for name in run.missing("node")]
+    result.gaps += missing_records(run, "node")
     if not run.transcripts:
-        result.gaps.append("no transcript was given, so it is unknown which partial signatures were sent")
+        result.need_transcripts.append(
+            "no transcript was given, so it is unknown which partial signatures were sent"
+        )
     return result
 
 
@@ -29,6 +34,10 @@ def _messages(run: Run, signed_records: dict[bytes, list[SignedRecord]], result:
     for identity, records in signed_records.items():
         for record in records:
             by_session.setdefault((identity, record.session_id), []).append(record)
+    lineages = {
+        (it.sender, it.letter.header.boot_id, it.letter.header.request_id): it.lineage
+        for it in run.letters.heads
+    }
     for spoken in run.letters.of(Kind.PARTIAL_SIGNATURES):
         header, body = spoken.letter.header, spoken.letter.body
         assert isinstance(body, PartialSignatures)
@@ -37,7 +46,10 @@ def _messages(run: Run, signed_records: dict[bytes, list[SignedRecord]], result:
         result.checked += 1
         mine = by_session.get((header.sender, header.session_id), [])
         text = ""
-        if not mine:
+        lineage = lineages.get((header.sender, header.boot_id, header.request_id), 0)
+        if not mine and run.recoveries(header.sender).may_have_lost(header.request_id, lineage):
+            result.gaps.append(lost_signatures(run.roster.name_of(header.sender)))
+        elif not mine:
             text = "sent partial signatures that are not in its record log"
         elif not any(
             (candidate.request_id, candidate.psigs, candidate.policy_digest)
@@ -78,9 +90,13 @@ def _parts(run: Run, signed_records: dict[bytes, list[SignedRecord]], result: Re
             identity = wallet.charter.members[part.participant].identity
             result.checked += identity in signed_records
             if (
-                identity in signed_records
-                and (identity, request_id, part.pubnonces, part.psigs) not in recorded
+                identity not in signed_records
+                or (identity, request_id, part.pubnonces, part.psigs) in recorded
             ):
-                name = run.roster.name_of(identity)
+                continue
+            name = run.roster.name_of(identity)
+            if run.recoveries(identity).may_have_lost(request_id, 0):
+                result.gaps.append(lost_signatures(name))
+            else:
                 text = "its partial signatures for an external cosigner are not in its record log"
                 result.findings.append(Finding(name, where, text, request_id=request_id))

@@ -1,7 +1,7 @@
 """Audit rule N6: every signature traces back to genuine approvals of exactly that request.
 
-A final transaction must verify, and each node that signed it must have a signing record. In the node's log,
-that record must come after the client's signed request and after the node's approval under its then active
+A final transaction must verify. In a node's log,
+each signing record must come after the client's signed request and after the node's approval under its then active
 policy. The coordinator's signing order must hold a genuine, unexpired verdict from every signer, and those
 signers must form a quorum that meets the node's policy conditions. `cluster.features.audit.members` checks who was a
 member.
@@ -14,16 +14,19 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from cluster.features.audit.budget_model import layers
+from cluster.features.audit.finals import check_finals
+from cluster.features.audit.losses import missing_records
 from cluster.features.audit.members import check_members
 from cluster.features.audit.nonces import signed_subject
 from cluster.features.audit.record_logs import Entry, RecordLog
+from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
+from cluster.features.audit.tiers import ways_to_approve
 from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
 from cluster.protocol.messages.kinds import Decision, Kind, Order, SignedMessage, Verdict
 from cluster.protocol.records.journal import (
     ApproverReplyRecord,
-    FinalRecord,
     JudgedRecord,
     PolicyRecord,
     RequestRecord,
@@ -31,21 +34,16 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.approvals import check_person_about, conditions_of, read_approval, read_person
-from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.subject import Signed, Subject
+from cluster.protocol.requests.subject import Subject
 from policy.profile.later_nodes import with_later_roles
 from policy.quorum import Conditions, Seat
-
-Transaction = tuple[bytes, tuple[tuple[bytes, ...], ...], tuple[int, ...], bytes]
-
-Signers = dict[bytes, dict[bytes, set[bytes]]]
-"""The nodes that have a signing record, by request id and then by session id."""
 
 
 @dataclass(slots=True)
 class _State:
     """The requests, policy decisions and active policies found so far while replaying one node's record log."""
 
+    replies: Replies = field(default_factory=Replies)
     requests: set[bytes] = field(default_factory=set)
     judged: dict[bytes, JudgedRecord] = field(default_factory=dict)
     policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
@@ -54,26 +52,26 @@ class _State:
 def every_approval(run: Run) -> Result:
     """Check rule N6: every signature has genuine approvals."""
     result = Result("N6", "signatures and approvals")
-    signed: Signers = {}
     unseen = 0
     for chain in run.of_role("node"):
         state = _State()
-        for entry in chain.entries:
+        for entry in run.paced(f"N6, records of {chain.name}", chain.entries):
             if isinstance(entry.body, SignedRecord):
-                sessions = signed.setdefault(entry.body.request_id, {})
-                sessions.setdefault(entry.body.session_id, set()).add(chain.identity)
                 unseen += not _check_signing_record(run, chain, entry, entry.body, state, result)
             _apply_entry(run, chain, entry, state, result)
-    _check_finals(run, signed, result)
+    check_finals(run, result)
     _check_verdicts(run, result)
     check_members(run, result)
     if unseen:
-        result.gaps.append(f"{unseen:_} signing records cite a signing order that is in no transcript")
-    result.gaps += [f"no database of {name}" for name in run.missing("node")]
+        result.need_transcripts.append(
+            f"{unseen:_} signing records cite a signing order that is in no transcript"
+        )
+    result.gaps += missing_records(run, "node")
     return result
 
 
 def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result: Result) -> None:
+    state.replies.apply(entry.body, run.roster)
     match entry.body:
         case RequestRecord(request=request):
             request_id, fault = _request_fault(run, request)
@@ -157,6 +155,11 @@ def _check_signing_record(
         broken("signed for a different spend or policy than it had approved")
     elif record.policy_digest != (b"" if policy is None else policy.digest):
         broken("signed under a policy that was not active")
+    elif (profile := policy and run.profile(policy)) and not list(
+        ways_to_approve(profile, subject, record, state.replies)
+    ):
+        what = "a spend" if subject.proof is None else "a proof"
+        broken(f"signed {what} without the approvals that its policy asks for")
     order = run.letters.orders.get(record.order_digest)
     if order is None:
         return False
@@ -208,46 +211,6 @@ def _with_later_roles(run: Run, conditions: Conditions, policy: PolicyRecord | N
     return replace(conditions, never_only=tuple(never | everywhere for never in conditions.never_only))
 
 
-def _check_finals(run: Run, signed: Signers, result: Result) -> None:
-    """Check that each stored transaction is validly signed, and that all its signers logged one common session."""
-    faults: dict[Transaction, str] = {}
-    here = {chain.identity for chain in run.of_role("node")}
-    for chain in run.chains:
-        for entry, record in chain.of(FinalRecord):
-            if run.lacks_wallet(record.request_id):
-                continue
-            result.checked += 1
-            key = (record.request_id, record.signatures, record.signers, record.transaction)
-            if key not in faults:
-                faults[key] = _final_fault(run, record, signed, here)
-            if faults[key]:
-                result.findings.append(
-                    Finding(chain.name, chain.file, faults[key], entry.height, record.request_id)
-                )
-
-
-def _final_fault(run: Run, record: FinalRecord, signed: Signers, here: set[bytes]) -> str:
-    subject = run.subject(record.request_id)
-    if isinstance(subject, str):
-        return f"stored a transaction whose request is missing or invalid: {subject}"
-    try:
-        transaction = subject.finalise(Signed(record.signatures, record.signers))
-    except BadRequest as bad:
-        return f"stored a transaction that does not verify: {bad}"
-    if transaction != record.transaction:
-        return "stored a transaction that does not match the signatures stored with it"
-    # A transaction does not say in which share epoch its signers are numbered.
-    wallets, signers = run.sharings.ever(subject.wallet.wallet_id), frozenset(record.signers)
-    fitting = [wallet for wallet in wallets if wallet.routes[subject.route.name].admits(signers)]
-    for wallet in fitting or wallets:
-        members = wallet.charter.members
-        nodes = {members[i].identity for i in signers if i < len(members)} & here
-        if (fitting and not nodes) or any(nodes <= who for who in signed.get(record.request_id, {}).values()):
-            return ""
-    names = ", ".join(sorted(run.roster.name_of(node) for node in nodes))
-    return f"stored a transaction whose signers ({names}) have no record of signing it together"
-
-
 def _check_verdicts(run: Run, result: Result) -> None:
     """Check that every node wrote each of its approvals to its record log before sending that approval."""
     approved: dict[bytes, list[tuple[RecordLog, dict[bytes, list[tuple[int, JudgedRecord]]]]]] = {}
@@ -256,10 +219,11 @@ def _check_verdicts(run: Run, result: Result) -> None:
         for entry, record in chain.of(JudgedRecord):
             judged.setdefault(record.request_id, []).append((entry.height, record))
         approved.setdefault(chain.identity, []).append((chain, judged))
-    for spoken in run.letters.of(Kind.VERDICT):
-        header, verdict = spoken.letter.header, spoken.letter.body
-        assert isinstance(verdict, Verdict)
-        if verdict.decision is not Decision.APPROVE or header.sender not in approved:
+    for stated in run.letters.heads:
+        header, verdict = stated.letter.header, stated.letter.body
+        if not isinstance(verdict, Verdict) or verdict.decision is not Decision.APPROVE:
+            continue
+        if header.sender not in approved or run.recoveries(header.sender).that_lost(stated):
             continue
         result.checked += 1
         if not any(
@@ -268,7 +232,7 @@ def _check_verdicts(run: Run, result: Result) -> None:
         ):
             text = "sent an approval that is not in its record log"
             name = run.roster.name_of(header.sender)
-            result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
+            result.findings.append(Finding(name, stated.where, text, request_id=header.request_id))
 
 
 def _is_recorded(

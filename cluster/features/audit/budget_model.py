@@ -28,6 +28,7 @@ class Spend:
     payments: tuple[tuple[bytes, int], ...]
     initiator: str
     by_channel: bool = False
+    is_asked: bool = False
 
 
 def layers(profile: Profile) -> Iterator[Profile]:
@@ -36,6 +37,13 @@ def layers(profile: Profile) -> Iterator[Profile]:
     while layer is not None:
         yield layer
         layer = layer.base
+
+
+def rules_of(profile: Profile) -> Iterator[tuple[Profile, Velocity]]:
+    """Yield each rule under `limits.velocity` with the profile or base that has it."""
+    for layer in layers(profile):
+        for rule in layer.velocity or ():
+            yield layer, rule
 
 
 def part_of(limit: int, profile: Profile, *, t: int, n: int, w: int = 0) -> int:

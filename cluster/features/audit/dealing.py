@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from math import inf
 
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.report import Finding, Result
@@ -42,7 +43,7 @@ class Steps:
         body = entry.body
         if isinstance(body, LinkSigned):
             self.signed.add(body.proposal_id)
-        self.has_forgotten |= _is_loss(entry)
+        self.has_forgotten |= is_loss(entry)
         return self._step_fault(body, board) if isinstance(body, ShareDealt | ShareCertified) else ""
 
     def _step_fault(self, step: ShareDealt | ShareCertified, board: Board) -> str:
@@ -71,7 +72,8 @@ def check_dealing(run: Run, result: Result) -> None:
         _check_late_acknowledgements(run, chain, result)
 
 
-def _is_loss(entry: Entry) -> bool:
+def is_loss(entry: Entry) -> bool:
+    """Return True if a record says that its node may have lost earlier ones."""
     body = entry.body
     return isinstance(body, QuarantineRecord) or (isinstance(body, RecoveredRecord) and not body.confirmed)
 
@@ -123,13 +125,14 @@ def _check_recorded(run: Run, chain: RecordLog, result: Result) -> None:
         if isinstance(entry.body, ShareDealt | ShareCertified)
     }
     is_in_own_log: dict[tuple[bool, bytes], bool] = {}
-    for log, _, author, body in _steps(run):
+    lost_at = next((entry.height for entry in chain.entries if is_loss(entry)), inf)
+    for log, entry, author, body in _steps(run):
         step = (isinstance(body, Contributed), body.topic)
         if author == chain.identity and step not in recorded:
-            is_in_own_log[step] = is_in_own_log.get(step, False) or log is chain
+            is_in_own_log[step] = is_in_own_log.get(step, False) or (log is chain and entry.height < lost_at)
     for (is_dealing, _), is_known in is_in_own_log.items():
         text = f"{'dealt its share' if is_dealing else 'certified new shares'} without a record of doing so"
-        if is_known and not any(map(_is_loss, chain.entries)):
+        if is_known and chain.restored_at is None:
             result.findings.append(Finding(chain.name, chain.file, text))
         else:
             result.gaps.append(f"{chain.name}: {text}; that record may be lost, or newer than {chain.file}")
@@ -141,14 +144,17 @@ def _check_late_acknowledgements(run: Run, chain: RecordLog, result: Result) -> 
     Its peers also give it back what it had acknowledged before. So it is blamed only if their logs have the signature
     first at the same time as its own, and well after the loss.
     """
-    loss = next(filter(_is_loss, chain.entries), None)
+    loss = next(filter(is_loss, chain.entries), None)
     if loss is None:
         return
     others = [_first_seen(run, log, chain.identity) for log in run.chains if log is not chain]
     for signature, entry in _first_seen(run, chain, chain.identity).items():
         own_ms = entry.body.at_ms
         seen_ms = min((seen[signature].body.at_ms for seen in others if signature in seen), default=None)
-        if entry.height < loss.height or (seen_ms is not None and seen_ms <= loss.body.at_ms):
+        # The node dates its loss itself, but that cannot be later than a record which follows it.
+        if entry.height < loss.height or (
+            seen_ms is not None and seen_ms <= min(loss.body.at_ms, own_ms - 1)
+        ):
             continue
         is_dated = seen_ms is not None and own_ms <= seen_ms <= own_ms + CLOCK_SKEW_MS
         if (

@@ -58,7 +58,8 @@ def check_records(run: Run, result: Result) -> None:
         if not body.psigs or header.sender not in recorded:
             continue
         result.checked += 1
-        if (header.request_id, body.round, body.psigs) not in recorded[header.sender]:
+        is_lost = header.boot_id in run.recoveries(header.sender).lost_boots
+        if (header.request_id, body.round, body.psigs) not in recorded[header.sender] and not is_lost:
             text = "sent a partial signature for a drill that is not in its record log"
             name = run.roster.name_of(header.sender)
             result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
@@ -72,7 +73,7 @@ def check_orders(run: Run, result: Result) -> None:
         for entry, record in chain.of(DrillSigned):
             given = orders.get((record.drill_id, record.round, record.session_id))
             if given is None and (record.drill_id, record.round) not in rounds:
-                result.gaps.append(f"{chain.name}: a drill's signing order is in no transcript")
+                result.need_transcripts.append(f"{chain.name}: a drill's signing order is in no transcript")
             elif (
                 given is None
                 or given.wallet not in run.sharings.at(chain, entry, given.wallet.wallet_id)

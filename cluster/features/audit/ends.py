@@ -9,16 +9,18 @@ signed, so its request ends when the member books it.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
 
-from cluster.features.audit.rebuilt import lost_boots
-from cluster.features.audit.record_logs import RecordLog
+from cluster.features.audit.losses import lost_boots, missing_records
+from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
 from cluster.protocol.messages.codec import BadMessage, Message, header_of
 from cluster.protocol.messages.kinds import NO_ID, Decision, Final, Kind, Status
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.channel_payments import PaymentBooked
+from cluster.protocol.records.clocks import BootRecord
 from cluster.protocol.records.held import WalletHeld
 from cluster.protocol.records.journal import (
     CharterRecord,
@@ -46,57 +48,92 @@ def every_end(run: Run) -> Result:
     for chain in run.of_role("node", "coordinator"):
         _ends(run, chain, result)
     _acknowledged(run, result)
-    result.gaps += [
-        f"no database of {name}" for role in ("coordinator", "node") for name in run.missing(role)
-    ]
+    result.gaps += missing_records(run, "coordinator", "node")
     if not run.transcripts:
-        result.gaps.append("no transcript was given, so it is unknown what was reported to clients")
+        result.need_transcripts.append(
+            "no transcript was given, so it is unknown what was reported to clients"
+        )
     return result
 
 
-def _ends(run: Run, chain: RecordLog, result: Result) -> None:
-    owed: dict[bytes, tuple[int, int]] = {}
-    refused: dict[bytes, bool] = {}
-    waiting: set[bytes] = set()
-    for entry in chain.entries:
+@dataclass(slots=True)
+class _Requests:
+    """The requests that are open at a place in one log. `owed` has the record and the deadline of each."""
+
+    role: str
+    count: int = 0
+    owed: dict[bytes, tuple[int, int]] = field(default_factory=dict)
+    refused: dict[bytes, tuple[int, int]] = field(default_factory=dict)
+    waiting: set[bytes] = field(default_factory=set)
+    overdue_ms: dict[bytes, int] = field(default_factory=dict)
+    """When this run of the machine first wrote a record after a request's deadline."""
+    neglected: dict[bytes, int] = field(default_factory=dict)
+    """The record of each request that stayed open for long after that. Closing it later changes nothing."""
+    _minute: int = 0
+
+    def apply(self, entry: Entry) -> None:
+        """Take the log's next record."""
         match entry.body:
             case RequestRecord(request=request, at_ms=at_ms):
-                try:
+                with suppress(BadMessage):  # reported under N6
                     header = header_of(request.letter)
-                except BadMessage:
-                    continue  # reported under N6
-                until_ms = header.expires_at_ms
-                if chain.role == "node":
-                    until_ms = min(until_ms, at_ms + LONGEST_LIFE_MS)
-                owed[header.request_id] = (entry.height, until_ms)
-                result.checked += 1
+                    longest_ms = at_ms + LONGEST_LIFE_MS if self.role == "node" else header.expires_at_ms
+                    self.owed[header.request_id] = (
+                        entry.height,
+                        min(header.expires_at_ms, longest_ms) + GRACE_MS,
+                    )
+                    self.overdue_ms.pop(header.request_id, None)
+                    self.count += 1
             case JudgedRecord(request_id=request_id, decision=decision):
-                refused[request_id] = decision == Decision.REFUSE
+                self._judge(request_id, is_refused=decision == Decision.REFUSE)
             case CosigningRecord(request_id=request_id):
-                waiting.add(request_id)
-            case SignedRecord(request_id=request_id) | FinalRecord(request_id=request_id):
-                owed.pop(request_id, None)
-            case ClosedRecord(request_id=request_id) | PaymentBooked(request_id=request_id):
-                owed.pop(request_id, None)
+                self.waiting.add(request_id)
+            case SignedRecord() | FinalRecord() | ClosedRecord() | PaymentBooked() as end:
+                self.owed.pop(end.request_id, None)
+                self.refused.pop(end.request_id, None)
+            case BootRecord():
+                self.overdue_ms.clear()
             case _:
                 pass
-    # Ignore messages from boots after this disk was lost, which this log cannot know about.
-    lives = ((chain.identity, boot_id) for boot_id in chain.boots)
+        if entry.body.at_ms // GRACE_MS != self._minute:  # once a minute, since many requests can be open
+            self._minute = entry.body.at_ms // GRACE_MS
+            self._see_time(entry.body.at_ms)
+
+    def _judge(self, request_id: bytes, *, is_refused: bool) -> None:
+        source, target = (self.owed, self.refused) if is_refused else (self.refused, self.owed)
+        if request_id in source:
+            target[request_id] = source.pop(request_id)
+
+    def _see_time(self, now_ms: int) -> None:
+        for request_id, (height, due_ms) in list(self.owed.items()):
+            is_overdue = due_ms < now_ms and request_id not in self.waiting
+            if is_overdue and self.overdue_ms.setdefault(request_id, now_ms) + GRACE_MS < now_ms:
+                self.neglected[request_id] = height
+                del self.owed[request_id]
+
+
+def _ends(run: Run, chain: RecordLog, result: Result) -> None:
+    requests = _Requests(chain.role)
+    for entry in run.paced(f"N1, records of {chain.name}", chain.entries):
+        requests.apply(entry)
+    result.checked += requests.count
+    # Ignore messages that were sent after this log's end, in later runs or in one whose records are lost.
+    lives = ((chain.identity, boot_id) for boot_id in chain.boots - run.recoveries(chain.identity).lost_boots)
     now_ms = max([chain.last_ms, *(run.letters.last_said_ms.get(life, 0) for life in lives)])
-    for request_id, (height, until_ms) in owed.items():
-        if refused.get(request_id):
-            continue
-        if request_id in waiting:
+    for request_id, (height, due_ms) in requests.owed.items():
+        if request_id in requests.waiting:
             result.notes.append(
                 f"{chain.name}: request {request_id.hex()} is waiting for an external cosigner"
             )
-        elif until_ms + GRACE_MS >= now_ms:
+        elif due_ms >= now_ms:
             result.notes.append(
                 f"{chain.name}: request {request_id.hex()} is open and not yet overdue ({chain.file})"
             )
         else:
-            text = "an acknowledged request expired but was never completed or closed"
-            result.findings.append(Finding(chain.name, chain.file, text, height, request_id))
+            requests.neglected[request_id] = height
+    for request_id, height in requests.neglected.items():
+        text = "an acknowledged request expired but was not completed or closed in time"
+        result.findings.append(Finding(chain.name, chain.file, text, height, request_id))
 
 
 @dataclass(frozen=True, slots=True)

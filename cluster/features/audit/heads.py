@@ -9,14 +9,13 @@ database, and the boot ids in its messages.
 from __future__ import annotations
 
 from contextlib import suppress
-from itertools import combinations
 
-from cluster.features.audit.rebuilt import lost_boots, report_rebuilds
+from cluster.features.audit.forks import check_copies
+from cluster.features.audit.losses import lost_boots, missing_records, report_rebuilds, report_recoveries
 from cluster.features.audit.record_logs import RecordLog
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
 from cluster.protocol.records.deletions import Gaps
-from cluster.protocol.records.heads import QuarantineRecord
 from cluster.protocol.records.log import Head, record_hash
 
 
@@ -26,15 +25,14 @@ def every_head(run: Run) -> Result:
     for chain in run.chains:
         result.checked += len(chain.source.rows)
         _check_log(chain, result)
-    _check_copies(run, result)
+    check_copies(run, result)
     _check_stated_heads(run, result)
     _check_boots(run, result)
     report_rebuilds(run, result)
-    result.gaps += [
-        f"no database of {name}" for role in ("node", "coordinator") for name in run.missing(role)
-    ]
+    report_recoveries(run, result)
+    result.gaps += missing_records(run, "node", "coordinator")
     if not run.transcripts:
-        result.gaps.append("no transcript was given, so few published log heads can be checked")
+        result.need_transcripts.append("no transcript was given, so few published log heads can be checked")
     return result
 
 
@@ -59,34 +57,10 @@ def _check_log(chain: RecordLog, result: Result) -> None:
         result.findings.append(Finding(chain.name, chain.file, text, lost))
     for height, why in chain.senseless:
         result.findings.append(Finding(chain.name, chain.file, f"a record is malformed ({why})", height))
-    for _, record in chain.of(QuarantineRecord):
-        result.notes.append(
-            f"{chain.name}: quarantined at {record.height:_} records (highest seen: {record.seen_height:_}); "
-            f"signing stopped until its owner released it ({chain.file})"
-        )
     noted = chain.source.noted
     if chain.heads.get(noted.hash) != noted.height:
         text = f"its record log lacks the log head saved at {noted.height:_} records: rolled back or replaced"
         result.findings.append(Finding(chain.name, chain.file, text))
-
-
-def _check_copies(run: Run, result: Result) -> None:
-    """Report a machine whose databases hold conflicting histories. Older copies and rebuilt coordinators are fine."""
-    for one, other in combinations(run.chains, 2):
-        if one.identity != other.identity:
-            continue
-        if one.begins(other) or other.begins(one):
-            older = one if len(one.entries) < len(other.entries) else other
-            result.notes.append(f"{older.file} is an older copy of {older.name}'s record log")
-        elif one.succeeds(other) or other.succeeds(one):
-            result.notes.append(
-                f"{one.file} and {other.file} are {one.name}'s databases from before and after a rebuild"
-            )
-        else:
-            pairs = zip(one.source.rows, other.source.rows, strict=False)
-            height = next((a.height for a, b in pairs if a.hash != b.hash), 0)
-            text = f"its record log forked: {one.file} has different records from this height on"
-            result.findings.append(Finding(other.name, other.file, text, height))
 
 
 def _check_stated_heads(run: Run, result: Result) -> None:
@@ -98,6 +72,8 @@ def _check_stated_heads(run: Run, result: Result) -> None:
             continue
         result.checked += 1
         if any(chain.heads.get(stated.hash) == stated.height for chain in chains):
+            continue
+        if run.recoveries(stated.sender).that_lost(stated):
             continue
         if stated.sender not in reported:  # report once: all later heads are off the log too
             reported.add(stated.sender)
@@ -112,7 +88,9 @@ def _check_boots(run: Run, result: Result) -> None:
     """Check that a machine logged a start-up record for every boot id (random id of a process) in its messages."""
     explained: dict[bytes, set[bytes]] = {}
     for chain in run.of_role("node", "coordinator"):
-        explained.setdefault(chain.identity, set()).update(chain.boots, lost_boots(run, chain.identity))
+        explained.setdefault(chain.identity, set()).update(
+            chain.boots, lost_boots(run, chain.identity), run.recoveries(chain.identity).lost_boots
+        )
     for (sender, boot_id), where in run.letters.boot_messages.items():
         if sender in explained and boot_id not in explained[sender]:
             text = "sent messages during a run whose start is not in its record log"

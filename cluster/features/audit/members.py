@@ -7,8 +7,9 @@ A node that had not yet learnt of a removal breaks no rule by signing for the re
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import takewhile
 
-from cluster.features.audit.dealing import Steps, check_dealing
+from cluster.features.audit.dealing import Steps, check_dealing, is_loss
 from cluster.features.audit.payees import AddedPayees
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.report import Finding, Result
@@ -21,8 +22,6 @@ from cluster.protocol.members.inherited import inherited_changes
 from cluster.protocol.members.statements import link_id
 from cluster.protocol.messages.codec import BadMessage, encode, header_of
 from cluster.protocol.messages.members import Link
-from cluster.protocol.records.clocks import RecoveredRecord
-from cluster.protocol.records.heads import QuarantineRecord
 from cluster.protocol.records.journal import SignedRecord, WalletRecord
 from cluster.protocol.records.members import (
     LinkRecord,
@@ -54,18 +53,34 @@ def check_members(run: Run, result: Result) -> None:
             if fault := run.false_links.get(record.link):
                 text = f"stored an invalid change of members: {fault}"
                 result.findings.append(Finding(chain.name, chain.file, text, entry.height))
-    for chain in run.of_role("node"):
-        known = _Known(Board(run.history.first, chain.identity))
-        steps, payees = Steps(), AddedPayees(chain.identity)
+    for identity in dict.fromkeys(chain.identity for chain in run.of_role("node")):
+        _check_node(run, identity, result)
+    _check_forks(run, result)
+    check_dealing(run, result)
+
+
+def _check_node(run: Run, identity: bytes, result: Result) -> None:
+    """Replay each log of a node. What it decided before a recovery may be in any of them."""
+    inherited, decided, taken_back = set[bytes](), set[bytes](), set[bytes]()
+    for chain in run.chains_of(identity):
+        known = _Known(Board(run.history.first, identity))
+        steps, payees = Steps(), AddedPayees(identity)
         for entry in chain.entries:
             fault = payees.fault(entry, known.board.roster, known.suspended)
             if fault := steps.fault(entry, known.board) or _fault(run, entry, known) or fault:
                 request_id = entry.body.request_id if isinstance(entry.body, SignedRecord) else b""
                 result.findings.append(Finding(chain.name, chain.file, fault, entry.height, request_id))
             _apply(run, entry, known)
-        _check_own_signatures(run, chain, known, result)
-    _check_forks(run, result)
-    check_dealing(run, result)
+        inherited |= known.inherited
+        decided |= payees.decided
+        taken_back |= payees.taken_back
+    for chain in run.chains_of(identity):
+        _check_own_signatures(run, chain, inherited, result)
+    if taken_back - decided:
+        name = run.roster.name_of(identity)
+        result.gaps.append(
+            f"{name}: it reports a payee as added before a recovery, and no database shows that"
+        )
 
 
 def _apply(run: Run, entry: Entry, known: _Known) -> None:
@@ -130,19 +145,22 @@ def _link_fault(signed: LinkSigned, known: _Known) -> str:
     return ""
 
 
-def _check_own_signatures(run: Run, chain: RecordLog, known: _Known, result: Result) -> None:
+def _check_own_signatures(run: Run, chain: RecordLog, inherited: set[bytes], result: Result) -> None:
     """Report each link with this node's signature for which its log shows no decision to sign."""
-    has_lost = any(isinstance(entry.body, RecoveredRecord | QuarantineRecord) for entry in chain.entries)
+    # Only a loss before a link was stored can have taken the decision with it.
+    before_loss = takewhile(lambda entry: not is_loss(entry), chain.entries)
+    own = (entry.body.link for entry in before_loss if isinstance(entry.body, LinkRecord))
+    stored = {id_of(link) for link in own if chain.identity in _nodes(link) and link not in run.false_links}
+    has_restored = chain.restored_at is not None
     # A node that lost a disk has several logs, and its decision may be in any of them.
     decisions = (signed for log in run.chains_of(chain.identity) for _, signed in log.of(LinkSigned))
     decided = set(map(_id_of_signed, decisions))
     for key, link in run.history.links.items():
-        is_inherited = run.history.epochs[key].proposal_id in known.inherited
+        is_inherited = run.history.epochs[key].proposal_id in inherited
         if key in decided or is_inherited or chain.identity not in _nodes(link):
             continue
         text = f"signed the link to epoch {link.number}, but its log has no record of its owner's approval"
-        stored = known.board.history.links.get(key)
-        if stored is not None and chain.identity in _nodes(stored) and not has_lost:
+        if key in stored and not has_restored:
             result.findings.append(Finding(chain.name, chain.file, text))
         else:
             result.gaps.append(f"{chain.name}: {text}; that record may be lost, or newer than {chain.file}")

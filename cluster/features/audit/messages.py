@@ -59,6 +59,12 @@ class Stated:
     where: str
     letter: Message
 
+    @property
+    def lineage(self) -> int:
+        """The lineage of the sender's log. A coordinator has only one."""
+        body = self.letter.body
+        return body.lineage if isinstance(body, Heartbeat | Verdict) else 0
+
 
 @dataclass(slots=True)
 class Messages:

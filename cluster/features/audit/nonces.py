@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.features.audit import drills
+from cluster.features.audit.losses import missing_records
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
@@ -50,7 +51,7 @@ def every_nonce(run: Run) -> Result:
     result = Result("N3", "nonces used")
     uses, unseen = _NonceUses(), 0
     for chain in run.of_role("node"):
-        for entry, record in chain.of(SignedRecord):
+        for entry, record in run.paced(f"N3, signatures of {chain.name}", list(chain.of(SignedRecord))):
             uses.note(chain.identity, record.pubnonces, record.session_id, chain.file, entry.height)
             if record.order_digest in run.letters.orders:
                 _check(run, chain, entry, record, result)
@@ -67,8 +68,10 @@ def every_nonce(run: Run) -> Result:
             text = f"one nonce was used for {len(challenges)} signatures: treat its key share as stolen"
             result.findings.append(Finding(run.roster.name_of(identity), file, text, height))
     if unseen:
-        result.gaps.append(f"{unseen:_} signing records cite a signing order that is in no transcript")
-    result.gaps += [f"no database of {name}" for name in run.missing("node")]
+        result.need_transcripts.append(
+            f"{unseen:_} signing records cite a signing order that is in no transcript"
+        )
+    result.gaps += missing_records(run, "node")
     return result
 
 

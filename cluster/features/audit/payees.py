@@ -13,7 +13,7 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.messages.codec import BadMessage, open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.payees import AmountsProposal, PayeeReport, PayeeState, Proposal
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import PayeeStatement
@@ -38,14 +38,19 @@ class AddedPayees:
     def __init__(self, me: bytes) -> None:
         self._me, self._book = me, PayeeBook()
         self._policies: dict[bytes, PolicyRecord] = {}
-        self._restored_ms = 0
+        self._boot_id, self._was_restored = b"", False
+        self.decided: set[bytes] = set()
+        """The proposals that this log shows the node applying."""
+        self.taken_back: set[bytes] = set()
+        """The additions of which the restored node has only stored its report from an earlier run."""
 
     def fault(self, entry: Entry, roster: Roster, suspended: Collection[bytes]) -> str:
         """Take the next record, and return what is wrong with it, or ""."""
         if isinstance(entry.body, PolicyRecord):
             self._policies[entry.wallet_id] = entry.body
-        if isinstance(entry.body, RecoveredRecord):
-            self._restored_ms = max(self._restored_ms, entry.body.at_ms)
+        if isinstance(entry.body, BootRecord):
+            self._boot_id = entry.body.boot_id
+        self._was_restored |= isinstance(entry.body, RecoveredRecord)
         if not isinstance(entry.body, PayeeStatement):
             return ""
         try:
@@ -60,7 +65,14 @@ class AddedPayees:
         )
         fault = ""
         if is_applied and message.header.sender == self._me:
-            fault = "no proposal" if dossier is None else self._lacks(dossier, roster, suspended)
+            is_earlier = self._was_restored and message.header.boot_id != self._boot_id
+            if dossier is None:
+                fault = "no proposal"
+            elif is_earlier and dossier.kind is Action.ADD:
+                self.taken_back.add(dossier.id)
+            else:
+                self.decided.add(dossier.id)
+                fault = self._lacks(dossier, roster, suspended)
         self._book.add(message)
         is_amounts = dossier is not None and dossier.kind is Action.AMOUNTS
         return (
@@ -70,8 +82,6 @@ class AddedPayees:
     def _lacks(self, dossier: Dossier, roster: Roster, suspended: Collection[bytes]) -> str:
         if dossier.kind is Action.REMOVE:
             return ""
-        if dossier.kind is Action.ADD and dossier.proposal.made_at_ms <= self._restored_ms:
-            return ""  # a restored node only takes back its earlier report
         record = self._policies.get(dossier.wallet_id) or self._policies.get(NO_WALLET)
         try:
             rule = ChangeRule() if record is None else rule_of(profile_of_texts(record.text, record.base))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -52,7 +53,7 @@ class Entry:
     body: Body
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class RecordLog:
     """A parsed record log whose owner has been identified."""
 
@@ -80,6 +81,15 @@ class RecordLog:
             if isinstance(entry.body, kind):
                 yield entry, entry.body
 
+    def after(self, height: int) -> Iterator[Entry]:
+        """Yield the records from `height` on."""
+        first = bisect_left(self.entries, height, key=lambda entry: entry.height)
+        return (self.entries[i] for i in range(first, len(self.entries)))
+
+    def hash_after(self, height: int) -> bytes:
+        """Return the stored hash of the record at `height`."""
+        return next((row.hash for row in self.source.rows if row.height == height), b"")
+
     @property
     def boots(self) -> frozenset[bytes]:
         """The boot ids of all the machine's recorded starts."""
@@ -88,9 +98,14 @@ class RecordLog:
     @property
     def rebuilt_at(self) -> int | None:
         """The number of the record saying that this coordinator was rebuilt after losing its database, or None."""
-        for entry in self.entries if self.role == "coordinator" else ():
+        return self.restored_at if self.role == "coordinator" else None
+
+    @property
+    def restored_at(self) -> int | None:
+        """The number of the record saying that `assent recover` made this log from a seed phrase, or None."""
+        for entry in self.entries:
             match entry.body:
-                case RecoveredRecord():
+                case RecoveredRecord(confirmed=False):
                     return entry.height
                 case BootRecord():
                     return None
@@ -106,11 +121,16 @@ class RecordLog:
 
     def begins(self, other: RecordLog) -> bool:
         """Return True if this log is a prefix of `other`."""
-        mine, theirs = self.source.rows, other.source.rows
-        return len(mine) <= len(theirs) and all(
-            (replace(a.record, side=b""), a.hash) == (replace(b.record, side=b""), b.hash)
-            for a, b in zip(mine, theirs, strict=False)
-        )
+        return self.shared_with(other) == len(self.source.rows)
+
+    def shared_with(self, other: RecordLog) -> int:
+        """Return the number of records with which both logs begin."""
+        count = 0
+        for mine, theirs in zip(self.source.rows, other.source.rows, strict=False):
+            if mine.hash != theirs.hash or replace(mine.record, side=b"") != replace(theirs.record, side=b""):
+                break
+            count += 1
+        return count
 
 
 def entries_of(source: ChainFile) -> tuple[tuple[Entry, ...], tuple[tuple[int, str], ...]]:

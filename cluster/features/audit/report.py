@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 
 RULES = {
@@ -16,8 +16,33 @@ RULES = {
 }
 """The statement of each rule, by rule id. N7 is checked only in a cluster with a channel wallet."""
 
+IN_DATABASES = {
+    "N1": "each request that a machine stored has ended there, or is not yet overdue",
+    "N2": "each listed signer of a stored transaction or proof has recorded its signature",
+    "N3": "no node recorded one nonce for two signatures",
+    "N4": "the amounts match the signed requests, and fit each node's part of the limits and budgets",
+    "N5": "the hash chains are whole, and contain each log head that another machine has stored",
+    "N6": "each signature follows a signed request, the node's verdict and the approvals of a tier that can apply",
+    "N7": "every stored entry, acknowledgement and certificate is valid, and no promise was broken",
+}
+"""What each rule checks from databases alone."""
+
+IN_TRANSCRIPTS = {
+    "N1": "whether a coordinator reported a request or a result that it never stored",
+    "N2": "whether a node sent a partial signature that became part of no stored transaction, and did not record it",
+    "N3": "whether the recorded nonces are those with which the node signed",
+    "N5": "the log heads that no other machine has stored, which include those of coordinators",
+    "N6": "whether each signing order held the co-signers' valid verdicts, and met the policy's `quorum`",
+}
+"""What only transcripts can add to a rule."""
+
 Progress = Callable[[int, int], None]
 """Hears how many records about channels have been replayed, and how many there are."""
+
+
+def no_database(name: str) -> str:
+    """Return the gap for a machine of which no database was given."""
+    return f"no database of {name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +65,11 @@ class Finding:
 
 @dataclass(slots=True)
 class Result:
-    """The result for one rule. `gaps` lists what the available files cannot prove, and `notes` other observations."""
+    """The result for one rule. `gaps` lists what the available files cannot prove, and `notes` other observations.
+
+    `need_transcripts` has the gaps that only transcripts can close. They are in `gaps` too, unless the audit is of
+    databases only.
+    """
 
     rule: str
     unit: str
@@ -48,6 +77,7 @@ class Result:
     findings: list[Finding] = field(default_factory=list)
     gaps: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    need_transcripts: list[str] = field(default_factory=list)
 
     @property
     def outcome(self) -> str:
@@ -64,9 +94,12 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The results of all rules, in order."""
+    """The results of all rules, in order. With `databases_only`, each rule covers only what `IN_DATABASES` says."""
 
     results: tuple[Result, ...]
+    databases_only: bool = False
+    missing: tuple[str, ...] = ()
+    """The names of the nodes and coordinators of which no database was given."""
 
     @property
     def violated(self) -> bool:
@@ -78,6 +111,10 @@ class Report:
         """True if every rule holds, with nothing left unproven."""
         return all(result.outcome == "holds" for result in self.results)
 
+    def gaps_beyond(self, absent: Collection[str]) -> set[str]:
+        """Return what is not proven for another reason than that these machines' databases are missing."""
+        return {gap for result in self.results for gap in result.gaps}.difference(map(no_database, absent))
+
     @property
     def findings(self) -> tuple[tuple[str, Finding], ...]:
         """All violations, each with its rule id."""
@@ -86,11 +123,18 @@ class Report:
     @property
     def lines(self) -> tuple[str, ...]:
         """The report as text: one line per rule, then the violations, the gaps and the notes."""
-        lines = [result.line for result in self.results]
+        lines = (
+            ["Databases only: each rule is checked as far as they can show."] if self.databases_only else []
+        )
+        lines += [result.line for result in self.results]
         for result in self.results:
             lines += [f"{result.rule} violated: {finding.line}" for finding in result.findings]
         for result in self.results:
             lines += [f"{result.rule} not proven: {gap}" for gap in result.gaps]
         for result in self.results:
             lines += [f"{result.rule} note: {note}" for note in result.notes]
+        for rule in (result.rule for result in self.results if self.databases_only):
+            lines.append(f"{rule} checked in the databases: {IN_DATABASES[rule]}")
+            if rule in IN_TRANSCRIPTS:
+                lines.append(f"{rule} only transcripts could add: {IN_TRANSCRIPTS[rule]}")
         return tuple(lines)

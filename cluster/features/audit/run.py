@@ -2,50 +2,51 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-
-from msgspec.structs import replace
+from functools import cached_property
+from typing import TypeVar
 
 from cluster.features.audit.messages import Messages
-from cluster.features.audit.record_logs import ChainFile, RecordLog, entries_of, heads_of
+from cluster.features.audit.progress import Steps, paced, unwatched
+from cluster.features.audit.record_logs import ChainFile, Entry, RecordLog, entries_of, heads_of
+from cluster.features.audit.recoveries import Recoveries, lineage_of
 from cluster.features.audit.sharings import Sharings
+from cluster.features.audit.sightings import Sightings
+from cluster.features.audit.sources import evidence_in, first_roster, linked_history, note_boot, owner_of
 from cluster.features.audit.wallets import complete_wallets
+from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.copies import all_time_roster, verified_history, with_distinct_names
 from cluster.protocol.members.history import History
 from cluster.protocol.members.statements import Body as StatementBody
 from cluster.protocol.members.statements import read_statement
-from cluster.protocol.messages.codec import BadMessage, decode, header_of, open_inner
-from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
+from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
 from cluster.protocol.messages.members import Link, Statement
 from cluster.protocol.messages.transcripts import Transcript
-from cluster.protocol.records.clocks import BootRecord
-from cluster.protocol.records.heads import PeerDoubted, PeerHeads, QuarantineRecord
 from cluster.protocol.records.journal import (
-    CharterRecord,
-    ComplaintRecord,
     FinalRecord,
-    KeygenStarted,
+    JudgedRecord,
+    PolicyListsRecord,
     PolicyRecord,
     RequestRecord,
-    RosterRecord,
     SignedRecord,
     UsedRecord,
 )
-from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Subject, parse_request
-from cluster.protocol.roster.roster import Roster, RosterError
+from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.profile import Profile
 
+T = TypeVar("T")
+
+Session = dict[bytes, tuple[RecordLog, Entry]]
+"""Where each node has recorded its signature in one session, by identity key."""
+
 ReadTexts = Callable[[str, str], Profile]
 """Parses a profile's text and its base's text (empty for no base). Raises ValueError if they are invalid."""
-
-
-class Unreadable(ValueError):
-    """The given files cannot be audited together. The error text names the file and says what to do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +57,7 @@ class SpokenFile:
     transcript: Transcript
 
 
-@dataclass(slots=True)
+@dataclass
 class Run:
     """All the data that the audit rules examine.
 
@@ -72,11 +73,13 @@ class Run:
     read_texts: ReadTexts
     false_links: dict[Link, str] = field(default_factory=dict)
     _history: History | None = None
+    steps: Steps = unwatched
+    final_faults: dict[tuple[object, ...], str] = field(default_factory=dict)
+    _recoveries: dict[bytes, Recoveries] = field(default_factory=dict)
     _messages_of: dict[bytes, list[SignedMessage]] = field(default_factory=dict)
     _subjects: dict[tuple[bytes, int, int], Subject | str] = field(default_factory=dict)
     _used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
-    _sharings: Sharings | None = None
-    _profiles: dict[tuple[str, str], Profile | None] = field(default_factory=dict)
+    _profiles: dict[tuple[str, str, bytes], Profile | None] = field(default_factory=dict)
     _statements: dict[Statement, StatementBody | None] = field(default_factory=dict)
 
     @property
@@ -84,19 +87,40 @@ class Run:
         """The valid links of all logs."""
         return self._history or verified_history(self.roster.first)
 
-    @property
+    @cached_property
     def sharings(self) -> Sharings:
         """The wallets in their share epochs."""
-        if self._sharings is None:
-            self._sharings = Sharings(self.history, self.wallets, self.false_links)
-        return self._sharings
+        return Sharings(self.history, self.wallets, self.false_links)
+
+    @cached_property
+    def sightings(self) -> Sightings:
+        """The log heads that nodes have stored of each other."""
+        return Sightings(self.of_role("node"), self.letters.heads)
+
+    @cached_property
+    def sessions(self) -> dict[bytes, dict[bytes, Session]]:
+        """The recorded signatures, by spend id and session id."""
+        sessions: dict[bytes, dict[bytes, Session]] = {}
+        for log in self.of_role("node"):
+            for entry, record in log.of(SignedRecord):
+                session = sessions.setdefault(record.spend_id, {}).setdefault(record.session_id, {})
+                session[log.identity] = log, entry
+        return sessions
+
+    def paced(self, what: str, items: Sequence[T]) -> Iterator[T]:
+        """Yield the items, and report progress if there are many."""
+        return paced(what, items, self.steps)
 
     def profile(self, kept: PolicyRecord) -> Profile | None:
         """Return the parsed profile of a record, or None if it no longer parses."""
-        key = (kept.text, kept.base)
+        key = (kept.text, kept.base, kept.digest)
         if key not in self._profiles:
             try:
-                self._profiles[key] = self.read_texts(*key)
+                self._profiles[key] = (
+                    profile_of_texts(kept.text, kept.base, kept.payees)
+                    if isinstance(kept, PolicyListsRecord)
+                    else self.read_texts(kept.text, kept.base)
+                )
             except ValueError:
                 self._profiles[key] = None
         return self._profiles[key]
@@ -112,32 +136,44 @@ class Run:
         return self._statements[statement]
 
     @classmethod
-    def of(cls, chains: Iterable[ChainFile], transcripts: Iterable[SpokenFile], read_texts: ReadTexts) -> Run:
+    def of(
+        cls,
+        chains: Iterable[ChainFile],
+        transcripts: Iterable[SpokenFile],
+        read_texts: ReadTexts,
+        steps: Steps = unwatched,
+    ) -> Run:
         """Build the audit's input from databases and transcripts. Raise Unreadable if they do not belong together."""
-        sources, spoken = tuple(chains), tuple(transcripts)
+        sources = sorted({source.file: source for source in chains}.values(), key=lambda source: source.file)
+        spoken = tuple(transcripts)
         entries = {source.file: entries_of(source) for source in sources}
         bodies = [(file, e.body) for file, (valid, _) in entries.items() for e in valid]
-        history, false_links = _history(
-            _roster(bodies), [b.link for _, b in bodies if isinstance(b, LinkRecord)]
+        history, false_links = linked_history(
+            first_roster(bodies), [b.link for _, b in bodies if isinstance(b, LinkRecord)]
         )
         roster = with_distinct_names(all_time_roster(history))
         messages = Messages(roster)
         for transcript in spoken:
-            messages.receive(transcript.file, transcript.transcript.frames)
+            messages.receive(
+                transcript.file, paced(f"messages in {transcript.file}", transcript.transcript.frames, steps)
+            )
         boots = dict(messages.boots)
         for file, (valid, _) in entries.items():
-            for entry in valid:
-                for signed in _evidence(entry.body):
+            for entry in paced(f"records of {file}", valid, steps):
+                for signed in evidence_in(entry.body):
                     messages.take(signed, f"{file} record {entry.height}")
-                    _boot_of(signed, boots)
+                    note_boot(signed, boots)
         owned = []
         for source in sources:
             valid, invalid = entries[source.file]
-            identity = _owner(source, [e.body for e in valid], boots, roster)
+            identity = owner_of(source, [e.body for e in valid], boots, roster)
             role, name = roster.role_of(identity), roster.name_of(identity)
             owned.append(RecordLog(source, identity, name, role, valid, heads_of(source), invalid))
+        owned.sort(key=lambda log: (log.name, lineage_of(log), log.last_ms))
         wallets = complete_wallets(owned, messages)
-        run = cls(roster, tuple(owned), messages, wallets, len(spoken), read_texts, false_links, history)
+        run = cls(
+            roster, tuple(owned), messages, wallets, len(spoken), read_texts, false_links, history, steps
+        )
         run._note_requests()
         return run
 
@@ -145,20 +181,33 @@ class Run:
 
     def of_role(self, *roles: str) -> Iterator[RecordLog]:
         """Yield the record logs of the machines with these roles, skipping older copies of the same log."""
-        for chain in self.chains:
-            if chain.role in roles and not any(
-                other is not chain and other.identity == chain.identity and self._supersedes(other, chain)
-                for other in self.chains
-            ):
-                yield chain
+        return (chain for chain in self._newest if chain.role in roles)
 
-    def _supersedes(self, other: RecordLog, chain: RecordLog) -> bool:
-        longer = len(other.entries) > len(chain.entries)
-        return chain.begins(other) and (longer or self.chains.index(other) < self.chains.index(chain))
+    @cached_property
+    def _newest(self) -> list[RecordLog]:
+        kept: list[RecordLog] = []
+        for chain in sorted(self.chains, key=lambda log: -len(log.entries)):
+            if not any(other.identity == chain.identity and chain.begins(other) for other in kept):
+                kept.append(chain)
+        return [chain for chain in self.chains if chain in kept]
 
     def chains_of(self, identity: bytes) -> tuple[RecordLog, ...]:
         """Return the record logs of one machine. There is more than one only after a fork or rebuild."""
         return tuple(chain for chain in self.of_role("node", "coordinator") if chain.identity == identity)
+
+    def recoveries(self, identity: bytes) -> Recoveries:
+        """Return a node's recoveries. Any other machine has none."""
+        if identity not in self._recoveries:
+            logs = [log for log in self.of_role("node") if log.identity == identity]
+            heads = [head for head in self.letters.heads if head.sender == identity]
+            boots = [boot_id for sender, boot_id in self.letters.boot_messages if sender == identity]
+            self._recoveries[identity] = Recoveries(logs, heads, boots)
+        return self._recoveries[identity]
+
+    def has_approved(self, node: bytes, request_id: bytes) -> bool:
+        """Return True if a log of the node has its approval of a request."""
+        judged = (record for log in self.chains_of(node) for _, record in log.of(JudgedRecord))
+        return any(it.request_id == request_id and it.decision == Decision.APPROVE for it in judged)
 
     def missing(self, role: str) -> tuple[str, ...]:
         """Return the names of the nodes or coordinators whose database was not given."""
@@ -231,93 +280,3 @@ class Run:
                         max(receive, body.next_receive),
                         max(change, body.next_change),
                     )
-
-
-def _roster(bodies: list[tuple[str, Body]]) -> Roster:
-    """Return the first roster that the databases store, or raise Unreadable unless there is exactly one.
-
-    Only signed links change it. Accepting a second one would let a forger choose the cluster's members.
-    """
-    rosters: dict[bytes, tuple[str, Roster]] = {}
-    for file, body in bodies:
-        if isinstance(body, RosterRecord) and body.roster not in rosters:
-            try:
-                rosters[body.roster] = (file, decode(body.roster, Roster))
-            except ValueError as error:
-                raise Unreadable(f"{file}: the stored roster is invalid ({error})") from None
-    if not rosters:
-        raise Unreadable("these databases contain no roster; pass the database of a node or coordinator")
-    file, first = next(iter(rosters.values()))
-    for other_file, roster in rosters.values():
-        if roster.cluster_id != first.cluster_id:
-            raise Unreadable(f"{file} and {other_file} belong to two clusters; audit one at a time")
-        if roster != first:
-            text = "contain different rosters for the same cluster, so at least one is false"
-            raise Unreadable(f"{file} and {other_file} {text}; leave out the database with the false one")
-    return first
-
-
-def _history(first: Roster, links: list[Link]) -> tuple[History, dict[Link, str]]:
-    """Return the epochs that the valid links lead to, forks included, and the fault of each invalid link."""
-    history, faults = verified_history(first), dict[Link, str]()
-    for has_acks in (False, True):  # acknowledgements come last, since a final epoch would hide its forks
-        for link in dict.fromkeys(links):
-            try:
-                news = history.verified(link if has_acks else replace(link, acknowledgements=()))
-            except RosterError as error:
-                faults.setdefault(link, str(error))
-                continue
-            if news is not None:
-                history.add(news)
-    return history, faults
-
-
-def _evidence(body: Body) -> tuple[SignedMessage, ...]:
-    """Return the signed messages that a record contains."""
-    match body:
-        case ComplaintRecord(evidence=evidence):
-            return evidence
-        case KeygenStarted(consents=consents):
-            return consents
-        case PeerHeads(heads=heads):
-            return tuple(one.letter for one in heads)
-        case PeerDoubted(newer=newer, older=older):
-            return newer, older
-        case QuarantineRecord(letter=message) if message is not None:
-            return (message,)
-        case RequestRecord(request=request) | CharterRecord(request=request):
-            return (request,)
-        case _:
-            return ()
-
-
-def _boot_of(signed: SignedMessage, boots: dict[bytes, set[bytes]]) -> None:
-    """Note in `boots` which machine used this message's boot id (random id of a process), if validly signed."""
-    try:
-        header = header_of(signed.letter)
-        if header.boot_id not in boots:
-            open_inner(signed, header.kind)
-            boots[header.boot_id] = {header.sender}
-    except BadMessage:
-        pass
-
-
-def _owner(source: ChainFile, bodies: list[Body], boots: dict[bytes, set[bytes]], roster: Roster) -> bytes:
-    """Work out which machine a database belongs to, from public.json or signed messages. Return its identity key."""
-    shown = {
-        identity
-        for body in bodies
-        if isinstance(body, BootRecord)
-        for identity in boots.get(body.boot_id, ())
-        if roster.role_of(identity)
-    }
-    stated = source.identity if roster.role_of(source.identity) else b""
-    if stated and (not shown or stated in shown):
-        return stated
-    if len(shown) == 1 and not stated:
-        return shown.pop()
-    hint = "keep its public.json beside it, or add a transcript from its machine"
-    if shown:
-        names = " and ".join(sorted(roster.name_of(identity) for identity in shown))
-        raise Unreadable(f"{source.file}: {names} sent messages with this database's boot ids; {hint}")
-    raise Unreadable(f"{source.file}: cannot determine whose database this is; {hint}")

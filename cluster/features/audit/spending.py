@@ -2,32 +2,43 @@
 
 The spends that a node signed must fit that node's share of every `limits.velocity` rule in the profile that was
 active at signing, including its base profiles. Where all nodes set the same limit, their combined spending must
-fit it too. Per-tier limits are not checked, because no record says which tier applied. A rescue (emergency
-sweep) is exempt from the limits, but uses them up for later spends. A spend that a node marks as asked needs approvals.
+fit it too. A spend must also fit the budgets of some tier that can have approved it.
+A rescue (emergency sweep) is exempt from the limits, but uses them up for later spends. A proof spends nothing.
+A spend that a node marks as asked needs approvals.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from cluster.features.audit.asked import false_marks
-from cluster.features.audit.budget_model import Spend, at_most, inside, layers, limits, part_of, start_of
+from cluster.features.audit.budget_model import (
+    Spend,
+    layers,
+    limits,
+    part_of,
+    rules_of,
+)
+from cluster.features.audit.losses import missing_records
 from cluster.features.audit.node_books import NodeBook
 from cluster.features.audit.record_logs import Entry, RecordLog
+from cluster.features.audit.recoveries import lineage_of
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
-from cluster.features.audit.window_totals import RuleTotals
-from cluster.protocol.records.clocks import HourRecord, RecoveredRecord
+from cluster.features.audit.tiers import Way, ways_to_approve
+from cluster.features.audit.wallet_totals import check_wallet_limits
+from cluster.protocol.messages.tails import SIGNED_ASKED
+from cluster.protocol.records.heads import LineageRecord
 from cluster.protocol.records.journal import AnswerRecord, FinalRecord, PolicyRecord, SignedRecord, UsedRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.members import NodeJoined, SeatTaken
 from cluster.protocol.records.offline import OfflineRunRecord
 from cluster.protocol.records.sources import ChainFactsRecord, UnrequestedSpend
+from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.channel_wallet import channel_quorum
 from cluster.protocol.wallets.wallet import Wallet
+from policy.judging.asked import budgets_of
 from policy.judging.rescuing import is_rescue
 from policy.profile.profile import Profile
 from policy.profile.windows import Per, Velocity
@@ -39,19 +50,21 @@ PaymentSpends = Callable[[RecordLog, Result], Mapping[int, Spend]]
 def every_budget(run: Run, payments: PaymentSpends = lambda chain, result: {}) -> Result:
     """Check rule N4: spending stayed within the policies' limits."""
     result = Result("N4", "spends signed")
-    books: dict[bytes, NodeBook] = {}
+    books: dict[bytes, list[NodeBook]] = {}
     for chain in run.of_role("node"):
-        books[chain.identity] = _node(run, chain, payments(chain, result), result)
+        books.setdefault(chain.identity, []).append(_node(run, chain, payments(chain, result), result))
         result.findings += false_marks(run, chain)
     for wallet_id in run.wallets:
-        _check_wallet_limits(run.sharings.ever(wallet_id), books, run, result)
-    result.gaps += [f"no database of {name}" for name in run.missing("node")]
+        check_wallet_limits(run.sharings.ever(wallet_id), books, run, result)
+    result.gaps += missing_records(run, "node")
     return result
 
 
 def _node(run: Run, chain: RecordLog, payments: Mapping[int, Spend], result: Result) -> NodeBook:
     book = NodeBook(is_air_gapped=any(chain.of(OfflineRunRecord)))
-    for entry in chain.entries:
+    for entry in run.paced(f"N4, records of {chain.name}", chain.entries):
+        book.apply(entry.body)
+        book.replies.apply(entry.body, run.roster)
         match entry.body:
             case PolicyRecord() as kept:
                 book.policies[entry.wallet_id] = kept
@@ -59,13 +72,8 @@ def _node(run: Run, chain: RecordLog, payments: Mapping[int, Spend], result: Res
                 if profile is None or profile.digest != kept.digest:
                     text = "a stored profile is invalid or does not match its digest"
                     result.findings.append(Finding(chain.name, chain.file, text, entry.height))
-            case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
-                book.exhausted_ms = at_ms if confirmed else max(book.exhausted_ms or 0, at_ms)
-                book.exhausted_by = book.exhausted_by if confirmed else "a recovery"
-            case NodeJoined(at_ms=at_ms) | SeatTaken(at_ms=at_ms):
-                book.exhausted_ms, book.exhausted_by = max(book.exhausted_ms or 0, at_ms), "joining"
-            case HourRecord(ahead_ms=ahead_ms):
-                book.ahead_ms = ahead_ms
+            case LineageRecord(lineage=lineage):
+                book.lost_until_ms = _ran_until_ms(run, chain, entry.height, lineage)
             case AnswerRecord(spend_id=spend_id, yes=yes):
                 book.yes[spend_id] = yes
             case ChainFactsRecord(request_id=request_id, height=height):
@@ -86,6 +94,17 @@ def _node(run: Run, chain: RecordLog, payments: Mapping[int, Spend], result: Res
             case _:
                 pass
     return book
+
+
+def _ran_until_ms(run: Run, chain: RecordLog, height: int, lineage: int) -> int:
+    """Return a time at which a node still ran before it began `lineage`, whatever date it gives its recovery."""
+    times = [run.sightings.last_ms(chain.identity, lineage)]
+    for old in run.chains_of(chain.identity):
+        if lineage_of(old) < lineage and (shared := old.shared_with(chain)) <= height:
+            lost = (entry.body for entry in old.after(shared) if isinstance(entry.body, SignedRecord))
+            sessions = (run.sessions[record.spend_id][record.session_id] for record in lost)
+            times += (min(entry.body.at_ms for _, entry in session.values()) for session in sessions)
+    return max(0, max(times) - CLOCK_SKEW_MS)
 
 
 def _note_used(book: NodeBook, wallet_id: bytes, record: SignedRecord | FinalRecord | UsedRecord) -> None:
@@ -117,7 +136,9 @@ def _check_signed(
     if isinstance(spend, str):
         broken(spend)
         spend = _from_record(record)
-    for text in _breaches(run, chain, entry, spend, book):
+    elif record.is_proof:  # the signed request says so too, since it matches the record
+        return
+    for text in _breaches(run, chain, entry, replace(spend, is_asked=bool(SIGNED_ASKED.get(record))), book):
         broken(text)
 
 
@@ -145,19 +166,45 @@ def _breaches(run: Run, chain: RecordLog, entry: Entry, spend: Spend, book: Node
     ):
         book.rescues.add(spend.spend_id)
         return
-    for layer, rule in _rules(profile):
-        start_ms = start_of(rule.window, spend.at_ms - book.ahead_ms)
-        if book.exhausted_ms is not None and (
-            start_ms is None or start_ms <= book.exhausted_ms - book.ahead_ms
-        ):
-            yield f"signed after {book.exhausted_by}, before the limit's window ({rule.window}) had passed"
-        of_payments = spend.by_channel and rule.per is Per.KIND
-        part = {
-            key: max(_part(limit, layer, wallet, of_payments=of_payments) for wallet in wallets)
-            for key, limit in limits(rule).items()
-        }
-        for breach in book.breaches(entry.wallet_id, rule, part):
-            yield f"exceeded its share of a spending limit: {breach}"
+    for layer, rule in rules_of(profile):
+        yield from _exceeded(rule, layer, wallets, spend, book)
+    if isinstance(record, SignedRecord) and not isinstance(subject := run.subject(record.request_id), str):
+        ways = ways_to_approve(profile, subject, record, book.replies)
+        excesses = [_tier_excess(way, wallets, spend, book) for way in ways]
+        if excesses and all(excesses):  # N6 reports a spend that nothing can have approved
+            yield excesses[0]
+
+
+def _exceeded(
+    rule: Velocity, layer: Profile, wallets: Sequence[Wallet], spend: Spend, book: NodeBook
+) -> Iterator[str]:
+    """Yield each way in which a node's newest spend breaks its part of one limit."""
+    if book.is_exhausted(rule, spend):
+        yield f"signed after {book.exhausted_by}, before the limit's window ({rule.window}) had passed"
+    of_payments = spend.by_channel and rule.per is Per.KIND
+    part = {
+        key: max(_part(limit, layer, wallet, of_payments=of_payments) for wallet in wallets)
+        for key, limit in limits(rule).items()
+    }
+    for breach in book.breaches(wallets[0].wallet_id, rule, part):
+        yield f"exceeded its share of a spending limit: {breach}"
+
+
+def _tier_excess(way: Way, wallets: Sequence[Wallet], spend: Spend, book: NodeBook) -> str:
+    """Return how a spend exceeds a budget if it does so in each tier of some file that can have approved it, or ""."""
+    for layer, tiers in way:
+        if not all(map(budgets_of, tiers)):
+            continue
+        excesses = [
+            next(
+                (text for rule in budgets_of(tier) for text in _exceeded(rule, layer, wallets, spend, book)),
+                "",
+            )
+            for tier in tiers
+        ]
+        if all(excesses):
+            return f"{excesses[0]}, in tier `{tiers[0].name}`"
+    return ""
 
 
 def _is_rescue(run: Run, record: SignedRecord, profile: Profile) -> bool:
@@ -175,12 +222,6 @@ def _is_refund(run: Run, record: SignedRecord) -> bool:
     """Return True if the spend only refunds a Lightning swap, which exempts it from the spending limits."""
     subject = run.subject(record.request_id)
     return not isinstance(subject, str) and subject.spend.is_refund and not record.payments
-
-
-def _rules(profile: Profile) -> Iterator[tuple[Profile, Velocity]]:
-    for layer in layers(profile):
-        for rule in layer.velocity or ():
-            yield layer, rule
 
 
 def _part(limit: int, layer: Profile, wallet: Wallet, *, of_payments: bool) -> int:
@@ -247,109 +288,6 @@ def _from_chain(spent: UnrequestedSpend) -> Spend:
     return Spend(
         spent.txid, spent.budget_ms, spent.leaving_sats, spent.fee_sats, spent.outpoints, spent.payments, ""
     )
-
-
-# Wallet-wide limits.
-
-
-def _check_wallet_limits(
-    wallets: Sequence[Wallet], books: dict[bytes, NodeBook], run: Run, result: Result
-) -> None:
-    """Check a wallet's total spending in each share epoch.
-
-    A new threshold changes each node's part, so honest nodes can together exceed a limit in a window that spans it.
-    """
-    name, before = f"wallet {wallets[0].charter.name}", len(result.findings)
-    for wallet in wallets:
-        for over in _excesses((wallet,), books, run):
-            text = f"its nodes together exceeded the wallet's spending limit: {over}"
-            result.findings.append(Finding(name, "all databases", text))
-    if len(wallets) > 1 and len(result.findings) == before:
-        for over in _excesses(wallets, books, run):
-            result.notes.append(f"{name}: across a change of nodes, its spending exceeded a limit: {over}")
-
-
-def _excesses(wallets: Sequence[Wallet], books: dict[bytes, NodeBook], run: Run) -> Iterator[str]:
-    """Yield how the spends of these share epochs exceed the limits that were always in every holder's policy."""
-    members = dict.fromkeys(member.identity for wallet in wallets for member in wallet.charter.members)
-    if members.keys() <= books.keys():
-        own = [books[identity] for identity in members]
-        signed = _complete(wallets, own)
-        for rule in _common(own, wallets[0].wallet_id, run):
-            if over := _first_excess(rule, signed):
-                yield "; ".join(over)
-
-
-def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]]) -> list[str]:
-    """Describe the first time window in which the wallet exceeded the rule's `sum` or `count` limit, if any.
-
-    Each signer dates a spend by its own clock. A spend counts in a window only if all its dates fall inside.
-    """
-    rule_limits = {key: most for key, most in limits(rule).items() if key in {"sum", "count"}}
-    waiting = deque(sorted((max(times), min(times), i) for i, (times, _) in enumerate(signed)))
-    # Spends that are booked under one coin all spend it, so the totals also bound what `at_most` counts.
-    totals = RuleTotals(rule)
-    for ends_ms in sorted({at_ms for times, _ in signed for at_ms in times}):
-        while waiting and waiting[0][0] <= ends_ms:
-            _, first_ms, i = waiting.popleft()
-            totals.add(replace(signed[i][1], at_ms=first_ms))
-        if totals.surely_within(rule_limits, ends_ms):
-            continue
-        in_window = [
-            spend
-            for times, spend in signed
-            if all(at_ms <= ends_ms and inside(rule.window, at_ms, ends_ms) for at_ms in times)
-        ]
-        used = dict(zip(("sum", "count"), at_most(in_window), strict=True))
-        over = [
-            f"{key} {used[key]:_} of {most:_} per {rule.window}"
-            for key, most in rule_limits.items()
-            if used[key] > most
-        ]
-        if over:
-            return over
-    return []
-
-
-def _common(books: Iterable[NodeBook], wallet_id: bytes, run: Run) -> list[Velocity]:
-    """Return the spending limits found in every node's policy. Return [] if any node's policy was ever changed."""
-    per_node: list[set[Velocity]] = []
-    for book in books:
-        record = book.policies.get(wallet_id) or book.policies.get(NO_WALLET)
-        profile = run.profile(record) if record is not None and record.version == 1 else None
-        if profile is None:
-            return []
-        per_node.append({rule for _, rule in _rules(profile) if rule.per is None})
-    return sorted(set.intersection(*per_node), key=lambda rule: str(rule.plain())) if per_node else []
-
-
-def _complete(wallets: Sequence[Wallet], books: Iterable[NodeBook]) -> list[tuple[tuple[int, ...], Spend]]:
-    """Return each spend that a full quorum signed in these share epochs, with the time at which each node counted it.
-
-    A rescue (emergency sweep) is left out only if all its signers treat it as one, so that a single node cannot
-    exempt a spend from the limits.
-    """
-    times: dict[bytes, list[int]] = {}
-    spends: dict[bytes, Spend] = {}
-    counted: set[bytes] = set()
-    fewest: dict[bytes, int] = {}
-    for book in books:
-        for spend in book.by_the_hour(wallets[0].wallet_id):
-            if spend.spend_id in book.unheard:
-                continue  # other nodes signed it, and it is counted for them
-            wallet = book.signed_in.get(spend.spend_id, wallets[0])
-            if wallet not in wallets:
-                continue
-            fewest[spend.spend_id] = min(route.approvals for route in wallet.routes.values())
-            times.setdefault(spend.spend_id, []).append(spend.at_ms)
-            spends[spend.spend_id] = spend
-            if spend.spend_id not in book.rescues:
-                counted.add(spend.spend_id)
-    return [
-        (tuple(times[key]), spends[key])
-        for key in spends
-        if key in counted and len(times[key]) >= fewest[key]
-    ]
 
 
 def _heights(run: Run, record: SignedRecord, book: NodeBook) -> set[int | None]:

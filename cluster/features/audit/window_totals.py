@@ -21,7 +21,6 @@ class RuleTotals:
     """Running totals for quickly checking a wallet against one spending limit, per recipient or initiator if needed."""
 
     def __init__(self, rule: Velocity) -> None:
-        self.added = 0
         self._rule = rule
         self._bookings = Bookings()
         self._scopes: defaultdict[_Scope, _Totals] = defaultdict(lambda: _Totals(rule))
@@ -33,7 +32,6 @@ class RuleTotals:
         self._newest = [self._scopes[scope] for scope in costs]
         for totals, sats in zip(self._newest, costs.values(), strict=True):
             totals.add(spend, coin, sats)
-        self.added += 1
 
     def surely_within(self, limits: Mapping[str, int], now_ms: int, ahead_ms: int = 0) -> bool:
         """Return True if every total that the newest spend adds to is certainly within `limits` at `now_ms`.

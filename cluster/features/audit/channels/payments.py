@@ -12,7 +12,7 @@ from cluster.features.audit.run import Run
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.tails import PAYMENT_LENT
+from cluster.protocol.messages.tails import PAYMENT_ASKED, PAYMENT_LENT
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.journal import JudgedRecord, PolicyRecord, RequestRecord
 from cluster.protocol.records.log import NO_WALLET
@@ -75,7 +75,13 @@ class Payments:
             if cost_sats and not PAYMENT_LENT.get(booked):
                 sats = min(spend.sent_sats, cost_sats)
                 paid = cost_sats, cost_sats - sats, (), ((facts[0], sats),), facts[3]
-                spends[entry.height] = Spend(payment.id, booked.budget_ms, *paid, by_channel=True)
+                spends[entry.height] = Spend(
+                    payment.id,
+                    booked.budget_ms,
+                    *paid,
+                    by_channel=True,
+                    is_asked=bool(PAYMENT_ASKED.get(booked)),
+                )
         return spends
 
     def _least_sats(self, payment: Payment, booked_sats: int) -> int:

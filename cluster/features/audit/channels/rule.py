@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.features.audit.channels.exits import Exits
 from cluster.features.audit.channels.log import ChannelLog, Place, spans
 from cluster.features.audit.channels.machines import CoordinatorReplay, MemberReplay, Replay
-from cluster.features.audit.report import Finding, Progress, Result
+from cluster.features.audit.report import Finding, Progress, Result, no_database
 from cluster.features.audit.run import Run
 from cluster.features.channels.protocol.group import group_of
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -48,7 +48,7 @@ def every_entry(run: Run, progress: Progress) -> tuple[Result, Mapping[bytes, Ch
         _check_stored(run, log, members, result)
         _report_gaps(log, name, result)
         _report_deletions(log, replays, name, result)
-    result.gaps += [f"no database of {name}" for name in run.missing("node")]
+    result.gaps += [no_database(name) for name in run.missing("node")]
     return result, logs
 
 

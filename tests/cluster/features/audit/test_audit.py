@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 import sqlite3
 from pathlib import Path
@@ -147,6 +148,47 @@ def test_what_is_missing_is_not_proven(place: Path, capsys: pytest.CaptureFixtur
     assert code == 3
     assert "no database of node1" in said
     assert "violated" not in outcomes.values()
+
+
+def test_databases_alone_pass_only_with_the_option(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    folders = datadirs(place)
+    assert run(["audit", *folders]) == 3
+    assert "--databases-only" in capsys.readouterr().err
+    assert run(["audit", "--databases-only", *folders]) == 0
+    text = capsys.readouterr().out
+    assert (text.count("checked in the databases:"), text.count("only transcripts could add:")) == (6, 5)
+    assert run(["audit", "--databases-only", "--json", *folders]) == 0
+    facts = json.loads(capsys.readouterr().out)
+    assert facts["databases_only"] and all(
+        rule["checked"] and rule["checked_in_databases"] for rule in facts["rules"]
+    )
+    assert [rule["rule"] for rule in facts["rules"] if not rule["only_transcripts_add"]] == ["N4"]
+
+
+def test_a_database_that_is_not_at_hand_must_be_named_and_stays_unproven(
+    place: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    given = ["--databases-only", *(folder for folder in datadirs(place) if not folder.endswith("node1"))]
+    code, _, said = audited(given, capsys)
+    assert code == 3 and "--without node1" in said
+    code, outcomes, said = audited([*given, "--without", "node1"], capsys)
+    assert (code, set(outcomes.values())) == (0, {"not proven"})
+    assert '"proven": false' in said
+    assert audited([*given[1:], "--without", "node1"], capsys)[0] == 3
+    for name in ("node0", "no\nbody"):
+        assert run(["audit", *given, "--without", name]) == 2
+        assert capsys.readouterr().err.count("\n") == 1
+
+
+def test_a_long_history_shows_progress(
+    place: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    arguments = ["audit", "--databases-only", *datadirs(place)]
+    assert (run(arguments), capsys.readouterr().err) == (0, "")
+    monkeypatch.setattr("cluster.features.audit.progress.EVERY", 5)
+    assert run(arguments) == 0
+    shown = capsys.readouterr().err
+    assert all(f"checking {step}" in shown for step in ("records of", "N1", "N2", "N3", "N4", "N6"))
 
 
 def test_without_a_public_part_or_a_transcript_nobody_knows_whose_it_is(

@@ -151,11 +151,11 @@ def test_who_throws_everything_away_and_claims_to_be_rebuilt_is_never_cleared(
     run_in(SEED, tmp_path, lies=False)
     rewritten(tmp_path, name, lambda records: after(None)(records[:1]))
     code, outcomes, said = audited([*datadirs(tmp_path), *files(tmp_path, ".transcript")], capsys)
+    assert (code, outcomes["N5"]) == (3, "not proven"), said
     if name == "coord":
-        assert (code, outcomes["N5"]) == (3, "not proven"), said
         assert "is dated after the rebuild" in said  # it kept running after the loss that it claims
     else:
-        assert (code, outcomes["N2"], outcomes["N5"]) == (8, "violated", "violated")
+        assert set(outcomes.values()) == {"not proven"}
 
 
 def final_before_the_loss(place: Path, by: str) -> Frame:

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.features.audit import node_books, spending
+from cluster.features.audit import node_books, wallet_totals
 from cluster.features.audit.budget_model import Spend, breaches, limits
 from cluster.features.audit.window_totals import RuleTotals
 from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Velocity, Zone
@@ -94,8 +94,8 @@ def test_the_findings_about_a_wallet_are_the_same_without_the_totals(spends, lag
         while used:
             rule = Velocity(window, **{key: used[0]})
             with without_totals():
-                expected = spending._first_excess(rule, signed)
-            assert spending._first_excess(rule, signed) == expected
+                expected = wallet_totals._first_excess(rule, signed)
+            assert wallet_totals._first_excess(rule, signed) == expected
             used = amounts(expected)
 
 
@@ -144,10 +144,10 @@ def test_a_history_within_its_limits_is_never_walked_and_an_excess_is_found(rule
     spends = [paid(number, number // 2, number // 2) for number in range(2_000)]
     with (
         mock.patch.object(node_books, "breaches", side_effect=AssertionError),
-        mock.patch.object(spending, "at_most", side_effect=AssertionError),
+        mock.patch.object(wallet_totals, "at_most", side_effect=AssertionError),
     ):
         assert not any(node_findings(rule, [(spend, True) for spend in spends]))
         if rule.per is None:
-            assert spending._first_excess(rule, [((spend.at_ms,) * 2, spend) for spend in spends]) == []
+            assert wallet_totals._first_excess(rule, [((spend.at_ms,) * 2, spend) for spend in spends]) == []
     spends += [paid(number, 999, number) for number in range(2_000, 2_001 if rule.window != DAY else 2_025)]
     assert node_findings(rule, [(spend, spend is spends[-1]) for spend in spends])[-1]
