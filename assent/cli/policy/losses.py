@@ -17,7 +17,7 @@ from policy.profile.profile import Profile
 if TYPE_CHECKING:
     from policy.linting.remarks import Remark
 
-__all__ = ["lint_file_losses", "lint_node"]
+__all__ = ["lint_file_losses", "lint_node", "own_node"]
 
 
 def lint_file_losses(
@@ -44,7 +44,7 @@ def lint_node(call: Call) -> list[tuple[str, tuple[Remark, ...]]]:
     from policy.linting.locks import lint_losses
     from policy.linting.profile import Known, lint
 
-    node = _own_node(call)
+    node = own_node(call)
     node.require_running()
     by_wallet = []
     for view in wallet_views(node, node.status()):
@@ -65,7 +65,8 @@ def lint_node(call: Call) -> list[tuple[str, tuple[Remark, ...]]]:
     return by_wallet
 
 
-def _own_node(call: Call) -> Node:
+def own_node(call: Call) -> Node:
+    """Return this device's node. Raise UsageError, which asks for files, if it has no data directory."""
     try:
         return Node(call.locate())
     except ClusterError as error:

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
+from click.core import ParameterSource
 
 from assent.cli.call import Call, common
 from assent.cli.policy.profile_sets import (
@@ -19,9 +20,11 @@ from assent.cli.policy.profile_sets import (
 )
 from assent.cli.policy.thefts import loss_lines, routing_facts, routing_lines, token_report
 from assent.cli.policy.wrapping import WIDTH, wrapped
+from cluster.errors import UsageError
 from policy.exposure.places import OWN_PLACE
 
 if TYPE_CHECKING:
+    from assent.cli.policy.running_wallet import RunningWallet
     from policy.exposure.bands import Quorum
     from policy.exposure.survey import Band, Survey
 
@@ -30,7 +33,10 @@ __all__ = ["who_can"]
 
 @click.command("who-can", short_help="Show who can sign what, and what a thief could take.")
 @common
-@click.argument("files", nargs=-1, required=True, type=click.Path(path_type=Path))
+@click.argument("files", nargs=-1, type=click.Path(path_type=Path))
+@click.option(
+    "--wallet", default="", metavar="NAME", help="Without FILES: the wallet to use, if there are several."
+)
 @threshold_option
 @roles_option
 @click.option(
@@ -46,6 +52,7 @@ def who_can(
     call: Call,
     *,
     files: tuple[Path, ...],
+    wallet: str,
     threshold: int,
     roles: str,
     stolen: tuple[str, ...],
@@ -53,14 +60,30 @@ def who_can(
 ) -> None:
     """Show which nodes can sign which payments, and the worst loss if devices or a token are stolen.
 
-    Give one policy file for each node of the wallet.
+    Give one policy file for each node of the wallet. Without FILES, use the running node's wallet, with its roles and
+    threshold. The report then names the nodes whose policies this node cannot know, and takes its own for them.
     """
-    named = by_role(read_profiles(files, base, call.output.report), roles)
+    _check_options(has_files=bool(files))
+    if files:
+        running = None
+        named = by_role(read_profiles(files, base, call.output.report), roles)
+    else:
+        from assent.cli.policy.running_wallet import running_wallet
+
+        running = running_wallet(call, wallet)
+        named, threshold = running.profiles, running.threshold
     survey = survey_of(named, threshold, stolen)
     token_facts, token_lines = token_report(call, named, threshold)
-    call.output.give(
-        {**_facts(survey), "stolen_token": token_facts}, "\n".join(_survey_lines(survey, token_lines))
-    )
+    facts = {**_facts(survey), "stolen_token": token_facts, **(running.facts() if running else {})}
+    call.output.give(facts, "\n".join(_survey_lines(survey, token_lines, running)))
+
+
+def _check_options(*, has_files: bool) -> None:
+    source_of = click.get_current_context().get_parameter_source
+    for name in ("wallet",) if has_files else ("threshold", "roles", "base"):
+        if source_of(name) is ParameterSource.COMMANDLINE:
+            needs = "the running wallet, so leave out FILES" if has_files else "policy files, so give FILES"
+            raise UsageError(f"--{name} is about {needs} or that option")
 
 
 def _facts(survey: Survey) -> dict[str, object]:
@@ -124,11 +147,12 @@ def _lists(quorums: Iterable[Quorum]) -> list[list[str]]:
     return [sorted(quorum) for quorum in quorums]
 
 
-def _survey_lines(survey: Survey, token_lines: Sequence[str]) -> list[str]:
+def _survey_lines(survey: Survey, token_lines: Sequence[str], running: RunningWallet | None) -> list[str]:
     from policy.explaining.prose import OFFER_PROVES
     from taproot import offer_of
 
-    lines = [f"{survey.t} of {len(survey.roles)} sign: {', '.join(survey.roles)}. Amounts in sat."]
+    lines = [line for text in (running.assumptions() if running else ()) for line in wrapped(text, "", "  ")]
+    lines += [f"{survey.t} of {len(survey.roles)} sign: {', '.join(survey.roles)}. Amounts in sat."]
     for place in dict.fromkeys(band.place for band in survey.bands):
         lines += ["", f"Pay {place.name}" if not place.own else "Move coins within the wallet"]
         lines += _band_lines(survey, [band for band in survey.bands if band.place == place])
@@ -143,12 +167,20 @@ def _survey_lines(survey: Survey, token_lines: Sequence[str]) -> list[str]:
         ]
         lost = " and ".join(remaining.lost) or "nothing"
         lines += wrapped(f"without {lost}: {'; '.join(limits) or 'nobody can be paid'}", "  ", "      ")
-    if survey.rescue.always:
-        lines += wrapped(f"Rescue: everything can always go to {', '.join(survey.rescue.always)}.", "", "  ")
-    else:
-        lines += wrapped(f"No rescue path: {survey.rescue.gap}.", "", "  ")
+    lines += [line for text in _rescue_sentences(survey, running) for line in wrapped(text, "", "  ")]
     lines += ["", *loss_lines(survey), "", *token_lines, *routing_lines(survey)]
     return [*lines, *(line for note in survey.notes for line in wrapped(f"Note: {note}.", "", "  "))]
+
+
+def _rescue_sentences(survey: Survey, running: RunningWallet | None) -> list[str]:
+    if running is not None and running.rescues():
+        return list(running.rescue_sentences())
+    if not survey.rescue.always:
+        return [f"No rescue path: {survey.rescue.gap}."]
+    places = ", ".join(survey.rescue.always)
+    if running is None:
+        return [f"Rescue: everything can always go to {places}."]
+    return [f"Rescue: no known policy names an address. An ordinary payment can move everything to {places}."]
 
 
 def _band_lines(survey: Survey, bands: Sequence[Band]) -> list[str]:
