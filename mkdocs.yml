@@ -116,6 +116,7 @@ nav:
       - Formats:
           - reference/compatibility.md
           - reference/file-formats.md
+          - reference/node-log.md
           - reference/messages.md
   - Security:
       - security/README.md

@@ -26,6 +26,7 @@ PARTS = (
     "backlog",
     "links",
     "growth",
+    "node_log",
     "payments",
     "dashboard",
     "electrum",

@@ -38,8 +38,10 @@ def common_options() -> list[tuple[str, str]]:
 
 def _walk(name: str, command: click.Command) -> Iterator[CommandHelp]:
     if isinstance(command, click.Group):
-        for subcommand, inner in sorted(command.commands.items()):
-            if not inner.hidden:
+        context = click.Context(command)
+        for subcommand in sorted(command.list_commands(context)):
+            inner = command.get_command(context, subcommand)
+            if inner is not None and not inner.hidden:
                 yield from _walk(f"{name} {subcommand}", inner)
         return
     context = click.Context(command)

@@ -99,7 +99,7 @@ GROUPS = {
     "Manual cluster set-up": {
         "init": Entry("setup:init", "Create a data directory with a new seed phrase and keys."),
         "roster": Entry("setup:roster", "Build, show or accept the list of cluster members."),
-        "node": Entry("run:node", "Run a signing node."),
+        "node": Entry("run:node", "Run a signing node, or list its records."),
         "coordinator": Entry("run_coordinator:coordinator", "Run a coordinator."),
         "service": Entry("device_run:service", "Run the wallet service, which finishes payments."),
         "keygen": Entry("keygen:keygen", "Generate a wallet key with the roster's nodes."),

@@ -8,13 +8,14 @@ from msgspec import to_builtins
 from assent._client.members.news import members_if_known
 from assent._device.approvals import only_match
 from assent._device.inbox.at_node import find_at_node
+from assent._device.inbox.found import id_digits
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.inbox.devices import device_kind
 from assent.cli.request_rows import people_in, spend_rows_of, status_rows
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import RequestShown
-from cluster.errors import UsageError, one_line
+from cluster.errors import StateError, UsageError, one_line
 
 __all__ = ["explain_request"]
 
@@ -29,6 +30,7 @@ def explain_request(call: Call, *, request: str) -> None:
     """Explain this node's verdict on a payment request, rule by rule.
 
     The output also says what would change the verdict. ID is any id of the payment, as for `assent approve`.
+    A finished payment is read from the node's log, as by `assent node log`, also by its txid or on a stopped node.
     An approver's device and a client show each node's verdict instead, also for a finished payment.
 
     \b
@@ -50,10 +52,18 @@ def explain_request(call: Call, *, request: str) -> None:
 
 def _explain_at_node(call: Call, typed_id: str) -> None:
     node, output = Node(call.locate()), call.output
-    shown = find_at_node(node, typed_id).entry
+    try:
+        shown = find_at_node(node, typed_id).entry
+    except (UsageError, StateError) as error:
+        may_be_past = error.code == "unknown-id" or (isinstance(error, StateError) and not node.is_running())
+        if may_be_past and id_digits(typed_id) and _explain_past(call, id_digits(typed_id)):
+            return
+        raise
     if not isinstance(shown, RequestShown):
         raise UsageError("this id is not a payment's; `assent pending` shows it", code="unknown-id")
     verdict = only_match(node.explain(shown.id), shown.id, "assent pending")
+    if not verdict.pays and _explain_past(call, shown.id):  # the node no longer has it in memory
+        return
     rows = [f"request {verdict.id} of wallet {verdict.wallet}, {verdict.state}"]
     people = people_in(members_if_known(node.datadir))
     rows += [output.amounts(row) for row in (*spend_rows_of(shown), *status_rows(shown, people))]
@@ -64,6 +74,13 @@ def _explain_at_node(call: Call, typed_id: str) -> None:
         "payments": shown.payments,
         "requester_says": shown.requester_says,
         "approvals": shown.approvals,
+        "proof": shown.proof,
     }
     facts = to_builtins(verdict) | {name: value for name, value in details.items() if value is not None}
     output.give(facts, "\n".join(rows))
+
+
+def _explain_past(call: Call, digits: str) -> bool:
+    from assent.cli.node_log.explaining import explain_from_log  # imported late: most requests are open
+
+    return explain_from_log(call, digits)

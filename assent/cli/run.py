@@ -50,9 +50,23 @@ _LINKS = {
 }
 
 
-@click.group()
+class _NodeCommands(click.Group):
+    """A group that imports `log` only when it is called, so that a signing node does not load it."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return [*super().list_commands(ctx), "log"]
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        if cmd_name != "log":
+            return super().get_command(ctx, cmd_name)
+        from assent.cli.node_log.command import node_log
+
+        return node_log
+
+
+@click.group(cls=_NodeCommands)
 def node() -> None:
-    """Run a signing node."""
+    """Run a signing node, or list its records."""
 
 
 with_transcript = click.option(

@@ -150,7 +150,7 @@ def _trace(node: Node, trace: TicketTrace) -> VerdictShown:
         decision=trace.decision.name.lower(),
         codes=codes,
         reasons=[],
-        lines=[f"it is {trace.state} and only its tags are kept: {', '.join(codes) or 'none'}"],
+        lines=[f"it is {trace.state}, with the tags {', '.join(codes) or 'none'}"],
     )
 
 

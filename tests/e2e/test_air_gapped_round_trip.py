@@ -237,6 +237,9 @@ def test_a_plain_payment_its_bump_and_its_cancellation_can_be_carried(owner):
     at = owner.carries(owner.payment())
     owner.signs()
     owner.sees_sent(at)
+    logged = json.loads(owner.devices.run("offline", "node", "log", "--json").stdout)["entries"][-3:]
+    assert [entry["kind"] for entry in logged] == ["payment", "fee-bump", "cancellation"]
+    assert {(it["outcome"], it["approved_by"][0]["name"]) for it in logged} == {("partly-signed", "offline")}
 
 
 def test_a_script_approves_nothing_by_itself(owner):

@@ -22,6 +22,7 @@ PAGE = REPOSITORY / "docs" / "guides" / "enterprise-3-of-5.md"
 HOUR_S = 3_600
 ID = r"\b([0-9a-f]{64})\b"
 WAITS = 5
+RESCUE = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
 
 
 @pytest.fixture
@@ -87,9 +88,31 @@ def changes_the_rules_while_the_spare_is_off(page):
     assert "acme" not in page.until("policy show", "spare", rf"(?s).*{raised}.*")[0]
 
 
+def says_who_can_sign(page):
+    shown = page.facts("policy who-can", "branch")
+    assert (shown["threshold"], len(shown["roles"]), shown["unknown_policies"]) == (3, 5, [])
+    assert [(rescue["address"], len(rescue["nodes"])) for rescue in shown["rescue_addresses"]] == [
+        (RESCUE, 5)
+    ]
+    assert f"Rescue: everything can go to {RESCUE}" in page.run("policy who-can", "branch")
+
+
+def tells_an_auditor(page):
+    """Check what a running node lists, days after the first payment."""
+    entries = page.facts("node log", "branch")["entries"]
+    bill, usual = (entry for entry in entries if entry.get("outcome", "").startswith("signed"))
+    assert [reply["name"] for reply in bill["approved_by"]] == ["ann", "ben"]
+    assert (usual["payees"][0]["name"], usual["approved_by"]) == ("acme", [])
+    assert [entry["policy"]["version"] for entry in (bill, usual)] == [1, 2]
+    assert {"payee-added", "payee-removed", "limits"} <= {entry["kind"] for entry in entries}
+    assert page.facts(f"explain {bill['txid'][:12]}", "branch")["logged"] == bill
+    assert "approved by ann (treasurer)" in page.run(f"explain {bill['id'][:16]}", "branch")
+
+
 def test_the_ready_company_pays_a_bill_and_then_a_new_supplier_by_name(tmp_path, stack):
     page = PageDevices(tmp_path, commands_under(PAGE, "The ready company"), stack)
     sets_up(page, stack)
+    says_who_can_sign(page)
     page.run("stop", "spare")
     chain = starts_the_chain(page)
 
@@ -122,6 +145,7 @@ def test_the_ready_company_pays_a_bill_and_then_a_new_supplier_by_name(tmp_path,
     for node in ("home", "branch"):
         assert f"at {node}, as “acme”" in page.run("payees", node)
     changes_the_rules_while_the_spare_is_off(page)
+    tells_an_auditor(page)
     page.run("member suspend ann", "home")
     assert page.facts("balance", "ann")["error"]["code"] == "member-suspended"
     assert {"node": "home", "reason": "refused"} in page.facts("policy show", "ann")["missing"]

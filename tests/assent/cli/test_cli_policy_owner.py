@@ -281,12 +281,23 @@ def test_a_verdict_is_told_with_what_would_change_it(
 
 
 @pytest.mark.slow
-def test_an_ended_request_is_known_by_its_tags(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_ended_request_is_explained_from_the_log(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
     small = signed(home, "small")
+    home.lay_down()
     capsys.readouterr()
     with home.running():
         assert run(["explain", small.hex(), *AT_NODE]) == 0
-        assert "it is final and only its tags are kept: policy-tier" in capsys.readouterr().out
+        shown = capsys.readouterr().out
+        assert shown.startswith(f"request {small.hex()} of wallet vault, final\n")
+        assert "sat to bcrt1" in shown
+        assert "approve [policy-tier], under policy shop, version 1" in shown
+        txid = shown.partition("\n  txid ")[2][:64]
+        assert run(["explain", txid[:8], *AT_NODE]) == 0
+        assert capsys.readouterr().out == shown
+    assert run(["explain", txid, "--json", *AT_NODE]) == 0
+    facts = given(capsys)
+    assert (facts["id"], facts["state"], facts["codes"]) == (small.hex(), "final", ["policy-tier"])
+    assert run(["explain", "00" * 32, *AT_NODE]) == 3
 
 
 @pytest.mark.slow
@@ -391,3 +402,32 @@ def test_what_needs_a_running_node_says_so(home: Home, capsys: pytest.CaptureFix
     for command in (["policy", "show", "--budgets"], ["explain", "00" * 4], ["policy", "shadow", "--report"]):
         assert run([*command, *AT_NODE]) == 3
         fault(capsys)
+
+
+@pytest.mark.slow
+def test_who_can_takes_the_running_wallet_and_names_the_policies_that_it_cannot_know(here, capsys):
+    home = Home.make(here, POLICY + f"rescue: {{to: {TO}, fee: 20_000sat}}\n")
+    home.world.adopt("node2", STRICTER)
+    home.world.run(ms=120_000)
+    home.lay_down()
+    assert run(["policy", "who-can", *AT_NODE]) == 3
+    capsys.readouterr()
+    with home.running():
+        assert run(["policy", "who-can", "--json", *AT_NODE]) == 0
+        facts = given(capsys)
+        assert (facts["threshold"], facts["roles"]) == (2, ["node0", "role1", "role2"])
+        assert facts["unknown_policies"] == ["node2"]
+        assert facts["rescue_addresses"] == [{"address": TO, "nodes": ["node0", "node1"]}]
+        assert run(["policy", "who-can", *AT_NODE]) == 0
+        shown = " ".join(capsys.readouterr().out.split())
+        assert "It cannot know those of node2" in shown
+        assert f"Rescue: everything can go to {TO}" in shown
+        assert run(["policy", "who-can", "--wallet", "other", *AT_NODE]) == 3
+        assert run(["policy", "who-can", "--threshold", "3", *AT_NODE]) == 2
+    assert run(["policy", "who-can", "stricter.yaml", "--wallet", "vault"]) == 2
+
+
+def test_node_log_refuses_the_directory_of_a_client(home, capsys):
+    capsys.readouterr()
+    assert run(["node", "log", "--json", "--datadir", "client"]) == 3
+    assert given(capsys)["error"]["code"] == "wrong-role"

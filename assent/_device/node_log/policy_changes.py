@@ -1,0 +1,179 @@
+"""Describes the changes of a node's policies, payees and limits, with those who consented to them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+
+from msgspec import Struct
+
+from assent._device.node_log.entries import Change, utc_time
+from assent._device.node_log.scratch import Scratch
+from assent._device.node_log.state import NodeState, PastPolicy
+from cluster.protocol.messages.codec import stored_message
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.payees import (
+    AmountsProposal,
+    PayeeProposal,
+    PayeeRemoval,
+    PayeeReply,
+    PayeeReport,
+    PayeeState,
+)
+from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.changes import ChangeEnded, ChangeProposed, ConsentRecord
+from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
+from cluster.protocol.requests.amount_changes import amount_changes
+from cluster.protocol.requests.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.payee_words import amount_line
+from cluster.protocol.requests.policy_changes import Terms
+from policy.comparing.edits import edits
+
+__all__ = ["PolicyChanges"]
+
+MAX_DESTINATIONS = 100
+"""The most added or removed destinations that one entry names. A payee file can have 100,000."""
+
+
+class _Proposal(Struct):
+    """A proposal to all nodes, or a looser policy of this one. `agreed` starts with the proposer."""
+
+    kind: str
+    what: str
+    wallet_id: bytes
+    agreed: list[bytes]
+    details: tuple[str, ...] = ()
+
+
+class PolicyChanges:
+    """The proposals in the records so far."""
+
+    def __init__(self, state: NodeState, scratch: Scratch) -> None:
+        self._state = state
+        self._proposals = scratch.table("proposal", _Proposal)
+        self._cause: tuple[int, bytes] | None = None
+        """The time and the id of the proposal that a policy in the next record comes from."""
+
+    def apply(self, number: int, entry: Body, wallet_id: bytes, *, is_listed: bool) -> Change | None:
+        """Take the next record before the state does, and return its entry if it has one."""
+        cause, self._cause = self._cause, None
+        match entry:
+            case PolicyRecord() if is_listed:
+                proposal_id = cause[1] if cause is not None and cause[0] == entry.at_ms else b""
+                return self._policy(number, entry, wallet_id, proposal_id)
+            case ChangeProposed():
+                self._propose_own(entry, wallet_id)
+            case ConsentRecord():
+                self._reply(entry.change_id, entry.who, yes=entry.yes)
+            case ChangeEnded(code=ChangeState.IN_FORCE):
+                self._cause = entry.at_ms, entry.change_id
+            case ChangeEnded():
+                return self._ended(number, entry.at_ms, entry.change_id, entry.code, entry.by)
+            case PayeeStatement():
+                return self._statement(number, entry)
+            case PayeeTimed():
+                proposal = self._proposals.get(entry.proposal_id)
+                # A node writes this record directly before the policy that a removal leads to.
+                if proposal is not None and proposal.kind == "payee-removed":
+                    self._cause = entry.at_ms, entry.proposal_id
+            case _:
+                pass
+        return None
+
+    def _propose_own(self, entry: ChangeProposed, wallet_id: bytes) -> None:
+        me = self._state.me
+        terms = Terms(
+            wallet_id, me, entry.base_digest, entry.digest, entry.version, entry.since_ms, entry.nonce
+        )
+        what = f"loosen the policy to digest {entry.digest.hex()[:16]}"
+        self._proposals.put(terms.id, _Proposal("policy", what, wallet_id, [me]))
+
+    def _reply(self, proposal_id: bytes, party: bytes, *, yes: bool) -> None:
+        if (proposal := self._proposals.get(proposal_id)) is not None:
+            others = [key for key in proposal.agreed if key != party]
+            proposal.agreed = list(dict.fromkeys([*proposal.agreed, party])) if yes else others
+            self._proposals.put(proposal_id, proposal)
+
+    def _statement(self, number: int, entry: PayeeStatement) -> Change | None:
+        message = stored_message(entry.letter)
+        body, sender, wallet_id = message.body, message.header.sender, message.header.wallet_id
+        match body:
+            case PayeeProposal() | PayeeRemoval():
+                verb, kind = (
+                    ("add", "payee-added") if isinstance(body, PayeeProposal) else ("remove", "payee-removed")
+                )
+                what = f"{verb} the payee {body.name}".rstrip()
+                self._proposals.put(
+                    entry.proposal_id, _Proposal(kind, what, wallet_id, [sender], body.addresses)
+                )
+            case AmountsProposal():
+                lines = tuple(map(amount_line, amount_changes(body.parts)))
+                proposal = _Proposal("limits", "change the limits", wallet_id, [sender], lines)
+                self._proposals.put(entry.proposal_id, proposal)
+            case PayeeReply():
+                self._reply(entry.proposal_id, sender, yes=body.yes)
+            case PayeeReport() if sender == self._state.me and body.state != PayeeState.PENDING:
+                return self._ended(number, entry.at_ms, entry.proposal_id, body.state, body.by or NO_ID)
+            case _:
+                pass
+        return None
+
+    def _ended(self, number: int, at_ms: int, proposal_id: bytes, end: str, by: bytes) -> Change | None:
+        proposal = self._proposals.get(proposal_id)
+        if proposal is None:  # a change of another node's policy
+            return None
+        is_in_force = end == PayeeState.IN_FORCE
+        if is_in_force and proposal.kind != "payee-removed":
+            self._cause = at_ms, proposal_id
+        words = "was undone" if end == PayeeState.REMOVED else f"was {end.replace('-', ' ')}"
+        if by != NO_ID and end == PayeeState.CANCELLED:
+            words += f" by {self._state.roster.name_of(by)}"
+        return Change(
+            time=utc_time(at_ms),
+            record=number,
+            wallet=self._state.wallet_name(proposal.wallet_id),
+            kind=proposal.kind if is_in_force else "proposal-ended",
+            summary=f"the proposal to {proposal.what} {'took effect' if is_in_force else words}",
+            details=proposal.details,
+            by=self._state.consenting(proposal.agreed, proposal.wallet_id) if is_in_force else (),
+            id=proposal_id.hex(),
+        )
+
+    def _policy(self, number: int, entry: PolicyRecord, wallet_id: bytes, proposal_id: bytes) -> Change:
+        old, new = self._state.policy_for(wallet_id), PastPolicy(entry, self._state.wallet_name(wallet_id))
+        proposal = self._proposals.get(proposal_id)
+        if proposal is not None:
+            summary = f"a new policy took effect, by the proposal to {proposal.what}"
+        else:
+            summary = (
+                f"{'the first' if old is None else 'a new'} policy took effect at once, without consents"
+            )
+        return Change(
+            time=utc_time(entry.at_ms),
+            record=number,
+            wallet=new.wallet,
+            kind="policy",
+            summary=summary,
+            details=tuple(_differences(old, new)),
+            by=() if proposal is None else self._state.consenting(proposal.agreed, wallet_id),
+            id=proposal_id.hex() or None,
+            policy=new.used,
+        )
+
+
+def _differences(old: PastPolicy | None, new: PastPolicy) -> Iterator[str]:
+    before = None if old is None else old.profile
+    if new.profile is None or (old is not None and before is None):
+        yield "this release cannot parse both policies to compare them; read their texts"
+        return
+    if before is not None:
+        yield from (edit.text for edit in edits(before, new.profile))
+    destinations = ChangedDestinations(before, new.profile, "" if old is None else old.text, new.text)
+    changed = destinations.without_keywords()
+    for payee in islice(changed, MAX_DESTINATIONS):
+        name = f" ({payee.unverified_name})" if payee.unverified_name else ""
+        yield f"{payee.change}: {payee.to}{name}, in {', '.join(payee.now_in or payee.no_longer_in)}"
+    if more := sum(1 for _ in changed):
+        yield f"and {more:,} more destinations"

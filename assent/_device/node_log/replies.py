@@ -1,0 +1,188 @@
+"""Follows the replies of a node's owner and of approvers, and tells which of them counted for a request.
+
+The rules are those of `cluster.signer.node.tickets.Tickets.words` and `cluster.signer.judge.replies`.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from msgspec import Struct
+
+from assent._device.node_log.entries import Reply, Uncounted, utc_time
+from assent._device.node_log.scratch import Scratch
+from assent._device.node_log.state import NodeState
+from assent._device.node_log.tiers import why_unasked
+from assent._device.node_log.trail import Trail
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import ApproverReply, Decision
+from cluster.protocol.records.journal import AnswerRecord
+from cluster.protocol.roster.roster import PersonEntry
+from policy.budget.clock import ClockReading
+from policy.judging import tags
+from policy.judging.facts import Facts, PersonSaid, WalletFacts
+from policy.judging.rescuing import is_rescue
+
+__all__ = ["Counted", "Replies"]
+
+
+class _Said(Struct):
+    """One party's last approval and last rejection of a spend. `freezes` counts those before the approval."""
+
+    party: bytes
+    approved_ms: int | None = None
+    policy_ms: int = 0
+    until_ms: int = 0
+    psbt_id: bytes = b""
+    freezes: int = 0
+    rejected_ms: int | None = None
+    is_rejecting: bool = False
+
+
+class Counted(NamedTuple):
+    """The replies to a request."""
+
+    approved_by: tuple[Reply, ...] = ()
+    not_counted: tuple[Reply, ...] = ()
+    rejected_by: tuple[Reply, ...] = ()
+
+
+class Replies:
+    """The replies in the records so far, by spend id and party."""
+
+    def __init__(self, state: NodeState, scratch: Scratch) -> None:
+        self._state = state
+        self._said = scratch.table("said", _Said)
+
+    def add_owner(self, answer: AnswerRecord, trail: Trail) -> None:
+        """Take the owner's reply to a request."""
+        said = self._of(answer.spend_id, self._state.me)
+        said.is_rejecting = not answer.yes
+        if answer.yes:
+            self._approve(said, trail, answer.at_ms, answer.policy_ms)
+            said.freezes = len(self._state.frozen_ms[trail.wallet_id])
+        else:
+            said.rejected_ms = answer.at_ms
+        self._said.put(answer.spend_id + said.party, said)
+
+    def add_approver(self, message: Message, policy_ms: int, trail: Trail) -> None:
+        """Take an approver's reply to a request."""
+        reply, party = message.body, message.header.sender
+        assert isinstance(reply, ApproverReply)
+        if not reply.yes:
+            self.add_rejection(reply.spend_id, party, reply.said_at_ms)
+            return
+        said = self._of(reply.spend_id, party)
+        self._approve(said, trail, reply.said_at_ms, policy_ms)
+        said.until_ms = min(said.until_ms, message.header.expires_at_ms)
+        said.freezes = sum(at_ms < reply.said_at_ms for at_ms in self._state.frozen_ms[trail.wallet_id])
+        said.is_rejecting = said.rejected_ms is not None and said.rejected_ms >= reply.said_at_ms
+        self._said.put(reply.spend_id + party, said)
+
+    def add_rejection(self, spend_id: bytes, party: bytes, said_at_ms: int) -> None:
+        """Take a rejection by an approver or by another node's owner, which may have arrived late."""
+        said = self._of(spend_id, party)
+        said.rejected_ms = max(said_at_ms, said.rejected_ms or 0)
+        said.is_rejecting = said.approved_ms is None or said.rejected_ms >= said.approved_ms
+        self._said.put(spend_id + party, said)
+
+    def end_approvals(self, trail: Trail) -> None:
+        """Let the approvals of a request's PSBT lapse now."""
+        for said in self._said.under(trail.spend_id):
+            if said.psbt_id == trail.psbt_id:
+                said.until_ms = 0
+                self._said.put(trail.spend_id + said.party, said)
+
+    def counted(self, trail: Trail, at_ms: int, policy_ms: int | None) -> Counted:
+        """Sort the replies to a request as they stood at `at_ms`, which was `policy_ms` on the policy clock."""
+        everybody = self._said.under(trail.spend_id) if trail.spend_id else []
+        if not everybody:
+            return Counted()
+        approving = [said for said in everybody if said.approved_ms is not None]
+        why = {said.party: self._why_void(said, trail, at_ms) for said in approving}
+        valid = [said for said in approving if why[said.party] is None]
+        why |= self._why_unused(valid, trail, at_ms, policy_ms)
+        approvals = [self._reply(said.party, said.approved_ms or 0, why[said.party]) for said in approving]
+        return Counted(
+            tuple(reply for reply in approvals if reply.why is None),
+            tuple(reply for reply in approvals if reply.why is not None),
+            tuple(self._reply(it.party, it.rejected_ms or 0, None) for it in everybody if it.is_rejecting),
+        )
+
+    def _of(self, spend_id: bytes, party: bytes) -> _Said:
+        return self._said.get(spend_id + party) or _Said(party)
+
+    @staticmethod
+    def _approve(said: _Said, trail: Trail, at_ms: int, policy_ms: int) -> None:
+        said.approved_ms = at_ms
+        said.policy_ms = policy_ms
+        said.until_ms = trail.expires_ms
+        said.psbt_id = trail.psbt_id
+
+    def _why_void(self, said: _Said, trail: Trail, at_ms: int) -> Uncounted | None:
+        state, roster = self._state, self._state.roster
+        requester = roster.person_of(trail.client)
+        is_approver = said.party != state.me
+        faults = {
+            Uncounted.WITHDRAWN: said.is_rejecting,
+            Uncounted.OTHER_PSBT: said.psbt_id != trail.psbt_id,
+            Uncounted.FROZEN: said.freezes < len(state.frozen_ms[trail.wallet_id])
+            and not self._is_rescue(trail),
+            Uncounted.LAPSED: at_ms > said.until_ms,
+            Uncounted.REMOVED: is_approver and not roster.counts_in(said.party, trail.wallet_id),
+            Uncounted.SUSPENDED: is_approver and said.party in state.suspended,
+            Uncounted.REQUESTER: requester is not None and requester.identity == said.party,
+        }
+        return next((why for why, applies in faults.items() if applies), None)
+
+    def _is_rescue(self, trail: Trail) -> bool:
+        policy = self._state.policy_for(trail.wallet_id)
+        return bool(policy and policy.profile and trail.spend and is_rescue(policy.profile, trail.spend))
+
+    def _why_unused(
+        self, valid: list[_Said], trail: Trail, at_ms: int, policy_ms: int | None
+    ) -> dict[bytes, Uncounted | None]:
+        """Return, by party, why a valid approval played no part in the node's verdict."""
+        if trail.decision is not Decision.APPROVE:
+            return {said.party: Uncounted.NOT_APPROVED for said in valid}
+        me, policy = self._state.me, self._state.policy_for(trail.wallet_id)
+        people = {it.party: self._person_said(it, at_ms, policy_ms) for it in valid if it.party != me}
+        why = (
+            {me: None if tags.ASK in trail.codes else Uncounted.NOT_NEEDED}
+            if len(people) < len(valid)
+            else {}
+        )
+        if policy is None or policy.profile is None or trail.spend is None:
+            return why | dict.fromkeys(people, Uncounted.UNKNOWN_TIER)
+        facts = self._facts(trail, tuple(people.values()), at_ms)
+        return why | {
+            party: why_unasked(person, policy.profile, facts, trail.codes, knows_change=trail.is_verified)
+            for party, person in people.items()
+        }
+
+    def _person_said(self, said: _Said, at_ms: int, policy_ms: int | None) -> PersonSaid:
+        reply = self._reply(said.party, 0, None)
+        given_ms = (said.approved_ms or 0) if policy_ms is None else at_ms - (policy_ms - said.policy_ms)
+        return PersonSaid(reply.name, reply.roles, True, given_ms)
+
+    def _facts(self, trail: Trail, people: tuple[PersonSaid, ...], at_ms: int) -> Facts:
+        assert trail.spend is not None  # checked by the caller
+        roster, charter = self._state.roster, self._state.board.charters[trail.wallet_id]
+        requester = roster.person_of(trail.client)
+        return Facts(
+            trail.spend,
+            trail.spend_id,
+            WalletFacts(True, charter.name, self._state.network, charter.n, charter.t, 0, (0, 0), ()),
+            initiator=roster.name_of(trail.client),
+            initiator_person="" if requester is None else requester.name,
+            initiator_roles=() if requester is None else requester.roles,
+            clock=ClockReading(at_ms, in_doubt=False),
+            people=people,
+        )
+
+    def _reply(self, party: bytes, at_ms: int, why: Uncounted | None) -> Reply:
+        roster = self._state.roster
+        entry = next((it for it in (*roster.people, *roster.former) if it.identity == party), None)
+        roles = entry.roles if isinstance(entry, PersonEntry) else ()
+        is_owner = roster.node_ever(party) is not None
+        return Reply(roster.name_of(party), party.hex(), is_owner, roles, utc_time(at_ms), why)

@@ -1,0 +1,1 @@
+"""`assent node log`: its options, and its output as text, JSON and CSV."""

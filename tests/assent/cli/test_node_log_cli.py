@@ -1,0 +1,179 @@
+"""`assent node log` as text, JSON and CSV, with its bad input, and on long logs."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import sqlite3
+import subprocess
+import sys
+import tracemalloc
+from contextlib import closing
+from datetime import date
+
+import pytest
+from worlds.call_counts import at_most_calls
+from worlds.node_logs import repeat_last_request, stored
+from worlds.policed import FRIENDS, PolicedWorld
+from worlds.spends import STRANGER, payment
+
+from assent._client.books.cells import is_inert
+from assent._device.node_log import listing
+from assent._device.node_log.selection import Selection
+from assent.cli.commands import run
+from assent.cli.node_log.days import day_of
+from cluster.io.storage.store import Store
+from cluster.protocol.records.log import NO_WALLET, Record
+from cluster.protocol.requests.notes import write_note
+
+NOTE = '=cmd|"/c calc"!A0\x1b[2J\n2027-01-15 08:00:00 UTC\u202e'
+STRICTER = FRIENDS.replace("5_000sat", "4_000sat") + "# since the audit\n"
+
+
+@pytest.fixture(scope="module")
+def world():
+    """Two payments, on Friday 2027-01-15 and on the Tuesday after, with a new policy in between."""
+    world = PolicedWorld(FRIENDS)
+    wallet = world.make_wallet()
+    world.request(wallet, payment(wallet, script=STRANGER), write_note(NOTE, {0: "@SUM(A1)"}, ""))
+    world.run(ms=3_000)
+    world.advance(4 * 86_400_000)
+    world.adopt("node0", STRICTER)
+    world.run(ms=30_000)
+    view = world.request(wallet, payment(wallet, script=STRANGER, label="tuesday"), "tuesday")
+    assert world.run(lambda: view.final is not None)
+    world.run(ms=1_000)
+    return world
+
+
+@pytest.fixture
+def datadir(world, tmp_path):
+    return stored(world, tmp_path)
+
+
+@pytest.fixture
+def log(datadir, capsys):
+    def log(*words, exits=0):
+        assert run(["node", "log", "--datadir", str(datadir.root), *words]) == exits
+        return capsys.readouterr()
+
+    return log
+
+
+def kinds(shown):
+    return [entry["kind"] for entry in json.loads(shown.out)["entries"]]
+
+
+def test_a_period_has_whole_days_in_utc(log):
+    assert kinds(log("--json", "--day", "2027-01-19")) == ["policy", "payment"]
+    assert kinds(log("--json", "--until", "2027-01-18")) == ["members", "policy", "wallet", "payment"]
+    assert kinds(log("--json", "--from", "2027-01-16", "--to", "2027-01-18", "--wallet", "vault")) == []
+
+
+@pytest.mark.parametrize(
+    ("typed", "day"), [("Tuesday", 19), ("wed", 20), ("thursday", 14), ("today", 20), ("yesterday", 19)]
+)
+def test_a_weekday_is_the_last_one(typed, day):
+    assert day_of(typed, "--day", date(2027, 1, 20)) == date(2027, 1, day)
+
+
+def test_a_note_stays_text_in_the_terminal_and_is_marked_unverified(log):
+    lines = log("--day", "2027-01-15").out.splitlines()
+    assert all(line.isprintable() for line in lines)
+    assert [line for line in lines if "calc" in line or "SUM" in line if line.endswith("(unverified)")][1:]
+    assert not any(word in line for line in lines[:-1] for word in ("paid", "mined"))
+
+
+def test_a_note_stays_text_in_the_csv(log):
+    rows = list(csv.DictReader(io.StringIO(log("--csv").out.removeprefix("\ufeff"), newline="")))
+    assert all(is_inert(cell) for row in rows for cell in row.values())
+    first, second = (row for row in rows if row["kind"] == "payment")
+    assert (first["unverified_name"], first["unverified_note"][:5]) == ("'@SUM(A1)", "'=cmd")
+    assert (second["sats"], second["fee"], second["policy_version"]) == ("40000", "500", "2")
+
+
+def test_a_past_policy_is_printed_whole(log):
+    assert log("--policy", "1").out.partition("\n")[2] == FRIENDS
+    digest = json.loads(log("--json").out)["entries"][-1]["policy"]["digest"]
+    assert json.loads(log("--policy", digest[:8], "--json").out)["text"] == STRICTER
+
+
+@pytest.mark.parametrize(
+    ("words", "exits", "code"),
+    [
+        ("--since 2027-02-30", 2, "invalid-period"),
+        ("--day someday", 2, "invalid-period"),
+        ("--since 2027-01-02 --until 2027-01-01", 2, "invalid-period"),
+        ("--day today --until today", 2, "invalid-period"),
+        ("--csv", 2, "usage"),
+        ("--policy 1 --day today", 2, "usage"),
+        ("--policy old", 2, "invalid-id"),
+        ("--policy 3", 2, "unknown-id"),
+        ("--wallet other", 3, "unknown-wallet"),
+        ("--datadir /nonexistent", 3, "no-datadir"),
+    ],
+)
+def test_bad_input_gets_one_line(log, words, exits, code):
+    shown = log("--json", *words.split(), exits=exits)
+    assert json.loads(shown.out)["error"]["code"] == code
+    assert len(shown.err.splitlines()) == 1
+
+
+def test_an_altered_payment_is_reported_and_not_listed(log, datadir, capsys):
+    tuesday = json.loads(log("--json").out)["entries"][-1]
+    with closing(sqlite3.connect(datadir.database, isolation_level=None)) as connection:
+        connection.execute("DROP TRIGGER record_is_never_changed")
+        [(body,)] = connection.execute("SELECT body FROM record WHERE height = ?", (tuesday["record"],))
+        forged = body.replace(b"tuesday", b"someday"), tuesday["record"]
+        connection.execute("UPDATE record SET body = ? WHERE height = ?", forged)
+    shown = log("--json", exits=3)
+    assert json.loads(shown.out)["error"]["code"] == "database-altered"
+    assert kinds(shown) == ["members", "policy", "wallet", "payment", "policy"]
+    assert f"record {tuesday['record']} " in shown.err
+    assert "INCOMPLETE" in log(exits=3).out
+
+
+@pytest.mark.parametrize("kind", ["request", "of-a-later-release"])
+def test_a_record_that_cannot_be_read_is_reported(log, datadir, kind):
+    with Store.open(datadir.database) as store:
+        store.append([Record(kind, NO_WALLET, b"\x90")])
+    assert json.loads(log("--json", exits=3).out)["error"]["code"] == "database-damaged"
+
+
+def test_a_long_log_shows_progress_on_stderr(log, monkeypatch):
+    monkeypatch.setattr(listing, "PROGRESS_EVERY", 10)
+    shown = log("--json")
+    assert shown.err.startswith(f"read 10 of {json.loads(shown.out)['records']} records\n")
+
+
+@pytest.mark.slow
+def test_a_closed_pipe_ends_the_listing_quietly(datadir):
+    repeat_last_request(datadir, 400)
+    command = [sys.executable, "-m", "assent", "node", "log", "--datadir", datadir.root]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        process.stdout.readline()
+        process.stdout.close()
+        assert (process.stderr.read(), process.wait()) == (b"", 0)
+
+
+def count_entries(datadir):
+    with listing.read_log(datadir, Selection()) as whole:
+        return sum(1 for _ in whole.entries)
+
+
+@pytest.mark.parametrize("copied", [(), ("request", "judged")], ids=["signed", "never-ended"])
+def test_ten_times_the_requests_take_no_more_memory_and_the_same_work_each(world, tmp_path, copied):
+    peaks = []
+    for count in (100, 100, 1_000):  # the first run fills the caches
+        datadir = stored(world, tmp_path)
+        repeat_last_request(datadir, count, copied)
+        tracemalloc.start()
+        try:
+            assert count_entries(datadir) == count + 6
+            peaks.append(tracemalloc.get_traced_memory()[1])
+        finally:
+            tracemalloc.stop()
+    assert peaks[2] < peaks[1] + 50_000
+    with at_most_calls(1_500 * count):
+        count_entries(datadir)

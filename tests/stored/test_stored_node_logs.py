@@ -1,0 +1,48 @@
+"""`assent node log` lists the logs that every release has written."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from stored.archives import releases, unpack
+
+from assent.cli.commands import run
+
+
+def listed(root, capsys):
+    assert run(["node", "log", "--json", "--datadir", str(root)]) == 0
+    return json.loads(capsys.readouterr().out)["entries"]
+
+
+def files_below(root):
+    return {file: file.stat().st_mtime_ns for file in root.rglob("*")}
+
+
+@pytest.mark.parametrize("archive", releases("release-{}.tar.gz"))
+def test_a_stored_cluster_lists_its_payments(archive, tmp_path, capsys):
+    root = unpack(archive, tmp_path)
+    before = files_below(root)
+    requests = [entry for entry in listed(root / "home", capsys) if entry["type"] == "request"]
+    assert [entry["outcome"] for entry in requests if entry["outcome"] != "open"] == [
+        "signed",
+        "signed",
+        "refused",
+    ]
+    rent = requests[0]
+    assert (rent["sats"], rent["unverified_note"], rent["policy"]["name"]) == (800_000, "rent", "home")
+    assert rent["reported_signers"] == ["home", "phone"]
+    assert all(listed(root / node, capsys) for node in ("phone", "offline"))
+    assert files_below(root) == before
+
+
+@pytest.mark.parametrize("archive", releases("devices-{}.tar.gz"))
+def test_stored_devices_list_their_payments(archive, tmp_path, capsys):
+    root = unpack(archive, tmp_path)
+    entries = {
+        name: listed(root / name / ".local/share/assent", capsys) for name in ("home", "phone", "offline")
+    }
+    signed = [entry for entry in entries["home"] if entry.get("outcome") == "signed"]
+    assert len(signed) >= 3
+    assert all(entry["is_verified"] and entry["kind"] == "payment" for entry in signed)
+    assert {"members", "policy", "wallet"} <= {entry["kind"] for entry in entries["offline"]}
