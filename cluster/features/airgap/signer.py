@@ -15,6 +15,7 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.peer_changes import PeerChange
 from cluster.signer.node.policies import PolicyHandler
 from cluster.signer.node.signing import SigningHandler
+from cluster.signer.node.ticket import Ticket
 from cluster.signer.node.vault import reserved_for
 from cluster.signer.peers.heartbeats import BeatHandler
 
@@ -73,13 +74,18 @@ class ReserveHandler(Part):
             verdicts.send_verdict(ticket, coordinator, turn)
             return None
         others = (other for other in tickets.live() if other is not ticket and holder in other.batches)
-        if sum(other.subject.client == ticket.subject.client for other in others) >= MAX_RESERVED:
+        if sum(_quota(other) == _quota(ticket) for other in others) >= MAX_RESERVED:
             return None
         nonces = verdicts.batch(ticket, holder, ticket.expires_at_ms, turn)
         return OrderEntry(
             turn.write(ticket, Kind.VERDICT, coordinator, verdicts.verdict(ticket, turn)),
             turn.write(ticket, Kind.NONCES, coordinator, nonces),
         )
+
+
+def _quota(ticket: Ticket) -> tuple[bytes, bool]:
+    """Count a client's proofs apart, so that they cannot keep a payment or a rescue from the signer."""
+    return ticket.subject.client, ticket.subject.proof is None
 
 
 def _seen(heard: PeerChange, age_ms: int, turn: Turn) -> ChangeSeen:

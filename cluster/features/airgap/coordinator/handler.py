@@ -172,7 +172,6 @@ class OfflineHandler(Part):
             member
             for member in members
             if member not in nodes and self._presence.serves(member, turn.now.monotonic_ms)
-            if round_trip is None or self._presence.can_read(member, round_trip.job.subject)
         ]
         if round_trip is not None:
             round_trip.reserved, round_trip.asked_at_ms = {}, turn.now.monotonic_ms

@@ -36,7 +36,7 @@ def ticket(*amounts, said_no=False):
     outputs = [SimpleNamespace(amount_sats=sats, address=f"address-{sats}") for sats in amounts]
     spend = SimpleNamespace(outputs_to_others=outputs, sent_sats=sum(amounts), fee_sats=300)
     return SimpleNamespace(
-        subject=SimpleNamespace(spend=spend),
+        subject=SimpleNamespace(spend=spend, proof=None),
         request_id=NO_ID,
         judgement=SimpleNamespace(number=False),
         is_rejected=said_no,

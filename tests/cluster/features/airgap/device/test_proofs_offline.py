@@ -6,15 +6,13 @@ import pytest
 from click.testing import CliRunner
 from worlds.air_gapped import Keeper, SafeWorld
 from worlds.message_proofs import approve_proof, signatures_of
-from worlds.older_release import run_older
 from worlds.proof_texts import IMITATION, PLAIN, part
 
 from assent._client.airgap.bundles import _signed
 from assent.cli.offline.prompts import OwnerPrompts
 from cluster.admin.proof_shown import proof_lines, proof_of
-from cluster.errors import Refused
+from cluster.errors import Refused, Waiting
 from cluster.features.airgap.coordinator.statements import _earlier_coins
-from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.offline import ROUND_TRIP_MS, Outcome
 from cluster.protocol.requests.proof_requests import write_claim
 from taproot import Claim
@@ -88,18 +86,10 @@ def test_an_open_or_signed_proof_leaves_other_bundles_as_they_were():
     assert world.round_trip(payment).outcome is Outcome.FINAL
 
 
-def test_a_node_of_release_14_is_not_asked_for_nonces():
-    world, reserving = SafeWorld(2).with_wallet(), set()
-    run_older(world, "node1", revision=9)
-    world.restart("node1")
-    world.run(ms=6_000)
-    world.online = ["node0"]
-    view = asked(world)
-
-    def note(envelope):
-        reserving.update([envelope.addressee] if envelope.kind is Kind.RESERVE else [])
-        return [envelope]
-
-    world.hook = note
-    assert world.round_trip(view).outcome is Outcome.FINAL
-    assert reserving == {"node0"}
+def test_nonces_that_are_reserved_for_proofs_leave_room_for_a_payment(monkeypatch):
+    monkeypatch.setattr("cluster.features.airgap.signer.MAX_RESERVED", 1)
+    world = SafeWorld(3).with_wallet()
+    world.export(asked(world))
+    with pytest.raises(Waiting):
+        world.export(asked(world, "one too many"))
+    assert world.round_trip(world.asks()).outcome is Outcome.FINAL
