@@ -309,12 +309,12 @@ def quorum_words(demands: Conditions) -> str:
 def _proofs(profile: Profile) -> list[Sentence]:
     tier = proof_tier(profile)
     if tier.then.refuse or profile.receive_only.value:
-        return [Sentence("Proofs", 0, "It signs no text (`assent prove`).")]
+        return [Sentence("Proofs", 0, "It signs no text as a proof.")]
     ask, signers = tier.then.ask, quorum_words(tier.quorum or NO_DEMANDS)
     if ask is None or (profile.base is not None and not tier.line and not ask.people.groups):
         return [Sentence("Proofs", 0, signers)] if signers else []
     within = "" if ask.within_ms is None else f" An approval counts for {duration(ask.within_ms)}."
-    text = f"Asks {ask_words(ask)} before it signs a text (`assent prove`).{within} {signers}"
+    text = f"Asks {ask_words(ask)} before it signs a text as a proof.{within} {signers}"
     return [_setting("Proofs", tier.line, text.strip())]
 
 
