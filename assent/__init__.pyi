@@ -42,6 +42,8 @@ from assent._client.payments.results import (
     PaymentInfo,
     PaymentResult,
 )
+from assent._client.proofs.address import ProvenAddress
+from assent._client.proofs.reserves import ProvenReserves
 from assent._client.signing.verdicts import NodeVerdict
 from assent._orders import Payees
 from assent._owner import Node
@@ -85,6 +87,8 @@ __all__ = [
     "HistoryEntry",
     "NewAddress",
     "Preview",
+    "ProvenAddress",
+    "ProvenReserves",
     "Forecast",
     "PaymentResult",
     "PaymentCondition",

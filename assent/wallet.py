@@ -46,6 +46,9 @@ from assent._client.payments.order import Order
 from assent._client.payments.other_half import check_address_half
 from assent._client.payments.results import PaymentInfo, PaymentResult
 from assent._client.payments.unstored import invoice_bill
+from assent._client.proofs.address import ProvenAddress, prove_address
+from assent._client.proofs.asking import Asking
+from assent._client.proofs.reserves import ProvenReserves, prove_reserves
 from assent._client.psbt.sign_psbt import as_usage_error, sign_psbt
 from assent._client.psbt.text import psbt_of
 from assent._client.records import wallet_of, wallets_of_client
@@ -69,6 +72,12 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 __all__ = ["Wallet"]
 
 _REQUEST_LIFE_S = 24 * 3600
+
+
+def _asking(bare: bool, again: bool, wait_s: float) -> Asking:
+    check_type(bool, bare=bare, again=again)
+    check_seconds(wait_s=wait_s)
+    return Asking(max(1, round(wait_s)), _REQUEST_LIFE_S, bare, again)
 
 
 class Wallet(WalletAccess):
@@ -544,6 +553,30 @@ class Wallet(WalletAccess):
         with self._paying(wait_s) as own, at_named(own, payment) as (command, payment_id):
             plan = start_cancel(command, payment_id, wanted_fee, on_chain=on_chain, intent=intending)
             return settle_cancel(command, plan, until_confirmed=False)
+
+    def prove_address(
+        self, address: str, message: str, *, bare: bool = False, again: bool = False, wait_s: float = 30
+    ) -> ProvenAddress:
+        """Have the nodes sign a text with one of this wallet's addresses (BIP 322). `bare` leaves out the prefix `smp`.
+
+        People must approve it. Raises Waiting if they have not after `wait_s` seconds; the same call then resumes the
+        request, for 24 hours. A signed proof is returned as stored, unless `again`.
+        """
+        check_type(str, address=address, message=message)
+        asking = _asking(bare, again, wait_s)
+        self._prepare()
+        with self._connected("request proofs") as (client, _):
+            return prove_address(client, self.name, address, message, asking)
+
+    def prove_reserves(
+        self, challenge: str, *, bare: bool = False, again: bool = False, wait_s: float = 30
+    ) -> ProvenReserves:
+        """Prove this wallet's confirmed coins, as `assent prove --reserves`. It resumes as `prove_address`."""
+        check_type(str, challenge=challenge)
+        asking = _asking(bare, again, wait_s)
+        self._prepare()
+        with self._connected("request proofs") as (client, wallet):
+            return prove_reserves(client, wallet, challenge, asking)
 
     def sign_psbt(
         self, psbt: bytes | str, *, note: str = "", leaf: str = "", wait_s: float = 30

@@ -63,6 +63,9 @@ GROUPS = {
         "swap": Entry("lightning.swap:swap", "Inspect and refund the swaps that pay Lightning invoices."),
         "channel": Entry("channel.commands:channel", "Open, list and close Lightning channels."),
         "sign": Entry("sign:sign", "Ask the nodes to sign a PSBT."),
+        "prove": Entry(
+            "prove.command:prove", "Prove an address or the reserves, or check a proof (BIP 322)."
+        ),
         "psbt": Entry("psbt:psbt", "Decode a PSBT, or exchange it with external co-signers."),
     },
     "Policies and approvals": {

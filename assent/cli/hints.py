@@ -19,6 +19,7 @@ _HINTS = {
     "already-started": "run the command without --dry-run to resume the payment",
     "ambiguous-network": "choose one with --network",
     "ambiguous-wallet": "choose a wallet with --wallet",
+    "backend-needed": "name a chain backend with --chain URL",
     "broadcast-uncertain": _FEE,
     "channel-capacity": _SWAP,
     "fee-below-relay-minimum": _FEE,

@@ -90,4 +90,7 @@ def _compares_first(command: str, datadir: DataDir) -> bool:
         from assent._client.payments.unsent_claims import must_follow_claims
 
         return not must_follow_claims(datadir)  # a repeat may have to raise a claim's fee
+    if command == "prove":
+        options = click.get_current_context().params
+        return options["check"] is None and options["signature"] is None and not options["withdraw"]
     return command in _FOR_THE_WRITER

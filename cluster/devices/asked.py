@@ -16,10 +16,11 @@ from cluster.protocol.records.journal import ClosedRecord, CosigningRecord, Fina
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.proof_requests import MAGIC
 from cluster.protocol.requests.subject import Signed, Subject, read_once
 from cluster.protocol.wallets.wallet import Wallet
 
-__all__ = ["ClientRequest", "requests_spending", "same_request", "stored_request"]
+__all__ = ["ClientRequest", "proofs_with", "requests_spending", "same_request", "stored_request"]
 
 _OUTCOME_KINDS = frozenset({"cosigning", "final", "closed"})
 
@@ -65,6 +66,14 @@ def requests_spending(
             with replaying(record, height):
                 _apply_record(record, wallets, requests)
     return requests
+
+
+def proofs_with(records: Iterable[Record], wallet: Wallet, words: str) -> list[ClientRequest]:
+    """Return a wallet's requests for proofs whose texts contain `words`. Raise ValueError for an invalid record."""
+    own = (record for record in records if record.wallet_id == wallet.wallet_id)
+    likely = (record for record in own if record.kind != "request" or MAGIC in record.body)
+    requests = requests_spending(likely, {wallet.wallet_id: wallet}, words.encode()).values()
+    return [it for it in requests if it.subject.proof is not None and words in it.subject.proof.text]
 
 
 def stored_request(record: Record, wallet: Wallet) -> ClientRequest | None:

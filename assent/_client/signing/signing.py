@@ -28,6 +28,7 @@ from policy.judging.tags import awaits_chain
 from taproot import SignedTransaction
 
 __all__ = [
+    "Followed",
     "RequestTooShort",
     "RequestToSend",
     "SigningResult",
@@ -76,6 +77,43 @@ class SigningResult:
         return tuple(
             charter.outsiders[part.participant - charter.n].name for part in self.parts if not part.psigs
         )
+
+
+@dataclass(frozen=True, slots=True)
+class Followed:
+    """A request that was sent, with what has been reported about it. `quiet_until` is a monotonic time."""
+
+    view: SigningView
+    verdicts: Verdicts
+    quiet_until: float
+
+    @classmethod
+    def of(cls, client: ClientSession, view: SigningView) -> Followed:
+        """Begin to follow a request."""
+        verdicts = Verdicts(client.party.need_roster(), known_phones(client.party.datadir))
+        return cls(view, verdicts, time.monotonic() + _QUIET_S)
+
+    def news(
+        self, advise: Callable[[Verdicts], list[Event]] = lambda verdicts: [], *, offline: bool = False
+    ) -> list[Event]:
+        """Return the events since the last call, and queue the request again if the coordinator has lost it."""
+        events = self.verdicts.events(self.view, defer_waits=time.monotonic() < self.quiet_until)
+        events += advise(self.verdicts)
+        if not offline:
+            events += self.verdicts.missing_nodes(self.view)
+        self.view.resend_if_lost()
+        return events
+
+    def signed_event(self, client: ClientSession) -> RequestSigned:
+        """Return the event that names the nodes that approved. A signature can arrive before their verdicts do."""
+        roster, charter = client.party.need_roster(), self.view.subject.wallet.charter
+        signers = () if self.view.signed is None else self.view.signed.signers
+        signing = [
+            roster.name_of(node.identity)
+            for node in charter.members
+            if charter.participant(node.identity) in signers
+        ]
+        return RequestSigned(tuple(sorted({*signing, *self.verdicts.names(Decision.APPROVE)})))
 
 
 def obtain_signature(
@@ -143,19 +181,16 @@ def ask(
     With a state store, `await_store` takes the place of `keep` between storing the request and sending it.
     See `obtain_signature` for the other arguments and the errors.
     """
-    verdicts = Verdicts(client.party.need_roster(), known_phones(client.party.datadir))
-    quiet_until = time.monotonic() + _QUIET_S
     with client.line() as connection:
         view = _submit(client, connection, RequestToSend(subject, earlier, life_s), await_store)
+        followed = Followed.of(client, view)
+        verdicts = followed.verdicts
 
         def is_done() -> bool:
             if view.open and is_too_short(view):
                 raise RequestTooShort
-            events = verdicts.events(view, defer_waits=time.monotonic() < quiet_until)
-            events += advise(verdicts)
-            for event in events if offline else [*events, *verdicts.missing_nodes(view)]:
+            for event in followed.news(advise, offline=offline):
                 client.progress(event)
-            view.resend_if_lost()
             # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
             is_current = connection.client.cluster.greeted
             is_enough = is_current and (
@@ -172,7 +207,7 @@ def ask(
                 raise view.fault
         heard, silence = connection.client.cluster.heard, connection.silence
     if view.final is not None or view.parts:
-        client.progress(RequestSigned(_approvers(client, view, verdicts)))
+        client.progress(followed.signed_event(client))
         return view, verdicts
     report_news(client.progress, verdicts, view)
     if offline and view.open and _needs_a_round_trip(view, verdicts):
@@ -186,18 +221,6 @@ def record_if_ended(connection: ClientConnection, view: SigningView) -> bool:
     if has_ended:
         connection.send(connection.client.give_up(view.subject.request_id, now(), os.urandom(32)))
     return has_ended
-
-
-def _approvers(client: ClientSession, view: SigningView, verdicts: Verdicts) -> tuple[str, ...]:
-    """Return the names of the nodes that approved. A signature can arrive before its signers' verdicts do."""
-    roster, charter = client.party.need_roster(), view.subject.wallet.charter
-    signers = () if view.signed is None else view.signed.signers
-    signing = [
-        roster.name_of(node.identity)
-        for node in charter.members
-        if charter.participant(node.identity) in signers
-    ]
-    return tuple(sorted({*signing, *verdicts.names(Decision.APPROVE)}))
 
 
 def _round_trip_error(view: SigningView, verdicts: Verdicts) -> Waiting:

@@ -40,6 +40,12 @@ SELECT c.txid, c.vout, c.branch, c.place, c.sats, coalesce(t.height, 0) AS heigh
 
 _UTXOS = _UTXOS_OF.format(coins="coin c INDEXED BY coin_unspent")
 
+_COINS_AT = """
+SELECT c.txid, c.vout, c.branch, c.place, c.sats, t.height FROM coin c CROSS JOIN tx t USING (txid)
+WHERE t.height <= ? AND NOT c.unlisted AND NOT EXISTS (SELECT 1 FROM spend s CROSS JOIN tx b ON b.txid = s.by
+    WHERE s.txid = c.txid AND s.vout = c.vout AND b.height <= ?) ORDER BY t.height, c.txid, c.vout
+"""
+
 _AMOUNTS = "SELECT sats, txid, vout FROM coin INDEXED BY coin_unspent WHERE NOT spent AND NOT unlisted"
 
 _PENDING_POINTS = """
@@ -235,6 +241,13 @@ class WalletDb(SqliteFile):
         coins = f"(VALUES {listed}) CROSS JOIN coin c ON c.txid = column1 AND c.vout = column2"
         values = (value for point in points for value in (point.txid, point.vout))
         return self._utxos(_UTXOS_OF.format(coins=coins), *values)
+
+    def coins_at(self, height: int) -> list[tuple[Coin, int]]:
+        """Return the coins that were confirmed and unspent after block `height`, each with its own block's height."""
+        return [
+            (Coin(OutPoint(txid, vout), sats, WalletPath(branch, index)), mined_at)
+            for txid, vout, branch, index, sats, mined_at in self.rows(_COINS_AT, height, height)
+        ]
 
     def amounts(self) -> list[tuple[int, bytes, int]]:
         """Return the sats, txid and output index of each coin that no block spends, much faster than `coins`."""

@@ -1,0 +1,99 @@
+"""The errors of a proof that cannot be requested, or that a machine is too old for."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from cluster.devices.client_views import SigningView
+from cluster.errors import ClusterError, PeerError, Refused, UsageError
+from cluster.process.device_connection import ClientConnection
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.proof_requests import PROOFS_REVISION
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.wallet import Wallet
+from taproot import CHANGE, RECEIVE, WalletPath
+from taproot.message_text import text_fault
+
+__all__ = ["check_text", "check_wallet", "claim_error", "gap_error", "too_old_error", "too_old_nodes"]
+
+
+def check_text(text: str) -> None:
+    """Raise UsageError if no node would sign this text."""
+    if (fault := text_fault(text)) is not None:
+        raise UsageError(f"{fault}; ask for another text", code="proof-text")
+
+
+def check_wallet(wallet: Wallet) -> None:
+    """Raise UsageError for a channel wallet."""
+    if is_channel_wallet(wallet.charter):
+        raise UsageError(
+            f"wallet {wallet.charter.name} is a channel wallet, which signs no proofs; use another wallet",
+            code="proof-channel-wallet",
+        )
+
+
+def claim_error(bad: BadRequest) -> UsageError:
+    """Return the error for a request that the nodes would reject."""
+    if bad.code == "proof-cosigner":
+        return UsageError(f"{bad}; use a wallet that the nodes can sign for alone", code="proof-cosigner")
+    return UsageError(str(bad), code=bad.code)
+
+
+def gap_error(view: SigningView, paths: Collection[WalletPath]) -> ClusterError | None:
+    """Return the error for a request that failed at the gap limit, with the command that covers all of `paths`."""
+    codes = {code for node in view.nodes.values() if node.verdict for code in node.verdict.codes}
+    if view.open or "proof-beyond-gap" not in {*view.codes, *codes}:
+        return None
+    wallet, options = view.subject.wallet, []
+    for branch, option in ((RECEIVE, "--used"), (CHANGE, "--used-change")):
+        used = max((path.index + 1 for path in paths if path.branch == branch), default=0)
+        if used > wallet.public.gap_limit:
+            options.append(f"{option} {used}")
+    return Refused(
+        "an address is beyond the gap limit of the nodes, which know only of those in their own signatures; run "
+        f"`assent address {' '.join(options) or '--used N'} --wallet {wallet.charter.name}` on each node that is a "
+        "computer, and then this command again",
+        code="proof-beyond-gap",
+    )
+
+
+def too_old_nodes(view: SigningView, roster: Roster) -> set[str]:
+    """Return the names of the nodes that cannot read a request for a proof."""
+    return {roster.name_of(key) for key in _too_old(view)}
+
+
+def _too_old(view: SigningView) -> set[bytes]:
+    return {
+        key
+        for key, node in view.nodes.items()
+        if node.reach == "version-mismatch" or (node.verdict and _takes_it_for_a_psbt(node.verdict.codes))
+    }
+
+
+def _takes_it_for_a_psbt(codes: Collection[str]) -> bool:
+    """A machine that knows proofs never gives this code for one."""
+    return "malformed" in codes
+
+
+def too_old_error(
+    connection: ClientConnection, view: SigningView, names: Collection[str]
+) -> ClusterError | None:
+    """Return the error for a request that failed because the coordinator, or the nodes `names`, are too old."""
+    client = connection.client
+    is_old = client.has_greeted(client.coordinator) and not client.has_revision(
+        client.coordinator, PROOFS_REVISION
+    )
+    if view.state == StatusState.REJECTED and (is_old or _takes_it_for_a_psbt(view.codes)):
+        return PeerError(
+            f"{connection.where} is too old for proofs; upgrade it to Assent 0.15 or later",
+            code="coordinator-too-old",
+        )
+    old = view.subject.wallet.charter.participants(_too_old(view))
+    if old and not view.subject.possible_without(old):
+        return PeerError(
+            f"too few nodes can sign proofs; upgrade {', '.join(sorted(names))} to Assent 0.15 or later",
+            code="node-too-old",
+        )
+    return None

@@ -1,0 +1,1 @@
+"""`assent prove`: proofs of an address and of reserves."""

@@ -1,0 +1,284 @@
+"""Real processes prove addresses and reserves, and other software and an auditor accept the proofs."""
+
+from __future__ import annotations
+
+import json
+import signal
+import time
+from collections.abc import Iterator
+
+import bip322
+import pytest
+from worlds.btcd import MINER
+from worlds.core_double import CoreDouble
+from worlds.electrumx import ElectrumX, server
+from worlds.provers import Provers, needs_btcd, provers
+from worlds.waiting import eventually
+
+import assent
+from assent.demo.local_cluster import CLIENT, COORDINATOR
+from taproot.message_proofs import verify_message
+
+pytestmark = [pytest.mark.slow, needs_btcd]
+
+BRIEFLY = ("--timeout", "1s")
+
+
+@pytest.fixture(scope="module")
+def firm(tmp_path_factory) -> Iterator[Provers]:
+    with provers(tmp_path_factory.mktemp("provers"), clients=("second",)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def address(firm) -> str:
+    return firm.client("receive").facts["address"]
+
+
+@pytest.fixture(scope="module")
+def funded(firm) -> None:
+    """Three coins of 100,000 sat on two addresses."""
+    first, second = (firm.client("receive").facts["address"] for _ in range(2))
+    firm.fund([first, first, second], 100_000)
+
+
+@pytest.fixture
+def wallet(firm) -> Iterator[assent.Wallet]:
+    passphrase, datadir = f"the passphrase of {CLIENT}", firm.cluster.datadir(CLIENT)
+    with assent.Wallet.open(datadir, passphrase=passphrase, name="main") as opened:
+        yield opened
+
+
+def reserves(firm: Provers, challenge: str, name: str = "") -> tuple[str, ...]:
+    return "--reserves", "--message", challenge, "--out", str(firm.root / f"{name or challenge}.json")
+
+
+def accepted_by_rust(facts) -> bool:
+    try:
+        return (
+            bip322.verify_simple_encoded(facts["address"], facts["message"], facts["signature"]) is not False
+        )
+    except Exception:  # it has its own error types
+        return False
+
+
+def test_an_empty_wallet_has_no_reserves(firm):
+    assert firm.error("prove", *reserves(firm, "empty"), code=9)["code"] == "proof-no-coins"
+
+
+def test_another_verifier_accepts_a_frost_proof_and_a_repeat_asks_nobody(firm, address):
+    file, words = firm.root / "address.json", (address, "--message", "Prüfung 5f1c\nsecond line")
+    signed = firm.prove(*words, "--out", str(file)).facts
+    assert signed["signature"].startswith("smp")
+    assert firm.audit(file).need()["address"] == address
+    assert firm.client("prove", *words, "--out", str(file)).facts == signed
+    bare = firm.client("prove", *words, "--bare").facts
+    assert "smp" + bare["signature"] == signed["signature"]
+    assert accepted_by_rust(bare)
+    assert not accepted_by_rust(bare | {"message": "Prüfung 5f1c"})
+    assert (
+        firm.error("prove", address, "--message", "new", "--out", str(file), code=2)["code"] == "file-exists"
+    )
+    firm.settle()
+
+
+def test_another_verifier_accepts_a_musig2_proof_and_a_leaf_is_warned_of(firm):
+    firm.cluster.make_wallet("tree", 2, "--scheme", "musig2")
+    words = (firm.client("receive", wallet="tree").facts["address"], "--message", "5f1c", "--bare")
+    by_leaf = firm.prove(*words, by="bc", wallet="tree")
+    assert not by_leaf.facts["by_key_path"]
+    assert "key path needs a and b" in by_leaf.talk
+    assert verify_message(words[0], "5f1c", by_leaf.facts["signature"])
+    by_key = firm.prove(*words, "--again", by="ab", wallet="tree")
+    assert "key path" not in by_key.talk
+    assert accepted_by_rust(by_key.facts)
+    assert firm.cluster.run(CLIENT, "prove", *words, passphrase=True).need() == by_key.facts
+
+
+def test_a_foreign_address_is_refused(firm):
+    mainnet = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"
+    assert firm.error("prove", MINER, "--message", "x", code=2)["code"] == "proof-foreign-address"
+    assert "not for regtest" in firm.error("prove", mainnet, "--message", "x", code=2)["text"]
+    at_node = firm.cluster.run("a", "prove", MINER, "--message", "x")
+    assert (at_node.code, at_node.facts["error"]["code"]) == (3, "wrong-role")
+
+
+def test_a_proof_is_resumed_withdrawn_and_refused(firm, address):
+    words = ("prove", address, "--message", "login")
+    process = firm.begin(*words[1:])
+    [request_id] = firm.waiting()
+    process.send_signal(signal.SIGINT)
+    assert "--withdraw" in firm.cluster.finish(process).talk
+    waited = firm.client(*words, *BRIEFLY, code=5)
+    assert waited.facts["request_ids"] == [request_id]
+    assert f"assent approve {request_id[:16]}" in waited.talk
+    assert "verification number" in waited.talk
+    assert firm.client(*words, "--withdraw").facts == {"request_ids": [request_id], "is_confirmed": True}
+    firm.settle()
+    assert firm.error(*words, "--withdraw", code=2)["code"] == "proof-not-waiting"
+    process = firm.begin(*words[1:])
+    assert firm.waiting() != [request_id]
+    firm.answer(yes=False)
+    assert firm.cluster.finish(process).code == 4
+    firm.settle()
+
+
+def test_reserves_keep_their_block_while_coins_move_and_hold_up_no_payment(firm, funded):
+    words, height = reserves(firm, "audit"), firm.node("getblockcount")
+    assert "learns these addresses" in firm.client("prove", *words, *BRIEFLY, code=5).talk
+    payment = firm.cluster.begin(CLIENT, "pay", MINER, "150000sat", "--fee", "2sat/vB", "--wallet", "main")
+    eventually(lambda: firm.node("getrawmempool") or payment.poll() is not None)
+    firm.node.mine(1)
+    firm.cluster.finish(payment).need()
+    firm.answer()
+    firm.settle()
+    late = firm.client("prove", *words)
+    assert (late.facts["height"], late.facts["total_sats"], late.facts["addresses"]) == (height, 300_000, 2)
+    assert "--again" in late.talk
+    assert firm.client("prove", *words).facts == late.facts
+    checked = firm.audit(firm.root / "audit.json").need()
+    assert checked["proven_sats"] == 300_000
+    assert checked["unspent_sats"] == 300_000 - 100_000 * len(checked["spent_since"]) <= 100_000
+    for lost in firm.cluster.datadir(CLIENT).glob("regtest/coins-*"):
+        lost.unlink()
+    assert len(firm.client("payments").facts["payments"]) == 1
+    assert len(firm.client("history").facts["history"]) == 2
+    assert firm.client("prove", *words).facts == late.facts
+    again = firm.prove(*reserves(firm, "audit", "again"), "--again").facts
+    assert again["height"] == height + 1
+    assert 149_000 < again["total_sats"] < 150_000
+
+
+def test_a_reorg_voids_a_waiting_proof_and_the_repeat_makes_a_new_one(firm, funded):
+    firm.node.mine(1)
+    words, height = reserves(firm, "reorg"), firm.node("getblockcount")
+    process = firm.begin(*words)
+    firm.waiting()
+    firm.node.undo(height)
+    firm.node.give(MINER, 1_000)
+    firm.node.mine(2)
+    firm.answer()
+    assert firm.cluster.finish(process).facts["error"]["code"] == "proof-reorganised"
+    firm.settle()
+    [stale] = firm.client("prove", *words, *BRIEFLY, code=5).facts["request_ids"]
+    firm.node.undo(height + 1)
+    firm.node.give(MINER, 2_000)
+    firm.node.mine(2)
+    process = firm.begin(*words)
+    for name in "ab":
+        eventually(lambda name=name: firm.waiting(name) != [stale])
+    firm.answer()
+    assert firm.cluster.finish(process).need()["height"] == height + 2
+    assert firm.audit(firm.root / "reorg.json").need()["height"] == height + 2
+    firm.settle()
+
+
+def test_python_asks_for_several_parts_at_once_and_renews_an_old_proof(firm, funded, wallet, monkeypatch):
+    firm.fund([wallet.new_address().address for _ in range(2)], 20_000)
+    monkeypatch.setattr("assent._client.proofs.asking.MAX_PATHS", 1)
+    with pytest.raises(assent.Waiting) as waiting:
+        wallet.prove_reserves("parts", wait_s=1)
+    first, *others = waiting.value.facts["request_ids"]
+    assert others
+    firm.answer(count=1 + len(others))
+    proven = wallet.prove_reserves("parts")
+    assert proven.request_ids == (first, *others)
+    (firm.root / "parts.json").write_text(proven.content)
+    assert firm.audit(firm.root / "parts.json").need()["proven_sats"] == proven.total_sats
+    firm.node.mine(1)
+    assert wallet.prove_reserves("parts") == proven
+    firm.settle()
+
+    monkeypatch.setattr("assent._client.proofs.reserves._KEPT_MS", -2 * 86_400_000)
+    with pytest.raises(assent.Waiting) as waiting:
+        wallet.prove_reserves("parts", wait_s=1)
+    monkeypatch.setattr("assent._client.proofs.reserves._KEPT_MS", 0)
+    for name in "ab":
+        firm.waiting(name, 1 + len(others))
+        firm.cluster.say_yes(name, waiting.value.facts["request_ids"][-1], yes=False)
+    with pytest.raises(assent.Refused):
+        wallet.prove_reserves("parts")
+    firm.settle()  # the other parts are withdrawn
+
+    monkeypatch.setattr("assent._client.proofs.reserves.MAX_ADDRESSES", 1)
+    with pytest.raises(assent.UsageError) as large:
+        wallet.prove_reserves("large")
+    assert large.value.code == "proof-too-large"
+
+
+def test_an_approval_in_time_counts_after_the_request_has_expired(firm, address, wallet, monkeypatch):
+    with pytest.raises(assent.Waiting) as waiting:
+        wallet.prove_address(address, "late", wait_s=1)
+    firm.answer()
+    firm.settle()
+    firm.cluster.stop(COORDINATOR)
+    firm.cluster.start(COORDINATOR)
+    proofs_with = assent._client.proofs.asking.proofs_with
+
+    def expired(*arguments):
+        requests = proofs_with(*arguments)
+        for request in requests:
+            request.expires_at_ms = 0
+        return requests
+
+    monkeypatch.setattr("assent._client.proofs.asking.proofs_with", expired)
+    assert [wallet.prove_address(address, "late").request_id] == waiting.value.facts["request_ids"]
+
+
+@pytest.mark.skipif(not server().exists(), reason="needs ElectrumX: make peers")
+def test_an_auditor_checks_with_bitcoin_cores_rpc_and_with_an_electrum_server(firm, funded):
+    proven = firm.prove(*reserves(firm, "backends")).facts
+    file, login = firm.root / "backends.json", firm.root / "login"
+    login.touch(0o600)
+    login.write_text("u:p")
+    with CoreDouble(firm.node) as core, ElectrumX(firm.root / "electrumx", core) as electrum:
+        electrum.await_height(proven["height"])
+        rpc = (f"http://127.0.0.1:{core.port}", "--password-file", str(login))
+        for backend in (rpc, (f"tcp://127.0.0.1:{electrum.port}",)):
+            assert firm.audit(file, *backend).need()["unspent_sats"] == proven["total_sats"]
+        core.prune_height = proven["height"] + 1
+        assert firm.audit(file, *rpc).need()["unspent_sats"] == proven["total_sats"]
+        forged = json.loads(file.read_text())
+        forged["addresses"][0]["coins"][0]["txid"] = "ab" * 32
+        file.write_text(json.dumps(forged))
+        assert firm.audit(file, *rpc).facts["error"]["code"] == "proof-unchecked"
+        assert (
+            firm.audit(file, f"tcp://127.0.0.1:{electrum.port}").facts["error"]["code"]
+            == "proof-coin-missing"
+        )
+    assert firm.audit(file, *rpc).facts["error"]["code"] == "backend-unreachable"
+
+
+def test_an_address_beyond_the_nodes_gap_limit_names_the_cure(firm):
+    firm.client("address", "--used", "1500")
+    far = firm.client("address", "--index", "1600").facts["address"]
+    error = firm.error("prove", far, "--message", "far", code=4)
+    assert error["code"] == "proof-beyond-gap"
+    assert "`assent address --used 1601 --wallet main`" in error["text"]
+
+
+def test_a_freeze_stops_a_proof(firm, address):
+    for name in "ab":
+        firm.cluster.run(name, "freeze").need()
+    assert "frozen" in firm.error("prove", address, "--message", "frozen", code=4)["text"]
+
+
+def test_reserves_on_a_thousand_addresses_take_four_requests(tmp_path, capsys):
+    with provers(tmp_path, clients=("second", "third")) as firm:
+        with assent.Wallet.open(firm.cluster.datadir(CLIENT)) as wallet:
+            for _ in range(4):  # the client gets every third index, and only payments move its gap limit
+                firm.fund([wallet.new_address(sync=not n).address for n in range(250)], 10_000)
+        words = reserves(firm, "thousand")
+        cure = firm.error("prove", *words, code=4)["text"].split("`")[1].split()[1:]
+        for name in firm.cluster.nodes:
+            firm.cluster.run(name, *cure, passphrase=True).need()
+        started = time.monotonic()
+        proven = firm.prove(*words, count=4)
+        signed = time.monotonic()
+        checked = firm.audit(tmp_path / "thousand.json")
+        with capsys.disabled():
+            print(f"proven in {signed - started:.1f} s, checked in {time.monotonic() - signed:.1f} s")
+        assert len(proven.facts["request_ids"]) == 4
+        assert "signed 4 of 4 requests" in proven.talk
+        assert "verified 1,000 of 1,000 signatures" in checked.talk
+        assert (checked.need()["addresses"], checked.facts["unspent_sats"]) == (1_000, 10_000_000)
