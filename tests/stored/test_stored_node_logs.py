@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 
 import pytest
-from stored.archives import releases, unpack
+from stored.archives import RELEASE, releases, unpack
+from stored.stored_channels import Reopened
+from worlds.node_logs import requests_of
 
 from assent.cli.commands import run
 
@@ -46,3 +48,9 @@ def test_stored_devices_list_their_payments(archive, tmp_path, capsys):
     assert len(signed) >= 3
     assert all(entry["is_verified"] and entry["kind"] == "payment" for entry in signed)
     assert {"members", "policy", "wallet"} <= {entry["kind"] for entry in entries["offline"]}
+
+
+@pytest.mark.parametrize("release", range(10, RELEASE + 1))
+def test_a_stored_channel_wallet_lists_its_payments(release, tmp_path):
+    outcomes = [it.outcome for it in requests_of(Reopened(release), tmp_path, with_backup=False)]
+    assert outcomes == ([] if release == 10 else ["settled", "approved"])  # release 10 made no payments

@@ -75,6 +75,8 @@ def _kind(trail: Trail, policy: PastPolicy | None) -> str:
         return "channel-payment" if spend.channel_payment.loop is None else "loop-out"
     if policy is not None and policy.profile is not None and is_rescue(policy.profile, spend):
         return "rescue"
+    if trail.funds_channel:
+        return "channel-funding"
     if spend.is_refund:
         return "swap-refund"
     if trail.replaced is not None and trail.replaced[1] == payees_digest(spend):

@@ -41,7 +41,7 @@ PROGRESS_EVERY = 25_000
 _ABOUT_REQUESTS = frozenset(
     {
         *("request", "judged", "answer", "unlocked-answer", "person-said", "refusal", "kept-reply"),
-        *("signed", "final", "closed", "channel-booked", "channel-ended"),
+        *("signed", "final", "closed", "channel-booked", "channel-ended", "channel-verdict"),
     }
 )
 _ABOUT_CHANGES = frozenset(

@@ -23,6 +23,7 @@ from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Request
 from cluster.protocol.messages.tails import bound_id
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
+from cluster.protocol.records.channels import ChannelVerdictRecord
 from cluster.protocol.records.journal import (
     AnswerRecord,
     ApproverReplyRecord,
@@ -64,6 +65,8 @@ class Requests:
         self._replies = Replies(state, scratch)
         self._trails = scratch.table("trail", Trail)
         self._spent = scratch.table("spent", tuple[bytes, bytes])
+        self._funded = scratch.table("funded", bytes)
+        """By txid, the channel that a transaction funds."""
         self._live = scratch.table("live", bytes)
         """By the id of a PSBT, the requests for it that can still be signed."""
         self._outdated: dict[bytes, int] = {}
@@ -105,6 +108,8 @@ class Requests:
                 message = stored_message(entry.passed.reply)
                 if isinstance(reply := message.body, ApproverReply) and not reply.yes:
                     self._replies.add_rejection(reply.spend_id, message.header.sender, reply.said_at_ms)
+            case ChannelVerdictRecord():
+                self._note_funding(entry)
             case PaymentsEnded():
                 for request_id, _, left_sats in entry.ends:
                     self._end_channel_payment(request_id, left_sats)
@@ -196,14 +201,14 @@ class Requests:
         if trail.spend is not None:
             trail.spend = as_signed(trail.spend, entry.payments)
             trail.is_verified = True
-        self._note_spent(trail)
+        self._note_signed(trail)
         trail.outcome = Outcome.PARTLY_SIGNED
         trail.at_ms = entry.at_ms
         self._list(trail, entry.at_ms, entry.budget_ms)
 
     def _finished(self, trail: Trail, entry: FinalRecord) -> None:
         if trail.outcome is not Outcome.PARTLY_SIGNED:
-            self._note_spent(trail)
+            self._note_signed(trail)
             self._end(trail, Outcome.SIGNED_BY_OTHERS, entry.at_ms)
         else:
             self._live.remove(trail.psbt_id + trail.request_id)
@@ -222,8 +227,18 @@ class Requests:
             self._trails.put(request_id, trail)
             self._amend(trail, left_sats=left_sats)
 
-    def _note_spent(self, trail: Trail) -> None:
+    def _note_funding(self, entry: ChannelVerdictRecord) -> None:
+        # Imported late, since most wallets have no channels.
+        from cluster.features.channels.signer import decisions
+        from lightning.values import decode
+
+        made = decode(entry.payload, decisions.Decision).made
+        if isinstance(made, decisions.SignedSpend) and made.channel is not None:
+            self._funded.put(made.txid, made.channel)
+
+    def _note_signed(self, trail: Trail) -> None:
         if (spend := trail.spend) is not None:
+            trail.funds_channel = self._funded.get(spend.txid) is not None
             signed = spend.txid, payees_digest(spend)
             for coin in spend.inputs:
                 self._spent.put(_key_of(coin.outpoint), signed)

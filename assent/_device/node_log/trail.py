@@ -41,3 +41,4 @@ class Trail(Struct, omit_defaults=True):
     codes: tuple[str, ...] = ()
     policy: PolicyUsed | None = None
     grant: bytes = b""
+    funds_channel: bool = False

@@ -11,6 +11,7 @@ import os
 import shutil
 import sqlite3
 import tempfile
+import time
 from collections.abc import Callable, Generator, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from functools import partial
@@ -27,6 +28,8 @@ __all__ = ["LogScan"]
 
 _TRIES = 4
 """How often a read may fail at one record before a copy of the whole database decides whether that is a fault."""
+
+_PAUSE_S = 0.01
 
 _RECORD_ROOT_PAGE = 2
 _INTERIOR_PAGE = b"\x05"
@@ -58,16 +61,32 @@ class LogScan:
         A record is yielded only once the next one has repeated its hash, since whoever alters a record can also
         recompute that. Raise StateError at the first record that is altered, damaged or missing.
         """
-        failures = 0
-        while failures < _TRIES:
-            before = self.head
-            if (yield from self._try_in_place()):
-                break
-            failures = failures + 1 if self.head == before else 0
-        else:
-            yield from self._read_whole_copy()
+        try:
+            yield from self._read_to_end()
+        except StateError as fault:
+            if self._unconfirmed is not None and not isinstance(fault, _Unlinked):
+                yield self._unconfirmed
+            raise
         if self._unconfirmed is not None:
             yield self._unconfirmed
+
+    def _read_to_end(self) -> Iterator[tuple[int, Record]]:
+        for copies in range(1, _TRIES + 1):
+            failures = 0
+            while failures < _TRIES:
+                time.sleep(failures * _PAUSE_S)
+                before = self.head
+                if (yield from self._try_in_place()):
+                    return
+                failures = failures + 1 if self.head == before else 0
+            noted = _witnessed(self._path)
+            try:
+                yield from self._read_whole_copy()
+            except StateError:
+                if copies == _TRIES or _witnessed(self._path) == noted:  # a commit may have torn the copy
+                    raise
+            else:
+                return
 
     def _try_in_place(self) -> Generator[tuple[int, Record], None, bool]:
         """Read on from `head`, and return True if that has reached the end of the log."""
@@ -81,18 +100,13 @@ class LogScan:
         return self.head.height >= self.noted.height
 
     def _read_whole_copy(self) -> Iterator[tuple[int, Record]]:
-        try:
-            yield from self._read(partial(_copied, copy=shutil.copyfile))
-            if self.head.height < self.noted.height:
-                raise StateError(
-                    f"{self._path}: had {self.noted.height} records, but has only {self.head.height} now; "
-                    "it is an older copy, or lacks its -wal file",
-                    code="database-rolled-back",
-                )
-        except StateError as fault:
-            if self._unconfirmed is not None and not isinstance(fault, _Unlinked):
-                yield self._unconfirmed
-            raise
+        yield from self._read(partial(_copied, copy=shutil.copyfile))
+        if self.head.height < self.noted.height:
+            raise StateError(
+                f"{self._path}: had {self.noted.height} records, but has only {self.head.height} now; "
+                "it is an older copy, or lacks its -wal file",
+                code="database-rolled-back",
+            )
 
     def _read(self, opened: _Opener) -> Iterator[tuple[int, Record]]:
         try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from worlds import swaps
+from worlds.channels import Cluster
 from worlds.node_logs import entries_in, requests_of, stored
 from worlds.paying_members import Payers
 from worlds.policed import FRIENDS, PolicedWorld
@@ -102,6 +103,14 @@ def test_a_swap_names_the_invoices_node(tmp_path):
 
 def swaps_limit():
     return "limits:\n  swaps: {fee: 20_000sat, fee_share: 5%, timeout: 14d, open: 10}\n"
+
+
+def test_the_funding_of_a_channel_is_called_so(tmp_path):
+    cluster = Cluster()
+    cluster.open()
+    for node in cluster.node_names:
+        [entry] = requests_of(cluster, tmp_path, node, with_backup=False)
+        assert entry.kind == "channel-funding"
 
 
 def test_a_payment_through_channels_is_settled_only_once_the_node_has_seen_that(tmp_path):

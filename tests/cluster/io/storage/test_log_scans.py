@@ -98,6 +98,25 @@ def test_a_checkpoint_that_a_crash_has_cut_short_is_completed_in_a_copy(path, tm
     assert scanned(copy) == bodies(600)
 
 
+def test_a_copy_that_a_commit_has_torn_is_no_fault(path, monkeypatch):
+    copy_file, torn = shutil.copyfile, []
+
+    def copy_during_checkpoint(source, target):
+        copy_file(source, target)
+        if not torn:
+            torn.append(target)
+            target.write_bytes(b"torn" * 2_000)
+            grow(store, 1)
+
+    monkeypatch.setattr(LogScan, "_try_in_place", lambda scan: iter(()))
+    monkeypatch.setattr(shutil, "copyfile", copy_during_checkpoint)
+    with Store.create(path) as store:
+        grow(store, 200)
+        grow(store, 1)
+        assert scanned(path) == bodies(202)
+    assert torn
+
+
 def alter(path, height, *, with_hash):
     with closing(sqlite3.connect(path, isolation_level=None)) as connection:
         connection.execute("DROP TRIGGER record_is_never_changed")
