@@ -60,8 +60,10 @@ class Outcome:
         return finding.party == "coord" and known and self.faults["evil coordinator"] > 0
 
     def _expects(self, gap: str) -> bool:
-        """Return True for a gap that a lost database explains, or a link or head signed with a stolen key."""
+        """Return True for a gap that a lost database, a wrong clock or a stolen key explains."""
         name, _, text = gap.partition(": ")
+        if self.faults["clock"] and text.startswith("it may have signed with"):
+            return True
         return self.losses.expects(gap) or (
             name in self.evil and text.startswith(("signed the link", "its records from before"))
         )

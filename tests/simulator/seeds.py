@@ -16,6 +16,8 @@ and its anchor, if any, can vouch for its disk. At least five of these faults oc
 - a lost coordinator database, a node's rollback with or without its anchor, or its recovery from a peer's backup.
   Forked logs and unfinished requests on lost disks are expected, as is "not proven" after a coordinator's loss.
 
+From seed 33 on, every third one also asks for proofs (BIP 322).
+
 Seeds that change the roster (`rosters.py`) have fewer requests. Of those that change the nodes (`reshares.py`), half
 have a cheating node and coordinator, and every tenth begins with two rival share links.
 """
@@ -49,6 +51,7 @@ from assent._device.audit import audit_files
 from cluster.devices.client import Client
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.drills import copy_digest
+from cluster.protocol.requests.proof_requests import write_claim
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import (
     Answer,
@@ -59,7 +62,7 @@ from cluster.signer.node.owner_commands import (
     Thaw,
 )
 from curve import tagged_hash
-from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
+from taproot import Claim, Coin, OutPoint, Payment, WalletPath, build_psbt
 
 COIN_SATS = 100_000
 HEALED_MS = 8_000
@@ -68,6 +71,7 @@ WINDOWS_MS = 2 * 3_600_000
 """The longest window of any simulated policy."""
 PROBE_MS = 120_000
 LONGEST_LIFE_MS = 90_000
+FIRST_PROOF_SEED = 33
 
 KINDS = (
     (Kind("frost", 2, 3), 14),
@@ -122,6 +126,11 @@ def run_in(seed: int, place: Path, *, lies: bool = True) -> Outcome:
         story.losses,
         sum(view.final is not None and view.subject.route.name != "" for view in world.views),
     )
+
+
+def asks_for_proofs(seed: int) -> bool:
+    """Return True if some of this seed's requests are for proofs."""
+    return seed >= FIRST_PROOF_SEED and seed % 3 == 0 and not changes_rosters(seed)
 
 
 def own_script(wallet: Wallet) -> bytes:
@@ -206,6 +215,10 @@ class Story:
     def request(self) -> None:
         """Make a client request a payment, usually from new UTXOs and sometimes from those of another request."""
         random = self.random
+        if asks_for_proofs(self.seed) and random.random() < 0.3:
+            claim = Claim(f"challenge {random.randrange(5)}", (WalletPath(0, 0), WalletPath(1, 2)))
+            self.world.ask(random.choice(CLIENTS), write_claim(claim), life_ms=LONGEST_LIFE_MS)
+            return
         if self.coins and random.random() < 0.15:
             first = random.randrange(max(0, self.coins - 3), self.coins)
         else:

@@ -18,7 +18,7 @@ from simulator.outcome import FAULTS, least_requests
 from simulator.plants import PLANTS, Plant
 from simulator.ranges import Told, seeds_of, tell
 from simulator.rosters import FIRST_SEED
-from simulator.seeds import run_seed
+from simulator.seeds import FIRST_PROOF_SEED, run_seed
 
 from cluster.protocol.messages.statements import Statement
 from cluster.signer.node.member_rules import Delay
@@ -43,6 +43,11 @@ def test_the_audit_finds_nothing_against_the_honest(seed: int) -> None:
     assert outcome.faulty == "", f"make simulate SEEDS={seed}"
     assert outcome.requests >= least_requests(seed)
     assert outcome.faults.total() >= FAULTS
+
+
+@pytest.mark.slow
+def test_proofs_among_payments_and_faults_break_no_rule() -> None:
+    assert run_seed(FIRST_PROOF_SEED + 3).faulty == ""
 
 
 @pytest.mark.slow

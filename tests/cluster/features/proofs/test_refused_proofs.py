@@ -179,7 +179,9 @@ def test_a_partly_signed_proof_ends_with_its_request():
     subject, request = asked(cluster)
     assert len(cluster.order(PAIR, subject, request)) == 2
     world.stop("coord")
-    assert world.node("node0").ticket(subject.request_id).state is State.MAY_BE_SIGNED
+    ticket = world.node("node0").ticket(subject.request_id)
+    assert ticket.state is State.MAY_BE_SIGNED
+    assert ticket.verdict_ends_at(ticket.expires_at_ms - 1) == ticket.expires_at_ms
     world.advance(DAY_MS + 1)
     world.restart("node1")
     world.run(ms=6_000)

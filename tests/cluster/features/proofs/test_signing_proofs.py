@@ -14,6 +14,7 @@ from worlds.spends import payment
 
 from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
 from cluster.features.airgap.device.judge import OfflineJudge
+from cluster.features.oracles.signer.part import oracles_of
 from cluster.features.phone.device.vault import AskingJudge
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.evidence.file import read_evidence
@@ -176,15 +177,20 @@ def test_a_proof_touches_no_budget_gap_limit_or_list_of_payments():
 
 def test_a_proof_needs_no_oracle():
     world = OracleWorld()
-    assert_valid(prove(world, world.wallet))
+    view = request_proof(world, world.wallet)
+    world.run(ms=3_000)
+    assert view.subject.request_id not in oracles_of(world.node(world.asker))._judged_with
+    approve_proof(world, view, world.node_names)
+    assert world.run(lambda: view.final is not None)
 
 
-def test_open_proofs_leave_the_quota_of_payments_alone():
+@pytest.mark.parametrize("limit", ["open", "proofs"])
+def test_open_proofs_leave_the_quota_of_payments_alone(limit):
     world = PolicedWorld(FRIENDS)
     wallet = world.make_wallet()
     stores = [world.coordinator.signing.jobs, *(world.node(n).signing.tickets for n in world.node_names)]
     for store in stores:
-        store.quota = type(store.quota)(open=3, proofs=3)
+        store.quota = type(store.quota)(**{limit: 3})
     for number in range(3):
         request_proof(world, wallet, f"text {number}")
     extra = world.request(wallet, write_claim(Claim("one too many", PATHS)))
