@@ -63,12 +63,13 @@ def report_rebuilds(run: Run, result: Result) -> None:
         height = chain.rebuilt_at
         if height is None:
             continue
-        result.notes.append(f"{chain.name}: its database was lost and rebuilt ({chain.file} record {height})")
+        text = f"{chain.name}: its database was lost and rebuilt ({chain.file} record {height})"
         began_ms = next(chain.after(height)).body.at_ms
         lives = lost_boots(run, chain.identity)
         if lives:
-            text = f"no records exist for the messages of {len(lives):_} runs before its database was lost"
-            result.gaps.append(f"{chain.name}: {text}")
+            result.gaps.append(f"{text}: no records exist for the messages of {len(lives):_} earlier runs")
+        else:
+            result.notes.append(text)
         late = [
             spoken
             for spoken in run.letters.of(Kind.HELLO)

@@ -62,10 +62,8 @@ class NodeBook:
         start_ms = start_of(rule.window, spend.at_ms - self.ahead_ms)
         return any(start_ms is None or start_ms <= end_ms for end_ms in ends)
 
-    def breaches(self, wallet_id: bytes, rule: Velocity, part: dict[str, int]) -> list[str]:
-        """Return a text for each spending limit that the wallet's newest spend breaks. `part` has this node's
-        limits.
-        """
+    def is_surely_within(self, wallet_id: bytes, rule: Velocity, part: dict[str, int]) -> bool:
+        """Return True if running totals show that the wallet's newest spend fits `part`, this node's limits."""
         if (wallet_id, rule) not in self.totals:
             self.totals[wallet_id, rule] = RuleTotals(rule)
         spends, totals = self.spends[wallet_id], self.totals[wallet_id, rule]
@@ -73,9 +71,12 @@ class NodeBook:
             if not (rule.only_unasked and spend.is_asked):
                 totals.add(spend)
         self.totalled[wallet_id, rule] = len(spends)
-        if rule.only_unasked and spends[-1].is_asked:
-            return []
-        if totals.surely_within(part, spends[-1].at_ms, self.ahead_ms):
+        is_spared = rule.only_unasked and spends[-1].is_asked
+        return is_spared or totals.surely_within(part, spends[-1].at_ms, self.ahead_ms)
+
+    def breaches(self, wallet_id: bytes, rule: Velocity, part: dict[str, int]) -> list[str]:
+        """Return a text for each limit in `part` that the wallet's newest spend breaks."""
+        if self.is_surely_within(wallet_id, rule, part):
             return []
         counted = [it for it in self.by_the_hour(wallet_id) if not (rule.only_unasked and it.is_asked)]
         return list(breaches(rule, counted, part))

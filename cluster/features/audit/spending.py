@@ -9,24 +9,23 @@ A spend that a node marks as asked needs approvals.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 
 from cluster.features.audit.asked import false_marks
 from cluster.features.audit.budget_model import (
     Spend,
     layers,
-    limits,
-    part_of,
     rules_of,
 )
+from cluster.features.audit.limit_checks import LimitCheck
 from cluster.features.audit.losses import missing_records
 from cluster.features.audit.node_books import NodeBook
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.recoveries import lineage_of
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
-from cluster.features.audit.tiers import Way, ways_to_approve
+from cluster.features.audit.tiers import ways_to_approve
 from cluster.features.audit.wallet_totals import check_wallet_limits
 from cluster.protocol.messages.tails import SIGNED_ASKED
 from cluster.protocol.records.heads import LineageRecord
@@ -36,12 +35,8 @@ from cluster.protocol.records.offline import OfflineRunRecord
 from cluster.protocol.records.sources import ChainFactsRecord, UnrequestedSpend
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.wallets.channel_wallet import channel_quorum
-from cluster.protocol.wallets.wallet import Wallet
-from policy.judging.asked import budgets_of
 from policy.judging.rescuing import is_rescue
 from policy.profile.profile import Profile
-from policy.profile.windows import Per, Velocity
 
 PaymentSpends = Callable[[RecordLog, Result], Mapping[int, Spend]]
 """Returns a node's payments through channels, by the height of the record that books each."""
@@ -166,45 +161,13 @@ def _breaches(run: Run, chain: RecordLog, entry: Entry, spend: Spend, book: Node
     ):
         book.rescues.add(spend.spend_id)
         return
+    check = LimitCheck(book, wallets, spend)
     for layer, rule in rules_of(profile):
-        yield from _exceeded(rule, layer, wallets, spend, book)
+        yield from check.breaches(layer, rule)
     if isinstance(record, SignedRecord) and not isinstance(subject := run.subject(record.request_id), str):
-        ways = ways_to_approve(profile, subject, record, book.replies)
-        excesses = [_tier_excess(way, wallets, spend, book) for way in ways]
+        excesses = list(map(check.tier_breach, ways_to_approve(profile, subject, record, book.replies)))
         if excesses and all(excesses):  # N6 reports a spend that nothing can have approved
             yield excesses[0]
-
-
-def _exceeded(
-    rule: Velocity, layer: Profile, wallets: Sequence[Wallet], spend: Spend, book: NodeBook
-) -> Iterator[str]:
-    """Yield each way in which a node's newest spend breaks its part of one limit."""
-    if book.is_exhausted(rule, spend):
-        yield f"signed after {book.exhausted_by}, before the limit's window ({rule.window}) had passed"
-    of_payments = spend.by_channel and rule.per is Per.KIND
-    part = {
-        key: max(_part(limit, layer, wallet, of_payments=of_payments) for wallet in wallets)
-        for key, limit in limits(rule).items()
-    }
-    for breach in book.breaches(wallets[0].wallet_id, rule, part):
-        yield f"exceeded its share of a spending limit: {breach}"
-
-
-def _tier_excess(way: Way, wallets: Sequence[Wallet], spend: Spend, book: NodeBook) -> str:
-    """Return how a spend exceeds a budget if it does so in each tier of some file that can have approved it, or ""."""
-    for layer, tiers in way:
-        if not all(map(budgets_of, tiers)):
-            continue
-        excesses = [
-            next(
-                (text for rule in budgets_of(tier) for text in _exceeded(rule, layer, wallets, spend, book)),
-                "",
-            )
-            for tier in tiers
-        ]
-        if all(excesses):
-            return f"{excesses[0]}, in tier `{tiers[0].name}`"
-    return ""
 
 
 def _is_rescue(run: Run, record: SignedRecord, profile: Profile) -> bool:
@@ -222,18 +185,6 @@ def _is_refund(run: Run, record: SignedRecord) -> bool:
     """Return True if the spend only refunds a Lightning swap, which exempts it from the spending limits."""
     subject = run.subject(record.request_id)
     return not isinstance(subject, str) and subject.spend.is_refund and not record.payments
-
-
-def _part(limit: int, layer: Profile, wallet: Wallet, *, of_payments: bool) -> int:
-    """Return how much of a wallet's `limit` one node may sign for, assuming the smallest quorum that can spend."""
-    allowed = layer.allowed_leaves
-    thresholds = [
-        route.approvals
-        for name, route in wallet.routes.items()
-        if not name or allowed is None or name in allowed
-    ]
-    w = channel_quorum(wallet.charter) if of_payments else 0
-    return part_of(limit, layer, t=max(1, min(thresholds)), n=wallet.charter.n, w=w)
 
 
 def _spend(run: Run, record: SignedRecord, used: tuple[int, int]) -> Spend | str:
