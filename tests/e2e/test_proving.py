@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import shutil
 import signal
 import time
 from collections.abc import Iterator
 
 import bip322
 import pytest
+from e2e.cosigner_process import expression
 from worlds.btcd import MINER
 from worlds.core_double import CoreDouble
 from worlds.electrumx import ElectrumX, server
@@ -125,6 +127,7 @@ def test_a_proof_is_resumed_withdrawn_and_refused(firm, address):
 
 def test_reserves_keep_their_block_while_coins_move_and_hold_up_no_payment(firm, funded):
     words, height = reserves(firm, "audit"), firm.node("getblockcount")
+    service = firm.cluster.running[CLIENT] = firm.cluster.begin(CLIENT, "service", "run")
     assert "learns these addresses" in firm.client("prove", *words, *BRIEFLY, code=5).talk
     payment = firm.cluster.begin(CLIENT, "pay", MINER, "150000sat", "--fee", "2sat/vB", "--wallet", "main")
     eventually(lambda: firm.node("getrawmempool") or payment.poll() is not None)
@@ -139,6 +142,8 @@ def test_reserves_keep_their_block_while_coins_move_and_hold_up_no_payment(firm,
     checked = firm.audit(firm.root / "audit.json").need()
     assert checked["proven_sats"] == 300_000
     assert checked["unspent_sats"] == 300_000 - 100_000 * len(checked["spent_since"]) <= 100_000
+    assert service.poll() is None
+    firm.cluster.stop(CLIENT)
     for lost in firm.cluster.datadir(CLIENT).glob("regtest/coins-*"):
         lost.unlink()
     assert len(firm.client("payments").facts["payments"]) == 1
@@ -180,6 +185,7 @@ def test_python_asks_for_several_parts_at_once_and_renews_an_old_proof(firm, fun
         wallet.prove_reserves("parts", wait_s=1)
     first, *others = waiting.value.facts["request_ids"]
     assert others
+    assert f"{1 + len(others)} requests" in str(waiting.value)
     firm.answer(count=1 + len(others))
     proven = wallet.prove_reserves("parts")
     assert proven.request_ids == (first, *others)
@@ -257,6 +263,38 @@ def test_an_address_beyond_the_nodes_gap_limit_names_the_cure(firm):
     assert "`assent address --used 1601 --wallet main`" in error["text"]
 
 
+def test_a_restored_client_and_a_second_one_take_no_proof_for_a_payment(firm, address):
+    cluster, words = firm.cluster, (address, "--message", "forgotten")
+    shutil.copytree(cluster.datadir(CLIENT), firm.root / "copy")
+    firm.prove(*words)
+    firm.settle()
+    firm.client("prove", address, "--message", "open", *BRIEFLY, code=5)
+    shutil.rmtree(cluster.datadir(CLIENT))
+    (firm.root / "copy").rename(cluster.datadir(CLIENT))
+    firm.fund([address], 500_000)
+    cluster.run("second", "chain", "use", firm.node.where).need()
+    cluster.run("second", "wallet", "take", "--yes", passphrase=True).need()
+    for name, sats in ((CLIENT, 11_000), ("second", 12_000)):
+        pay = ("pay", MINER, f"{sats}sat", "--fee", "2sat/vB", "--wallet", "main")
+        payment = cluster.begin(name, *pay)
+        eventually(lambda payment=payment: firm.node("getrawmempool") or payment.poll() is not None)
+        firm.node.mine(1)
+        paid = cluster.finish(payment)
+        assert paid.code == 0, paid
+        assert "old copy" not in paid.talk
+    firm.client("receive", "--key", "not held")
+    firm.answer(yes=False)
+    firm.settle()
+
+
+def test_a_wallet_that_needs_its_cosigner_signs_no_proof(firm):
+    firm.cluster.make_wallet("cosigned", 4, "--scheme", "musig2", "--cosigner", f"cold={expression()}")
+    address = firm.client("receive", wallet="cosigned").facts["address"]
+    assert (
+        firm.error("prove", address, "--message", "x", code=2, wallet="cosigned")["code"] == "proof-cosigner"
+    )
+
+
 def test_a_freeze_stops_a_proof(firm, address):
     for name in "ab":
         firm.cluster.run(name, "freeze").need()
@@ -272,6 +310,7 @@ def test_reserves_on_a_thousand_addresses_take_four_requests(tmp_path, capsys):
         cure = firm.error("prove", *words, code=4)["text"].split("`")[1].split()[1:]
         for name in firm.cluster.nodes:
             firm.cluster.run(name, *cure, passphrase=True).need()
+        eventually(lambda: firm.cluster.run(COORDINATOR, "address").need()["index"] == int(cure[2]))
         started = time.monotonic()
         proven = firm.prove(*words, count=4)
         signed = time.monotonic()

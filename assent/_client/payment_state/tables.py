@@ -50,7 +50,6 @@ from cluster.protocol.records.payments import (
 )
 from cluster.protocol.records.table import read
 from cluster.protocol.records.tokens import TOKEN_KINDS, TokenRecord, TokenRevokedRecord
-from cluster.protocol.requests.proof_requests import is_proof
 from taproot.swap_fields import may_have_swap
 
 __all__ = ["INDEXED_KINDS", "TABLES", "clear", "index_other_payment", "index_record"]
@@ -320,8 +319,6 @@ def _index_request(db: Connection, entry: RequestRecord, height: int) -> None:
         "INSERT OR IGNORE INTO payment_request VALUES (?, ?, ?, ?, 1)",
         (message.header.request_id, psbt_hash, height, message.header.expires_at_ms),
     )
-    if is_proof(message.body.psbt):
-        return  # its row only shows that the request is not lost
     queue.note_requested(db, psbt_hash, entry.at_ms)
     if not db.execute("SELECT 1 FROM payment_attempt WHERE psbt_hash = ?", (psbt_hash,)).fetchone():
         _queue_swaps(db, height, message.body.psbt, is_own=False)

@@ -13,7 +13,7 @@ from assent._client.proofs.refusals import claim_error, gap_error, too_old_error
 from assent._client.records import reading_records
 from assent._client.session import ClientSession
 from assent._client.signing.closing import close_requests
-from assent._client.signing.errors import outcome_error
+from assent._client.signing.errors import RESUME, outcome_error
 from assent._client.signing.events import SignatureReused
 from assent._client.signing.signing import (
     Followed,
@@ -270,4 +270,9 @@ class _Parts:
         if (error := gap_error(part.view, paths)) is not None:
             return error
         heard = connection.client.cluster.heard
-        return outcome_error(part.view, part.verdicts, connection.silence, heard=heard)
+        resume = RESUME
+        if len(unsigned) > 1:
+            resume = (
+                f"{len(unsigned)} requests of this proof are unsigned, and each needs its approvals; {RESUME}"
+            )
+        return outcome_error(part.view, part.verdicts, connection.silence, heard=heard, resume=resume)
