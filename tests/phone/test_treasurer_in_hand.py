@@ -6,6 +6,7 @@ import pytest
 from e2e.joined import ASKED, OWN, Devices, root_of
 from e2e.tour import free_port
 from handset.holding import agree_to_rules, confirm_codes, create_key, shown_codes, skip_paper
+from worlds.proof_texts import PLAIN, part
 from worlds.spends import STRANGER, payment
 from worlds.suppliers import ACME, address
 from worlds.waiting import eventually
@@ -63,6 +64,20 @@ def consents_to_a_file(devices, phone, folder):
     eventually(lambda: "anna" in node.changes()[0].consents)
 
 
+def approves_a_proof(devices, phone, wallet):
+    proving = devices.begin("home", "prove", wallet.public.address(*part(0, 1)), "--message", PLAIN)
+    proving.answer("Passphrase: ", "the passphrase of home")
+    request = proving.see(r"request (\w{16})")[1]
+    phone.press("home asks to sign a text")
+    phone.reads(PLAIN)
+    phone.press("Approve")
+    phone.sees("You approved the text")
+    for name in ("ben", "home", "office"):
+        devices.begin(name, "approve", request, "--yes").answer("Passphrase: ", f"the passphrase of {name}")
+    phone.sees("The text is signed")
+    phone.press("Done")
+
+
 def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looked):
     with closing(Devices(tmp_path, names=("home", "office"), treasurers=("anna", "ben"))) as devices:
         home = devices.start(
@@ -102,6 +117,7 @@ def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looke
             phone.reads("No consent is missing now")
             looked(phone, "treasurer-payee")
             phone.press("Done")
+            approves_a_proof(devices, phone, wallet)
             consents_to_a_file(devices, phone, tmp_path)
             at, _ = asked("second")
             phone.press("Something is wrong")
