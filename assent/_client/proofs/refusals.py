@@ -54,7 +54,8 @@ def gap_error(view: SigningView, paths: Collection[WalletPath]) -> ClusterError 
     return Refused(
         "an address is beyond the gap limit of the nodes, which know only of those in their own signatures; run "
         f"`assent address {' '.join(options) or '--used N'} --wallet {wallet.charter.name}` on each node that is a "
-        "computer, and a minute later this command again",
+        "computer, and a minute later this command again; a phone learns of the address from a payment that "
+        "spends its coin",
         code="proof-beyond-gap",
     )
 
