@@ -10,31 +10,35 @@ from policy.comparing.demands import at_least_the_action, at_least_the_quorum
 from policy.comparing.layers import Layers
 from policy.profile.actions import Action, Ask
 from policy.profile.profile import Tier
-from policy.profile.proof_rule import tier_for_proofs
+from policy.profile.proof_rule import ProofRule, ProofSource, role_delays, rule_for_proofs
 from policy.profile.values import NOBODY, People
 from policy.quorum import NO_DEMANDS, Conditions
 
 
 def at_least_as_strict_on_proofs(new: Layers, old: Layers) -> bool:
     """Return True if a proof needs at least the same approvals and signers under `new` as under `old`."""
-    mine, theirs = _tiers(new), _tiers(old)
+    new_rules, old_rules = _rules(new), _rules(old)
+    mine, theirs = [rule.tier for rule in new_rules], [rule.tier for rule in old_rules]
     if _refuses(new, mine) or _refuses(old, theirs):
         return _refuses(new, mine)
     demands = (part for tier in theirs if tier.then.ask is not None for part in _parts(tier.then.ask))
     is_asked = all(any(at_least_the_action(tier.then, Action(ask=ask)) for tier in mine) for ask in demands)
-    return is_asked and at_least_the_quorum(_quorum(mine), _quorum(theirs))
+    is_awaited = all(
+        any(role == other and delay_ms <= longer_ms for other, longer_ms in _awaited(new_rules))
+        for role, delay_ms in _awaited(old_rules)
+    )
+    return is_asked and is_awaited and at_least_the_quorum(_quorum(mine), _quorum(theirs))
 
 
-def _tiers(layers: Layers) -> list[Tier]:
-    return [
-        tier_for_proofs(
-            layer.proofs,
-            layer.change.people,
-            layer.tiers,
-            is_inherited=any(base.proofs is not None for base in layers[index + 1 :]),
-        )
-        for index, layer in enumerate(layers)
-    ]
+def _rules(layers: Layers) -> list[ProofRule]:
+    files = [ProofSource(layer.proofs, layer.change.people, layer.tiers, layer.rescue) for layer in layers]
+    return [rule_for_proofs(files[index:]) for index in range(len(files))]
+
+
+def _awaited(rules: list[ProofRule]) -> Iterator[tuple[str, float]]:
+    for rule in rules:
+        for tier in (rule.tier, *rule.waits):
+            yield from role_delays(tier).items()
 
 
 def _refuses(layers: Layers, tiers: list[Tier]) -> bool:

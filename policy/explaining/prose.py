@@ -21,7 +21,7 @@ from policy.profile.actions import Action, Ask
 from policy.profile.change_rule import ANY_NODE, ChangeRule
 from policy.profile.payee_lists import missing_list
 from policy.profile.profile import Clause, Deny, Profile, Tier
-from policy.profile.proof_rule import proof_tier
+from policy.profile.proof_rule import proof_rule
 from policy.profile.setting import SETTINGS
 from policy.profile.values import INVOICES, Destinations
 from policy.profile.windows import Zone
@@ -306,11 +306,19 @@ def quorum_words(demands: Conditions) -> str:
     return " ".join(parts)
 
 
+def _awaited_words(wait: Tier) -> str:
+    demands = wait.quorum or NO_DEMANDS
+    after, roles = duration(wait.or_after_ms or 0), listed(demands.roles, "or")
+    return f"{quorum_words(demands)} After {after} others may sign instead, unless {roles} refuses."
+
+
 def _proofs(profile: Profile) -> list[Sentence]:
-    tier = proof_tier(profile)
+    rule = proof_rule(profile)
+    tier = rule.tier
     if tier.then.refuse or profile.receive_only.value:
         return [Sentence("Proofs", 0, "It signs no text as a proof.")]
-    ask, signers = tier.then.ask, quorum_words(tier.quorum or NO_DEMANDS)
+    ask = tier.then.ask
+    signers = " ".join([quorum_words(tier.quorum or NO_DEMANDS), *map(_awaited_words, rule.waits)]).strip()
     if ask is None or (profile.base is not None and not tier.line and not ask.people.groups):
         return [Sentence("Proofs", 0, signers)] if signers else []
     within = "" if ask.within_ms is None else f" An approval counts for {duration(ask.within_ms)}."

@@ -322,8 +322,12 @@ Without it, the node asks its owner and the approvers of `change.people`.
 Asking fewer people loosens the policy.
 
 - Tiers, deny rules, limits, grants, intents and `assent unlock` play no part, and no budget is charged.
-- A proof needs the signers that every signing tier's `quorum` demands, apart from roles with `or_after`.
-- A freeze and `receive_only` refuse it, and so does a file without `proofs` whose tiers all refuse.
+- A proof needs the signers that every signing tier's `quorum` demands.
+  Tiers that pay only `rescue.to` are left out, and a file with no other signs proofs only if it has the key.
+- If any tier names several `roles`, a proof needs them too, with that tier's `or_after` and their veto.
+- A rejection covers the text in that wallet, with any addresses.
+  It ends the rejecter's earlier approvals of the text, and for 7 days the text needs a new one.
+- A freeze and `receive_only` refuse a proof, and so does a file whose tiers all refuse.
 - With `extends`, every file's demand applies, but a file without `proofs` adds nobody if its base has the key.
 
 """

@@ -207,6 +207,8 @@ class Facts(Struct, frozen=True, dict=True):
     """False while the node may have missed a cancellation, so that neither `wait` nor `or_after` may end."""
     refusers: tuple[PersonSaid, ...] = ()
     """The approvers' recent rejections of other spends to a payee of this one."""
+    has_owner_refused_text: bool = False
+    """True for a proof if this node's owner has recently rejected a request with its text."""
     assumed_tip: int | None = None
     """The height from which a payment's last block counts in a test or a replay that has no facts of the chain."""
     calendar_ms: int | None = None

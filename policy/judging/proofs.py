@@ -5,6 +5,9 @@ Its spend is empty and would pass every limit, so no tier, deny rule, grant, int
 
 from __future__ import annotations
 
+import dataclasses
+from collections.abc import Iterator
+
 from msgspec.structs import replace
 
 from policy.judging import rules, tags
@@ -12,8 +15,10 @@ from policy.judging.deciding import Decided, decide_allowed
 from policy.judging.facts import Facts
 from policy.judging.granting import Covered
 from policy.judging.layer import Layer, error_reason, findings_of
+from policy.judging.role_waits import with_role_wait
+from policy.profile.actions import Action, Ask
 from policy.profile.profile import Profile
-from policy.profile.proof_rule import PROOFS, proof_tier
+from policy.profile.proof_rule import PROOFS, proof_rule
 from policy.quorum import NO_DEMANDS
 from policy.verdict import Outcome, Reason
 from taproot.spend import spend_of_claim
@@ -36,20 +41,28 @@ _CHECKS = (
 
 def judge_proof_layer(layer: Profile, facts: Facts) -> Layer:
     """Judge a proof under one file, without its base."""
-    return Layer(tuple(findings_of(_CHECKS, layer, facts)), (_decided(layer, facts),))
-
-
-def _decided(layer: Profile, facts: Facts) -> Decided:
     try:
-        tier = proof_tier(layer)
-        if tier.then.refuse:
-            text = "the profile approves no payment and has no `proofs`, so it signs no proof"
-            return Decided((Reason(tags.NO_TIER, layer.tiers_line, text, Outcome.REFUSE),))
-        if tier.then.ask is None:
-            return Decided((), tier.quorum or NO_DEMANDS)
-        decided = decide_allowed(tier, facts, tier.quorum or NO_DEMANDS, Covered())
+        decided = tuple(map(_about_proof, _decided(layer, facts)))
     except Exception as error:
-        return Decided((error_reason(tags.ASK, error),))
+        decided = (Decided((error_reason(tags.ASK, error),)),)
+    return Layer(tuple(findings_of(_CHECKS, layer, facts)), decided)
+
+
+def _decided(layer: Profile, facts: Facts) -> Iterator[Decided]:
+    rule = proof_rule(layer)
+    tier, demands = rule.tier, rule.tier.quorum or NO_DEMANDS
+    if tier.then.refuse:
+        text = "the profile approves no ordinary payment, so it signs no proof"
+        yield Decided((Reason(tags.NO_TIER, layer.tiers_line, text, Outcome.REFUSE),))
+        return
+    if facts.has_owner_refused_text:
+        ask = dataclasses.replace(tier.then.ask or Ask(), owner=True)
+        tier = dataclasses.replace(tier, then=Action(ask=ask))
+    yield Decided((), demands) if tier.then.ask is None else decide_allowed(tier, facts, demands, Covered())
+    yield from (with_role_wait(Decided(()), wait, facts) for wait in rule.waits)
+
+
+def _about_proof(decided: Decided) -> Decided:
     reasons = tuple(replace(reason, text=_reworded(reason.text)) for reason in decided.reasons)
     return replace(decided, reasons=reasons, asks_people=tuple(map(_reworded, decided.asks_people)))
 

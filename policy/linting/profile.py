@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 
 from policy.judging.condition import CHAIN
 from policy.judging.registry import RULES
+from policy.judging.when_people import heeds
 from policy.linting.budgets import budgets
 from policy.linting.bypasses import bypasses
 from policy.linting.channels import channels
@@ -20,7 +21,9 @@ from policy.linting.routing import without_witnesses
 from policy.linting.rules import GET_THE_CHAIN, no_source, rules, rules_in
 from policy.linting.swaps import swaps
 from policy.linting.tiers import tiers
+from policy.profile.actions import Action
 from policy.profile.profile import Profile
+from policy.profile.proof_rule import proof_tiers
 from policy.profile.wording import duration
 
 __all__ = ["Known", "Remark", "Severity", "lint", "pitfalls"]
@@ -31,7 +34,7 @@ _SHORT_COOLDOWN_MS = 3_600_000
 def lint(profile: Profile, known: Known = NOTHING_KNOWN) -> tuple[Remark, ...]:
     """Check a policy file for likely mistakes and return them in line order. Its parent profile is not checked."""
     checks: tuple[Callable[[Profile, Known], Iterator[Remark]], ...] = (
-        _whole, rules, tiers, bypasses, budgets, names, swaps, channels, _change,
+        _whole, rules, tiers, bypasses, budgets, names, swaps, channels, _change, _proofs,
     )  # fmt: skip
     remarks = dict.fromkeys(remark for check in checks for remark in check(profile, known))
     remarks |= dict.fromkeys(offline(profile) if known.is_offline else ())
@@ -81,6 +84,29 @@ def _limits_without_source(profile: Profile) -> Iterator[Remark]:
                     "needs a chain backend; a node without one refuses every spend",
                     GET_THE_CHAIN,
                 )  # fmt: skip
+
+
+def _proofs(profile: Profile, _known: Known) -> Iterator[Remark]:
+    actions = [tier.then for tier in proof_tiers(profile)]
+    if profile.receive_only.value or any(action.refuse for action in actions):
+        return
+    asking = [tier for tier in profile.tiers if _asks_approvers(tier.then)]
+    if asking and not any(_shares_approvers(action, tier.then) for action in actions for tier in asking):
+        remark = Remark.warning if profile.proofs.value is None else Remark.note
+        yield remark(
+            profile.proofs.line or asking[0].line, "proofs",
+            f"asks none of the approvers whom `{asking[0].name}` asks, so a text can be signed without them",
+            "name them under `proofs`, as in that tier's `ask`",
+        )  # fmt: skip
+
+
+def _asks_approvers(action: Action) -> bool:
+    return action.ask is not None and bool(action.ask.people.groups or action.ask.distinct)
+
+
+def _shares_approvers(action: Action, other: Action) -> bool:
+    roles = [] if other.ask is None else [role for role, _ in other.ask.people.groups]
+    return heeds(action, roles) if roles else _asks_approvers(action)
 
 
 def _change(profile: Profile, _known: Known) -> Iterator[Remark]:

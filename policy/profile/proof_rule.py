@@ -2,21 +2,45 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from math import inf
 
 from policy.profile.actions import Action, Ask
-from policy.profile.profile import Profile, Tier
-from policy.profile.values import People
+from policy.profile.profile import Profile, RescueRule, Tier
+from policy.profile.values import Destinations, People
 from policy.quorum import NO_DEMANDS, Conditions
 
 PROOFS = "proofs"
 
 
+@dataclass(frozen=True, slots=True)
+class ProofSource:
+    """The parts of one file that decide about proofs. `tiers` is None if its base decides about payments."""
+
+    written: Ask | None
+    people: People
+    tiers: Sequence[Tier] | None
+    rescue: RescueRule | None
+    line: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class ProofRule:
+    """What one file demands of a proof, in the form of tiers. Each of `waits` has only roles and an `or_after`."""
+
+    tier: Tier
+    waits: tuple[Tier, ...] = ()
+
+
+def proof_rule(layer: Profile) -> ProofRule:
+    """Return what one file, apart from its base, demands of a proof."""
+    return rule_for_proofs(list(_sources(layer)))
+
+
 def proof_tier(layer: Profile) -> Tier:
-    """Return what one file, apart from its base, demands of a proof, in the form of a tier."""
-    tiers = None if not layer.tiers and layer.base is not None else layer.tiers
-    written, people = layer.proofs.value, layer.change.people
-    return tier_for_proofs(written, people, tiers, layer.proofs.line, is_inherited=_has_key(layer.base))
+    """Return whom one file asks about a proof, and the signers that it demands for good."""
+    return proof_rule(layer).tier
 
 
 def proof_tiers(profile: Profile) -> tuple[Tier, ...]:
@@ -25,37 +49,80 @@ def proof_tiers(profile: Profile) -> tuple[Tier, ...]:
     return proof_tier(profile), *below
 
 
-def tier_for_proofs(
-    written: Ask | None, people: People, tiers: Sequence[Tier] | None, line: int = 0, *, is_inherited: bool
-) -> Tier:
-    """Return the demands of a file with these `proofs`, `change.people` and tiers (None if its base decides).
+def _sources(layer: Profile) -> Iterator[ProofSource]:
+    tiers = None if not layer.tiers and layer.base is not None else layer.tiers
+    yield ProofSource(layer.proofs.value, layer.change.people, tiers, layer.rescue, layer.proofs.line)
+    yield from () if layer.base is None else _sources(layer.base)
 
-    Without the key, a file leaves the asking to a base that has it (`is_inherited`). If it approves no payment, it
-    refuses proofs too, so that refusing everything remains a tightening.
+
+def rule_for_proofs(files: Sequence[ProofSource]) -> ProofRule:
+    """Return the demands of the first of `files`. The others are its bases.
+
+    Without the key, a file leaves the asking to a base that has it. If it approves no payment, it refuses proofs too,
+    so that refusing everything remains a tightening.
     """
-    signing = [tier for tier in tiers or () if not tier.then.refuse and not tier.then.freeze]
-    if written is None and tiers is not None and not signing:
-        return Tier(PROOFS, (), (), Action(refuse=True), line)
-    ask = written or (None if is_inherited else Ask(people=people))
-    return Tier(PROOFS, (), (), Action(ask=ask), line, quorum=_common_quorum(signing))
+    own = files[0]
+    has_key = any(file.written is not None for file in files)
+    rescue = frozenset[bytes]().union(*(file.rescue.to.scripts for file in files if file.rescue))
+    ordinary = [tier for tier in own.tiers or () if not _is_for_rescue(tier, rescue)]
+    signing = _signing(ordinary) or (_signing(own.tiers or ()) if has_key else [])
+    if own.tiers is not None and not signing:
+        return ProofRule(Tier(PROOFS, (), (), Action(refuse=True), own.line))
+    ask = own.written or (None if has_key else Ask(people=own.people))
+    awaited = _awaited_roles(signing, ordinary)
+    lasting = Conditions(0, tuple(role for role, delay_ms in awaited.items() if delay_ms == inf))
+    quorum = _common_quorum(signing).with_these(lasting)
+    waits = (_wait(awaited, int(delay_ms), own.line) for delay_ms in sorted(set(awaited.values()) - {inf}))
+    return ProofRule(Tier(PROOFS, (), (), Action(ask=ask), own.line, quorum=quorum), tuple(waits))
 
 
-def _has_key(profile: Profile | None) -> bool:
-    return profile is not None and (profile.proofs.value is not None or _has_key(profile.base))
+def _signing(tiers: Sequence[Tier]) -> list[Tier]:
+    return [tier for tier in tiers if not tier.then.refuse and not tier.then.freeze]
+
+
+def _is_for_rescue(tier: Tier, rescue_scripts: frozenset[bytes]) -> bool:
+    """Return True if a tier pays a rescue address, and nobody else but the wallet itself."""
+    values = (clause.value for clause in (*tier.clauses, *tier.limits) if clause.key == "pays_only")
+    named = (value for value in values if isinstance(value, Destinations) and value.scripts)
+    return any(payees.within(Destinations(rescue_scripts, own=True)) for payees in named)
+
+
+def role_delays(tier: Tier) -> dict[str, float]:
+    """Return for how long a tier demands each role, which is `inf` without `or_after`."""
+    roles = (tier.quorum or NO_DEMANDS).roles
+    return dict.fromkeys(roles, inf if tier.or_after_ms is None else tier.or_after_ms)
+
+
+def _awaited_roles(signing: Sequence[Tier], ordinary: Sequence[Tier]) -> dict[str, float]:
+    """Return the roles that must sign a proof, and for how long.
+
+    A tier that names several roles gives them joint control, which a laxer tier for small sums must not end. A single
+    role, such as an air-gapped signer for the largest sums, counts only if every tier names it.
+    """
+    each = [role_delays(tier) for tier in signing]
+    common = {role: min(delays.get(role, 0) for delays in each) for delays in each[:1] for role in delays}
+    demands = [common, *(delays for delays in map(role_delays, ordinary) if len(delays) > 1)]
+    roles = sorted({role for delays in demands for role in delays})
+    longest = {role: max(delays.get(role, 0) for delays in demands) for role in roles}
+    return {role: delay_ms for role, delay_ms in longest.items() if delay_ms}
+
+
+def _wait(awaited: dict[str, float], delay_ms: int, line: int) -> Tier:
+    roles = tuple(role for role in awaited if awaited[role] == delay_ms)
+    return Tier(PROOFS, (), (), Action(), line, quorum=Conditions(0, roles), or_after_ms=delay_ms)
 
 
 def _common_quorum(tiers: Sequence[Tier]) -> Conditions:
-    """Return what every tier demands of the signers for good, so that nodes which can never pay cannot prove."""
+    """Return what every tier demands of the signers besides roles, so that nodes which can never pay cannot prove."""
     quorums = [tier.quorum or NO_DEMANDS for tier in tiers]
     if not quorums:
         return NO_DEMANDS
-    roles = set(quorums[0].roles).intersection(*(quorum.roles for quorum in quorums))
     excluded = dict.fromkeys(never for quorum in quorums for never in quorum.never_only)
     policies = [dict(quorum.policies) for quorum in quorums]
     return Conditions(
         min(quorum.need_nodes for quorum in quorums),
-        () if any(tier.or_after_ms is not None for tier in tiers) else tuple(sorted(roles)),
-        tuple(never for never in excluded if all(_excludes(quorum, never) for quorum in quorums)),
+        (),
+        tuple(never for never in excluded if all(_excludes(tier, never) for tier in tiers)),
         tuple(
             (role, frozenset[bytes]().union(*(digests[role] for digests in policies)))
             for role in policies[0]
@@ -64,5 +131,8 @@ def _common_quorum(tiers: Sequence[Tier]) -> Conditions:
     )
 
 
-def _excludes(quorum: Conditions, roles: frozenset[str]) -> bool:
-    return any(roles <= never for never in quorum.never_only)
+def _excludes(tier: Tier, roles: frozenset[str]) -> bool:
+    """Return True if nodes with only these roles can never sign in a tier."""
+    quorum = tier.quorum or NO_DEMANDS
+    needs_another = tier.or_after_ms is None and not roles.issuperset(quorum.roles)
+    return needs_another or any(roles <= never for never in quorum.never_only)

@@ -558,7 +558,9 @@ def test_obvious_tightenings_of_shipped_profiles(path: Path) -> None:
     last = old.tiers[-1]
     if not last.then.refuse:
         limited = replace(last, limits=(*last.limits, Clause("inputs_up_to", 1, 1)))
-        tighter += [replace(old, tiers=(*old.tiers[:-1], limited)), replace(old, tiers=old.tiers[:-1])]
+        tighter.append(replace(old, tiers=(*old.tiers[:-1], limited)))
+        if path.stem != "couple-spare":  # its last tier also makes a proof wait for both partners
+            tighter.append(replace(old, tiers=old.tiers[:-1]))
     for new in tighter:
         found = compare(old, new)
         assert found.direction is TIGHTER, found

@@ -48,8 +48,8 @@ from policy.profile.setting import SETTINGS
 from policy.profile.spend_words import describe
 from policy.profile.values import Destinations
 from policy.verdict import Outcome
-from taproot import OutPoint
-from taproot.spend import spend_of_payment
+from taproot import Claim, OutPoint, WalletPath
+from taproot.spend import spend_of_claim, spend_of_payment
 
 DAY = 24 * HOUR_MS
 
@@ -414,6 +414,11 @@ def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
     if name in {"debts", "is_loan"}:  # no other spend passes for a loop out; see test_member_loans.py
         for value in (Broken(), True):
             assert judge(USES_ALL, replace(ALL_KNOWN, **{name: value})) == judge(USES_ALL, ALL_KNOWN)
+        return
+    if name == "has_owner_refused_text":  # only a proof uses it
+        claim = spend_of_claim(Claim("text", (WalletPath(0, 0),)), ALL_KNOWN.spend.network)
+        assert judge(USES_ALL, replace(ALL_KNOWN, spend=claim)).outcome is not Outcome.REFUSE
+        assert judge(USES_ALL, replace(ALL_KNOWN, spend=claim, **change_)).outcome is Outcome.REFUSE
         return
     if name == "calendar_ms":  # only conditions on the date and time use it
         hours = profile(tier("when: {hours: 00:00-24:00}\n    then: approve"))

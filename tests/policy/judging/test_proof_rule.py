@@ -1,10 +1,13 @@
 """The key `proofs`: whom a policy asks about a signed text, and which edits of that are delayed."""
 
-from itertools import product
+from itertools import combinations, product
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
 from worlds.policed import FRIENDS
+from worlds.spends import RESCUE
 
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.strict_yaml import SettingsError
@@ -12,13 +15,16 @@ from policy.budget.clock import ClockReading
 from policy.comparing.diff import Direction, compare
 from policy.comparing.effort import Effort
 from policy.comparing.layers import layers_of
+from policy.comparing.proofs import at_least_as_strict_on_proofs
 from policy.comparing.strictness import at_least_as_strict
 from policy.explaining.prose import explain_profile
-from policy.judging.facts import Facts, OwnerSaid, PersonSaid, WalletFacts
+from policy.judging.facts import AgeFacts, Facts, OwnerSaid, PersonSaid, WalletFacts
 from policy.judging.judge import judge
 from policy.linting.names import vacancies
 from policy.linting.offline import offline
-from policy.linting.remarks import Names
+from policy.linting.profile import lint
+from policy.linting.remarks import Names, Severity
+from policy.quorum import Seat
 from policy.verdict import Outcome
 from taproot import Claim, Network, WalletPath
 from taproot.spend import spend_of_claim
@@ -34,6 +40,10 @@ NOT_ALONE = "    quorum: {never_only: [a, b]}\n"
 OTHER_TIER = "  - {name: rest, when: {pays_only: anyone}, then: ask%s}\n"
 EXTENSION = "schema: 1\nname: mine\nnetwork: regtest\nextends: friends\n"
 REFUSING = FRIENDS.replace("then: approve", "then: refuse")
+RESCUING = f"""\
+  - {{name: out, when: {{pays_only: ["script:{RESCUE.hex()}", own]}}, then: ask}}
+rescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}
+"""
 
 
 def read(more="", extension=None, text=FRIENDS):
@@ -82,6 +92,12 @@ def test_the_requester_does_not_count_and_an_unlocked_terminal_does_not_approve(
     assert outcome(read(), owner=replace(OWNER, unlocked=True)) is Outcome.ASK
 
 
+def test_no_grant_is_read_for_a_proof():
+    grants = iter([SimpleNamespace(script=b"")])
+    assert outcome(read(), owner=None, grants=grants) is Outcome.ASK
+    assert list(grants)
+
+
 def test_what_refuses_a_proof_that_everybody_approved():
     assert outcome(read(), frozen="by the owner") is Outcome.REFUSE
     assert outcome(read("receive_only: true\n")) is Outcome.REFUSE
@@ -89,7 +105,7 @@ def test_what_refuses_a_proof_that_everybody_approved():
     assert outcome(read(), wallet=replace(WALLET, known=False)) is Outcome.REFUSE
     assert outcome(read(), wallet=replace(WALLET, network=Network.MAINNET)) is Outcome.REFUSE
     assert outcome(read(text=REFUSING)) is Outcome.REFUSE
-    assert outcome(read("proofs: owner\n", text=REFUSING)) is Outcome.APPROVE
+    assert outcome(read("proofs: owner\n", text=REFUSING)) is Outcome.REFUSE
 
 
 def test_a_tripwire_for_payments_does_not_read_a_proof():
@@ -133,9 +149,103 @@ def test_a_key_in_the_base_cannot_end_the_default_of_its_extension_at_once():
     assert compare(read("", BOARD), read("proofs: owner\n", BOARD)).direction is Direction.LOOSER
 
 
-def test_refusing_every_payment_stays_a_tightening_unless_it_frees_proofs():
-    assert compare(read(NOT_ALONE), read(text=REFUSING)).direction is Direction.TIGHTER
-    assert compare(read(NOT_ALONE), read("proofs: owner\n", text=REFUSING)).direction is Direction.BOTH
+@pytest.mark.parametrize("key", ["", "proofs: owner\n"])
+def test_refusing_every_payment_stays_a_tightening(key):
+    assert compare(read(NOT_ALONE + key), read(key, text=REFUSING)).direction is Direction.TIGHTER
+
+
+def test_a_tier_for_the_rescue_address_neither_frees_nor_allows_a_proof():
+    assert judge(read(NOT_ALONE + RESCUING), FACTS).conditions.never_only == (frozenset("ab"),)
+    assert outcome(read(RESCUING, text=REFUSING)) is Outcome.REFUSE
+    assert outcome(read(RESCUING + "proofs: owner\n", text=REFUSING)) is Outcome.APPROVE
+
+
+def demanded_roles(profile, hours=0, **age):
+    facts = replace(FACTS, age=AgeFacts(hours * 3_600_000, **age))
+    return "".join(sorted(judge(profile, facts).conditions.roles))
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "by_hour"),
+    [
+        ("", "roles: [a, b], or_after: 2h", ("ab", "ab", "")),
+        ("", "roles: [a, b]", ("ab", "ab", "ab")),
+        ("", "roles: [c], or_after: 2h", ("", "", "")),
+        ("roles: [c], or_after: 1h", "roles: [c], or_after: 2h", ("c", "", "")),
+        ("roles: [c]", "roles: [c], or_after: 2h", ("c", "c", "")),
+        ("roles: [a, b], or_after: 1h", "roles: [b, c], or_after: 2h", ("abc", "bc", "")),
+    ],
+)
+def test_a_proof_awaits_the_roles_that_one_tier_names_together_or_every_tier_names(first, second, by_hour):
+    profile = read((f"    quorum: {{{first}}}\n" if first else "") + OTHER_TIER % f", quorum: {{{second}}}")
+    assert tuple(demanded_roles(profile, hours) for hours in range(3)) == by_hour
+
+
+def test_an_awaited_role_has_a_veto_and_a_shorter_wait_is_a_loosening():
+    def waiting(delay, action="ask"):
+        return read(OTHER_TIER.replace("ask", action) % f", quorum: {{roles: [a, b]{delay}}}")
+
+    profile = waiting(", or_after: 2h")
+    assert outcome(profile, age=AgeFacts(10**8, rejected_by=frozenset("b"))) is Outcome.REFUSE
+    assert demanded_roles(profile, 9, rejected_before=frozenset("b")) == "ab"
+    assert "After 2h others may sign" in str(
+        [it.text for it in explain_profile(profile) if it.part == "Proofs"]
+    )
+    ladder = [read(), *(waiting(delay, "refuse") for delay in (", or_after: 1h", ", or_after: 2h", ""))]
+    for (i, old), (j, new) in product(enumerate(ladder), repeat=2):
+        assert at_least_as_strict_on_proofs(layers_of(new), layers_of(old)) == (j >= i)
+    assert compare(profile, waiting(", or_after: 2h", "refuse")).direction is Direction.TIGHTER
+
+
+@pytest.mark.parametrize(
+    ("files", "roles", "allowed"),
+    [
+        ("couple couple couple-spare", "ann bob spare", {"ann bob"}),
+        ("home phone offline", "home phone offline", {"home phone", "home offline"}),
+        ("tiers tiers drawer", "home phone offline", {"home phone", "home offline", "phone offline"}),
+    ],
+)
+def test_who_proves_at_once_under_the_shipped_policies(files, roles, allowed):
+    profiles = dict(zip(roles.split(), map(shipped, files.split()), strict=True))
+    assert {" ".join(it) for it in combinations(profiles, 2) if can_prove(profiles, it)} == allowed
+
+
+def test_an_enterprise_proves_with_its_board_and_one_of_its_controls():
+    roles = ("treasury", "operations", "cold", "security", "audit")
+    profiles = {role: shipped(f"enterprise/{role}") for role in roles}
+    board = tuple(PersonSaid(name, ("board",), True, 10**12) for name in "xy")
+    assert [it for it in combinations(roles, 3) if not can_prove(profiles, it, board)] == [roles[:3]]
+    assert not can_prove(profiles, roles[2:], board[:1])
+
+
+def shipped(name):
+    folder = Path(__file__).parents[3] / "configs"
+    base = (folder / "enterprise/base.yaml").read_text() if "/" in name else ""
+    return profile_of_texts((folder / f"{name}.yaml").read_text(), base)
+
+
+def can_prove(profiles, quorum, people=()):
+    seats = [Seat(role, profiles[role].digest) for role in quorum]
+    wallet = replace(WALLET, n=len(profiles), t=len(quorum), roles=tuple(profiles))
+    facts = replace(FACTS, owner_said=OWNER, people=people)
+    results = [judge(profiles[role], replace(facts, wallet=replace(wallet, me=role))) for role in quorum]
+    return all(it.outcome is Outcome.APPROVE and not list(it.conditions.faults(seats)) for it in results)
+
+
+@pytest.mark.parametrize(
+    ("ask", "more", "severities"),
+    [
+        ("{people: {board: 2}}", "", [Severity.WARNING]),
+        ("{distinct: 2}", "", [Severity.WARNING]),
+        ("{people: {board: 2}}", CLERK, [Severity.NOTE]),
+        ("{people: {board: 2}}", BOARD, []),
+        ("{distinct: 2}", CLERK, []),
+        ("owner", "", []),
+    ],
+)
+def test_lint_says_if_a_proof_needs_none_of_the_approvers_that_payments_need(ask, more, severities):
+    profile = read(more, text=FRIENDS.replace("then: approve", f"then: {{ask: {ask}}}"))
+    assert [remark.severity for remark in lint(profile) if remark.path == "proofs"] == severities
 
 
 def test_the_key_is_in_the_digest_the_diff_and_the_explanation():
