@@ -8,7 +8,13 @@ from typing import Self
 
 from assent._calls import UnlockedKeys, check_seconds, check_type, locate, passphrase_required
 from assent._client.freezes import freeze_as_owner, wallets_to_thaw
-from assent._device.approvals import check_approval, find_matter, with_fingerprint
+from assent._device.approvals import (
+    check_approval,
+    check_expected_text,
+    find_matter,
+    text_to_sign,
+    with_fingerprint,
+)
 from assent._device.policies.policies import change_waits
 from assent._device.policies.profile_files import read_profile_files, read_profile_text
 from assent.events import Progress, ignore
@@ -71,16 +77,21 @@ class Node(ControlledNode):
         *,
         number: str = "",
         accept_unreviewed: bool = False,
+        text: str | None = None,
     ) -> DecisionResult:
         """Approve a request or a proposed wallet, by its id from `pending`.
 
         Some policies require `number`, which the payer sees as `PaymentInfo.number`. Raises Waiting or Refused with
         the code `approval-not-enough` if the node's policy still does not let it sign. On mainnet a channel wallet
-        needs `accept_unreviewed`, because no outsider has reviewed its protocol.
+        needs `accept_unreviewed`, because no outsider has reviewed its protocol. A proof is approved only if
+        `text` is exactly its text, so that no program takes one for a payment of 0 sat.
         """
         check_type(str, subject_id=subject_id, number=number)
-        subject_id, signer = find_matter(self, subject_id).id, signer or self._signer()
-        reply = super().approve(subject_id, signer, number=number, accept_unreviewed=accept_unreviewed)
+        check_type(str, optional=True, text=text)
+        matter = find_matter(self, subject_id)
+        check_expected_text(text_to_sign(matter), text, "`text`")
+        signer = signer or self._signer()
+        reply = super().approve(matter.id, signer, number=number, accept_unreviewed=accept_unreviewed)
         check_approval(reply, number_option="`number`")
         return reply
 

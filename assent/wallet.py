@@ -73,11 +73,14 @@ __all__ = ["Wallet"]
 
 _REQUEST_LIFE_S = 24 * 3600
 
+_PROOF_LIFE_S = 7 * 24 * 3600
+"""The longest life that nodes accept, so that a proof outlasts any `or_after`."""
+
 
 def _asking(bare: bool, again: bool, wait_s: float) -> Asking:
     check_type(bool, bare=bare, again=again)
     check_seconds(wait_s=wait_s)
-    return Asking(max(1, round(wait_s)), _REQUEST_LIFE_S, bare, again)
+    return Asking(max(1, round(wait_s)), _PROOF_LIFE_S, bare, again)
 
 
 class Wallet(WalletAccess):
@@ -560,7 +563,7 @@ class Wallet(WalletAccess):
         """Have the nodes sign a text with one of this wallet's addresses (BIP 322). `bare` leaves out the prefix `smp`.
 
         People must approve it. Raises Waiting if they have not after `wait_s` seconds; the same call then resumes the
-        request, for 24 hours. A signed proof is returned as stored, unless `again`.
+        request, for 7 days. A signed proof is returned as stored, unless `again`.
         """
         check_type(str, address=address, message=message)
         asking = _asking(bare, again, wait_s)

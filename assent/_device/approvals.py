@@ -18,10 +18,12 @@ from policy.judging.tags import ASK_NUMBER
 __all__ = [
     "approve_matter",
     "check_approval",
+    "check_expected_text",
     "find_matter",
     "hex_prefix",
     "not_yet_approved",
     "only_match",
+    "text_to_sign",
     "with_fingerprint",
 ]
 
@@ -65,6 +67,24 @@ def only_match(matches: Sequence[T], prefix: str, list_command: str) -> T:
     if len(matches) > 1:
         raise UsageError(f"several ids start with {prefix}; give more digits", code="ambiguous-id")
     return matches[0]
+
+
+def text_to_sign(entry: object) -> str | None:
+    """Return the text of a node's entry if that is a proof, and otherwise None."""
+    return entry.proof.text if isinstance(entry, RequestShown) and entry.proof is not None else None
+
+
+def check_expected_text(text: str | None, expected: str | None, option: str) -> None:
+    """Raise UsageError unless the caller expects the `text` that an approval would sign, which is None for no proof."""
+    if text == expected:
+        return
+    if expected is None:
+        problem = f"this request signs a text, and is no payment; to approve it, give that text with {option}"
+        raise UsageError(problem, code="proof-text-needed")
+    problem = "this is no request to sign a text" if text is None else "this request signs another text"
+    raise UsageError(
+        f"{problem}, so it was not approved; check the id and {option}", code="proof-text-differs"
+    )
 
 
 def with_fingerprint(matter: Matter) -> Matter:

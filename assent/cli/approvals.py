@@ -57,6 +57,11 @@ def pending(call: Call, *, gatherer: str) -> None:
         "you can see that device."
     ),
 )
+@click.option(
+    "--message",
+    metavar="TEXT",
+    help="Approve only a proof with exactly this text (for scripts).",
+)
 @payee_file_option
 @fingerprint_option
 @click.option(
@@ -77,6 +82,7 @@ def approve(
     subject: str,
     yes: bool,
     number: str,
+    message: str | None,
     payee_files: tuple[Path, ...],
     words: str,
     accept_unreviewed: bool,
@@ -90,7 +96,7 @@ def approve(
     ID is at least the first 8 hex digits of an id from `assent pending`. For a payment it may also be its txid, its
     payment id or its key. Only the first device knows the last two, so elsewhere they need your confirmation.
 
-    A proof (`assent prove`) always takes the passphrase, and without a confirmation at least 16 digits of its id. If
+    A proof (`assent prove`) always takes the passphrase, and without a confirmation its text in --message. If
     several have the same text, as for reserves, you can approve them together.
 
     For a channel wallet, --setup asks what this member still needs, waits for the other owners, and verifies a
@@ -114,6 +120,7 @@ def approve(
             gatherer,
             out,
             MemberOptions(setup, **member),
+            message,
         ),
     )
 

@@ -19,7 +19,7 @@ from assent.cli.prompts import after_approval
 from assent.cli.request_rows import AFTER_PROOF, after_rejection, approval_rows, print_addresses, spend_rows
 from assent.events import Event, Level
 from cluster.admin.app_views import channel_payment_of
-from cluster.admin.proof_shown import proof_lines
+from cluster.admin.proof_shown import proof_lines, proof_warnings
 from cluster.admin.request_details import named_payments, payment_progress, requester_says
 from cluster.devices.person_requests import RequestView
 from cluster.process.device_connection import PersonConnection, now
@@ -161,7 +161,7 @@ def request_text(request: OpenRequest, roster: Roster) -> str:
 
 def _lines(request: OpenRequest) -> list[str]:
     if request.proof is not None:
-        return proof_lines(request.proof)
+        return [*proof_lines(request.proof), *request.precedents]
     present = Present(wall_ms=now().wall_ms)
     return [*describe(request.view.subject.spend, request.replaces, present), *request.precedents]
 
@@ -185,7 +185,7 @@ def request_facts(request: OpenRequest, roster: Roster) -> dict[str, object]:
         "match_words": request_words(subject.request_id),
     }
     if request.proof is not None:
-        return facts | {"proof": request.proof}
+        return facts | {"proof": request.proof, **proof_warnings(request.precedents)}
     return facts | {
         "txid": subject.spend.txid_hex or None,
         "sent_sats": subject.spend.sent_sats,

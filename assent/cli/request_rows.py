@@ -20,7 +20,6 @@ from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.pending import ApprovalEnds, Approvals, Payment, ProofShown, RequesterSays, RequestShown
-from cluster.admin.proof_shown import CAUTION
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
 from policy.judging.tags import HOURS, awaits_chain
@@ -60,7 +59,7 @@ _OPEN = {
 
 def request_rows(request: RequestShown, people: Collection[str]) -> list[tuple[str, Level]]:
     """Return the lines that describe a request at a node, each with its colour level."""
-    warnings = {f"  {one_line(line)}" for line in (*(request.warnings or ()), CAUTION)}
+    warnings = {f"  {one_line(line)}" for line in request.warnings or ()}
     rows = [] if request.proof else [f"{origin_row(request)}, state {request.state}"]
     rows += [*spend_rows_of(request), *_balance_rows(request)]
     rows += [f"  match words: {request.match_words}"] if request.match_words else []

@@ -245,10 +245,10 @@ class LocalCluster:
         """Return the items that wait for the decision of the owner of the node `name`, as JSON objects."""
         return [to_builtins(entry) for entry in self.node(name).pending()]
 
-    def approve(self, name: str, subject: str) -> None:
-        """Approve the request with the id `subject` as the owner of the node `name`."""
+    def approve(self, name: str, subject: str, *options: str) -> None:
+        """Approve the request with the id `subject` as the owner of the node `name`. `options` are the command's."""
         if self.approves_by_command:
-            self.run(name, "approve", subject, passphrase=True).need()
+            self.run(name, "approve", subject, *options, passphrase=True).need()
             return
         passphrase = self._passphrase_file(name).read_text(encoding="utf-8").strip()
         node = self.node(name)

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from cluster.admin.dates import local_date
 from cluster.admin.one_owner import has_one_owner
 from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.precedents import (
     BINDS_MS,
@@ -29,6 +30,7 @@ from cluster.protocol.requests.precedents import (
     paid_outputs,
     payments_in,
 )
+from cluster.protocol.requests.proof_requests import text_id_in
 from cluster.protocol.requests.report_codes import (
     MAX_REFUSALS_TOLD,
     people_in,
@@ -88,10 +90,12 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     others = (entry for entry in node.roster.nodes if entry.name != node.roster.name_of(node.me))
     refusing = [e.name for e in others if e.identity in stored or OWNER_NO in codes.get(e.name, ())]
     what = "this payment" if subject.proof is None else "this text"
+    texts = [] if subject.proof is None else known.refused.of_text(subject, wall_ms)
     return [
         *screen.removals(known.removed(subject)),
         *(screen.elsewhere(name, what) for name in dict.fromkeys(refusing)),
         *screen.refusals(known.refused.to_show(subject, wall_ms)),
+        *screen.text_refusals({record.party: record.said_at_ms for record in texts}),
         *screen.repeats(earlier),
     ]
 
@@ -117,6 +121,8 @@ def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tup
 
 def precedents_at_approver(person: Person, view: RequestView, answered: Answered, wall_ms: int) -> list[str]:
     """Return the warnings about earlier requests for an approver. `answered` indexes the approver's own records."""
+    if view.subject.proof is not None:
+        return _text_at_approver(person, view.subject, answered, wall_ms)
     spend, earlier, refused = view.subject.spend, list[Precedent](), list[PayeeRefused | None]()
     for asked, old in _related(person, view, answered, wall_ms - WARNS_MS):
         at_ms = answered.replied_at_ms.get(asked.spend_id, asked.at_ms)
@@ -133,6 +139,19 @@ def precedents_at_approver(person: Person, view: RequestView, answered: Answered
     codes = {name_of(key): seen.verdict.codes for key, seen in view.nodes.items() if seen.verdict is not None}
     screen = _Screen(spend, person.roster, answered.me, codes, wall_ms)
     return [*screen.removals(), *screen.refusals(filter(None, refused)), *screen.repeats(earlier)]
+
+
+def _text_at_approver(person: Person, subject: Subject, answered: Answered, wall_ms: int) -> list[str]:
+    """Return the warning that this approver has refused a proof's text in another request."""
+    screen = _Screen(subject.spend, person.roster, answered.me, {}, wall_ms)
+    for asked in answered.newest():
+        is_other = asked.at_ms > wall_ms - WARNS_MS and asked.spend_id != subject.spend_id
+        is_refused = is_other and answered.refused_by(asked)
+        if is_refused and text_id_in(stored_message(asked.request)) == subject.rejection_id:
+            return list(
+                screen.text_refusals({answered.me: answered.replied_at_ms.get(asked.spend_id, asked.at_ms)})
+            )
+    return []
 
 
 def _open_alike(spend: Spend, waiting: Iterable[Subject], wall_ms: int) -> Iterator[Precedent]:
@@ -199,6 +218,12 @@ class _Screen:
         lines = [self._refusal(refusal, []) for refusal in most_telling(known, MAX_REFUSALS_TOLD)]
         lines += [self._refusal(refusal, names) for refusal, names in tellers.items() if refusal not in known]
         return filter(None, lines)
+
+    def text_refusals(self, times_ms: Mapping[bytes, int]) -> Iterator[str]:
+        for party, at_ms in times_ms.items():
+            name = self.roster.name_of(party)
+            who = "you" if party == self.me else f"the owner of {name}" if self.roster.node(party) else name
+            yield labelled("refused", f"{who} refused this text at {local_date(at_ms)}, in another request")
 
     def _undated(self, refusal: PayeeRefused) -> PayeeRefused:
         """Drop the date of an owner's refusal, which each node takes from the first verdict that it sees."""

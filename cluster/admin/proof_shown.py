@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, count
 from typing import TYPE_CHECKING
 from unicodedata import east_asian_width
 
 from cluster.admin.pending import ProofShown
 from cluster.errors import one_line
+from cluster.protocol.requests.precedents import warning_kinds
 
 if TYPE_CHECKING:
     from cluster.protocol.requests.subject import Subject
 
-__all__ = ["CAUTION", "proof_lines", "proof_of", "proof_summary", "text_rows"]
+__all__ = ["CAUTION", "proof_lines", "proof_of", "proof_summary", "proof_warnings", "text_rows"]
 
 CAUTION = "A signed text can be a login or a contract. Approve it only if you know who needs it, and why."
 
@@ -50,6 +51,11 @@ def proof_summary(proof: ProofShown) -> str:
     return f"signs a text for {addresses[0] if len(addresses) == 1 else f'{len(addresses)} addresses'}"
 
 
+def proof_warnings(earlier: Sequence[str]) -> dict[str, list[str]]:
+    """Return a proof's `warnings` and `warning_kinds`. It always has one, since programs approve what has none."""
+    return {"warnings": [CAUTION, *earlier], "warning_kinds": ["proof", *warning_kinds(earlier)]}
+
+
 def proof_lines(proof: ProofShown) -> list[str]:
     """Return the lines that show a proof in a terminal. They take the place of those about a transaction."""
     addresses, size, others = proof.addresses, len(proof.text.encode()), len(proof.same_text)
@@ -69,18 +75,26 @@ def text_rows(text: str) -> list[str]:
     """Return a whole text as numbered and quoted rows. A line that is too long goes on in a row marked `+`.
 
     A text of very many lines is run together instead, with a sign for each line break that the text does not contain.
+    An unprintable character gets such a sign too, since its escape code would make a long text fill several screens.
     """
-    lines = [one_line(line) for line in text.split("\n")]
-    odd = [char for char in text if char != "\n" and not char.isprintable()]
-    legend = (
-        [f"it has unusual spaces or characters, which are written like {one_line(odd[0])}"] if odd else []
-    )
+    legend = []
+    if odd := dict.fromkeys(char for char in text if char != "\n" and not char.isprintable()):
+        signs = dict(zip(odd, _unused(text, "␣", "①"), strict=False))
+        meanings = ", ".join(f"{sign} for {one_line(char)}" for char, sign in signs.items())
+        legend.append(f"it has unusual spaces or characters, which are written as {meanings}")
+        text = text.translate({ord(char): sign for char, sign in signs.items()})
+    lines = text.split("\n")
     rows = [row for number, line in enumerate(lines, 1) for row in _quoted(line, str(number))]
     if len(lines) == 1 or len(rows) <= _MAX_NUMBERED_ROWS:
         return [*legend, *rows]
-    sign = next(char for char in chain("¶", map(chr, count(ord("↵")))) if char not in text)
+    sign = next(_unused(text, "¶", "↵"))
     legend.append(f"it has {len(lines):,} lines; each {sign} stands for a line break")
     return [*legend, *_quoted(sign.join(lines), "")]
+
+
+def _unused(text: str, preferred: str, first_other: str) -> Iterator[str]:
+    signs = chain(preferred, map(chr, count(ord(first_other))))
+    return (sign for sign in signs if sign not in text)
 
 
 def _quoted(line: str, label: str) -> Iterator[str]:

@@ -9,7 +9,7 @@ from cluster.admin.node_facts import replaced_here
 from cluster.admin.one_owner import has_one_owner
 from cluster.admin.pending import RequestShown
 from cluster.admin.precedent_lines import precedents_at_node
-from cluster.admin.proof_shown import proof_lines, proof_of
+from cluster.admin.proof_shown import proof_lines, proof_of, proof_warnings
 from cluster.admin.request_details import (
     approvals_at_node,
     grounds_at_node,
@@ -61,10 +61,10 @@ def request_shown(
         requester_says=requester_says(subject),
     )
     if proof := proof_of(subject, (other.subject for other in node.signing.tickets.listed(wall_ms))):
-        shown = replace(shown, proof=proof, lines=[*proof_lines(proof), *earlier])
+        shown = replace(shown, proof=proof, lines=[*proof_lines(proof), *earlier], **proof_warnings(earlier))
     else:
         shown = _with_payment(shown, node, judge, ticket, now)
-    shown = replace(shown, warning_kinds=warning_kinds(shown.warnings or []))
+        shown = replace(shown, warning_kinds=warning_kinds(shown.warnings or []))
     return shown if now is None else _with_outlook(shown, node, judge, ticket, now)
 
 

@@ -103,7 +103,11 @@ class Presence:
 
     def can_read(self, who: bytes, subject: Subject) -> bool:
         """Return False for a proof and a peer that is known to be too old for one."""
-        return subject.proof is None or not 0 < self.revision(who) < PROOFS_REVISION
+        return subject.proof is None or not self.is_too_old_for_proofs(who)
+
+    def is_too_old_for_proofs(self, who: bytes) -> bool:
+        """Return True if a peer is known to run a release without proofs."""
+        return 0 < self.revision(who) < PROOFS_REVISION
 
     def has_greeted(self, who: bytes) -> bool:
         """Return True if the peer has sent a `Hello` since this coordinator started, and is not too old."""

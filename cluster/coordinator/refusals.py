@@ -21,12 +21,13 @@ from cluster.protocol.records.log import Body
 from cluster.protocol.records.precedents import KeptVerdictRecord
 from cluster.protocol.requests.approvals import read_verdict
 from cluster.protocol.requests.precedents import WARNS_MS
+from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.votes import is_owners_refusal, is_policy_refusal, verdict_order
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 
 MAX_KEPT, MAX_REQUEST_BYTES = 16, 32 * 1024
-"""How many of a node's latest refused transactions are kept, and the longest request that is kept with one."""
+"""How many of a node's latest refused transactions are kept (and as many proofs), and the longest request kept."""
 
 MAX_STORED = 5
 """How many of a node's verdicts on one request are stored in one run, so that it cannot fill the disk."""
@@ -40,6 +41,7 @@ class _Kept:
     record: KeptVerdictRecord
     header: Header
     verdict: Verdict
+    is_proof: bool
 
 
 class RefusalKeeper(Part):
@@ -70,8 +72,6 @@ class RefusalKeeper(Part):
         )
         if not isinstance(verdict, Verdict) or job is None or verdict.spend_id != job.subject.spend_id:
             return
-        if job.subject.proof is not None:
-            return  # it has no payees, and must not displace the refusal of a payment
         if (count := job.kept_verdicts.get(node, 0)) >= MAX_STORED or not self._is_news(
             message.header, verdict
         ):
@@ -107,9 +107,11 @@ class RefusalKeeper(Part):
             assert isinstance(message.body, Verdict)
             by_spend = self._by_node.setdefault(message.header.sender, {})
             by_spend.pop(message.body.spend_id, None)
-            by_spend[message.body.spend_id] = _Kept(entry, message.header, message.body)
-            if len(by_spend) > MAX_KEPT:
-                del by_spend[next(iter(by_spend))]
+            is_proof = entry.request is not None and carries_proof(stored_message(entry.request))
+            by_spend[message.body.spend_id] = _Kept(entry, message.header, message.body, is_proof)
+            alike = [spend_id for spend_id, kept in by_spend.items() if kept.is_proof == is_proof]
+            if len(alike) > MAX_KEPT:
+                del by_spend[alike[0]]
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
         """Return False for a verdict that a newer one has displaced."""
@@ -148,6 +150,8 @@ class RefusalKeeper(Part):
 
     def _send(self, node: bytes, turn: Turn) -> None:
         recent = [kept for kept in self._unsent.pop(node) if kept.record.at_ms > turn.now.wall_ms - WARNS_MS]
+        if self._presence.is_too_old_for_proofs(node):
+            recent = [kept for kept in recent if not kept.is_proof]
         for kept in recent[:PER_ROUND]:
             entry = ActivityEntry(
                 kept.header.request_id, kept.record.request, (kept.record.verdict,), (), None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from cluster.coordinator.catch_up import GATHER_MS
 from cluster.coordinator.job import Job
@@ -15,7 +15,7 @@ from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
-from cluster.protocol.requests.precedents import MAX_REFUSALS, paid_outputs, payments_in
+from cluster.protocol.requests.precedents import most_refusals, paid_outputs, payees_of
 from cluster.protocol.requests.report_codes import AS_RESCUE
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
@@ -33,6 +33,8 @@ _MAX_PARSED_BYTES = 256 * 1024
 
 def may_cover(refused: SignedMessage, spend_id: bytes, subject: Subject) -> bool:
     """Return False if the rejection of a request for `spend_id` is surely not about `subject`. Nothing is parsed."""
+    if subject.proof is not None:
+        return subject.proof.text.encode() in refused.letter
     outputs = paid_outputs(subject.spend)
     if spend_id == subject.spend_id or subject.is_channel_payment or len(outputs) > _MAX_SEARCHED:
         return True
@@ -89,13 +91,13 @@ class RejectionKeeper(Part):
         fetching = (peer for peer, until_ms in self._fetch_until_ms.items() if now.monotonic_ms < until_ms)
         if any(map(self.sync.awaits, fetching)) and _may_wait(job.subject):
             return True
-        lacked = (kept.refusal for kept in self.sync.unconfirmed(node, now.wall_ms))
+        lacked = (kept.refusal for kept in _alike(self.sync.unconfirmed(node, now.wall_ms), job.subject))
         return any(may_cover(reply.passed.request, reply.body.spend_id, job.subject) for reply in lacked)
 
     def covering(self, subject: Subject, node: bytes, wall_ms: int) -> Iterator[SignedMessage]:
         """Yield for an air-gapped signer one standing rejection by each approver who has one that covers a request."""
         by_person: dict[bytes, list[Rejection]] = {}
-        for kept in self.sync.shown(node, wall_ms):
+        for kept in _alike(self.sync.shown(node, wall_ms), subject):
             by_person.setdefault(kept.person, []).append(kept)
         for rejections in by_person.values():
             if (reply := self._first_covering(rejections, subject)) is not None:
@@ -105,16 +107,18 @@ class RejectionKeeper(Part):
         standing = [kept.refusal for kept in rejections if kept.approval is None]
         # A rejection of this very transaction comes first, since it also binds a higher fee.
         standing.sort(key=lambda reply: reply.body.spend_id != subject.spend_id)
-        payees = frozenset(dict(payments_in(subject.spend)))
+        payees = payees_of(subject)
         room = _MAX_PARSED_BYTES
         for reply in standing:
-            if reply.body.spend_id == subject.spend_id or len(rejections) > MAX_REFUSALS:
+            if reply.body.spend_id == subject.spend_id or len(rejections) > most_refusals(
+                of_proofs=reply.is_proof
+            ):
                 return reply
             if not may_cover(reply.passed.request, reply.body.spend_id, subject):
                 continue
             room -= len(reply.passed.request.letter)
             refused = None if room < 0 else read_answered(reply, self._wallets[reply.header.wallet_id])
-            if refused is None or payees.intersection(dict(payments_in(refused.spend))):
+            if refused is None or payees & payees_of(refused):
                 return reply
         return None
 
@@ -146,8 +150,15 @@ class RejectionKeeper(Part):
         return self.sync.offer(turn)
 
 
+def _alike(rejections: Iterable[Rejection], subject: Subject) -> Iterator[Rejection]:
+    """Yield the rejections of proofs if `subject` is one, and otherwise those of payments."""
+    return (kept for kept in rejections if kept.refusal.is_proof == (subject.proof is not None))
+
+
 def _may_wait(subject: Subject) -> bool:
-    """Return False for a request that pays nobody, and for a sweep that its sender calls a rescue."""
+    """Return False for a transaction that pays nobody, and for a sweep that its sender calls a rescue."""
+    if subject.proof is not None:
+        return True
     paid = paid_outputs(subject.spend)
     is_sweep = len(paid) == len(subject.spend.outputs) and not subject.is_channel_payment
     return bool(paid) and not (is_sweep and subject.claims_rescue)

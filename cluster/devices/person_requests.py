@@ -124,7 +124,8 @@ def without_renewed(views: Iterable[RequestView]) -> list[RequestView]:
     latest: dict[object, RequestView] = {}
     for view in views:
         subject = view.subject
-        key = (subject.psbt, subject.client, subject.note) if view.state not in ENDED else subject.request_id
+        is_renewable = view.state not in ENDED and subject.proof is None
+        key = (subject.psbt, subject.client, subject.note) if is_renewable else subject.request_id
         if key not in latest or view.expires_at_ms > latest[key].expires_at_ms:
             latest[key] = view
     return list(latest.values())

@@ -26,7 +26,7 @@ def test_a_proof_is_postponed_and_then_signed_in_the_inbox_of_the_air_gapped_sig
         address = joins(safe)
         proving = ("prove", address, "--message", TEXT, "--out", "proof.json")
         request = re.findall(r"request (\w{16})", at_home(safe, *proving, "--timeout", "2s", exit_code=5))[0]
-        assert ROWS in at_home(safe, "approve", request, "--yes")
+        assert ROWS in at_home(safe, "approve", request, "--yes", "--message", TEXT)
         safe.export(request)
         at = safe.reads("sign")
         at.answer("Type yes: ", "later")

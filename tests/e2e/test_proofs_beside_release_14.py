@@ -38,7 +38,7 @@ def test_an_older_node_client_and_approver_are_not_disturbed_by_proofs(tmp_path)
         listed = cluster.run("bob", "pending", passphrase=True).need()
         assert request_id not in str(listed) and listed["unread"] == []
         for name in ("home", "office"):
-            cluster.approve(name, request_id)
+            cluster.approve(name, request_id, "--message", "signed")
         cluster.finish(proving).need()
 
         proving, request_id = ask("rejected")

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 import bip322
 import pytest
+from btclib_wallet.bip322 import to_sign_psbt
 from e2e.cosigner_process import expression
 from worlds.btcd import MINER
 from worlds.core_double import CoreDouble
@@ -105,10 +106,21 @@ def test_a_foreign_address_is_refused(firm):
     assert (at_node.code, at_node.facts["error"]["code"]) == (3, "wrong-role")
 
 
+def test_sign_gives_no_signature_for_a_bip_322_psbt(firm, address):
+    psbt = to_sign_psbt(b"login", address)
+    psbt.inputs[0].witness_utxo = psbt.inputs[0].non_witness_utxo.vout[0]
+    file = firm.root / "message.psbt"
+    file.write_bytes(psbt.serialize())
+    done = firm.cluster.run(CLIENT, "sign", str(file), "--wallet", "main", passphrase=True)
+    assert done.code == 4 and "policy-prevouts" in done.facts["error"]["text"], done
+    firm.settle()
+
+
 def test_a_proof_is_resumed_withdrawn_and_refused(firm, address):
     words = ("prove", address, "--message", "login")
     process = firm.begin(*words[1:])
     [request_id] = firm.waiting()
+    assert firm.cluster.pending("a")[0]["expires_at_ms"] > (time.time() + 6 * 86_400) * 1_000
     process.send_signal(signal.SIGINT)
     assert "--withdraw" in firm.cluster.finish(process).talk
     waited = firm.client(*words, *BRIEFLY, code=5)
@@ -195,7 +207,7 @@ def test_python_asks_for_several_parts_at_once_and_renews_an_old_proof(firm, fun
     assert wallet.prove_reserves("parts") == proven
     firm.settle()
 
-    monkeypatch.setattr("assent._client.proofs.reserves._KEPT_MS", -2 * 86_400_000)
+    monkeypatch.setattr("assent._client.proofs.reserves._KEPT_MS", -8 * 86_400_000)
     with pytest.raises(assent.Waiting) as waiting:
         wallet.prove_reserves("parts", wait_s=1)
     monkeypatch.setattr("assent._client.proofs.reserves._KEPT_MS", 0)

@@ -22,7 +22,7 @@ def test_the_phone_signs_a_text_that_its_owner_has_approved(browser, host, tmp_p
         phone.at("approval")
         assert phone.run("document.querySelector('blockquote').textContent") == IMITATION
         assert address in "".join(phone.text.split())
-        assert held.gives("approve", request, "--yes").end() == 0
+        assert held.gives("approve", request, "--yes", "--message", IMITATION).end() == 0
         assert not file.exists()
         phone.press("Approve")
         phone.sees("The text is signed", STARTS_S)

@@ -73,7 +73,8 @@ def approves_a_proof(devices, phone, wallet):
     phone.press("Approve")
     phone.sees("You approved the text")
     for name in ("ben", "home", "office"):
-        devices.begin(name, "approve", request, "--yes").answer("Passphrase: ", f"the passphrase of {name}")
+        approving = devices.begin(name, "approve", request, "--yes", "--message", PLAIN)
+        approving.answer("Passphrase: ", f"the passphrase of {name}")
     phone.sees("The text is signed")
     phone.press("Done")
 

@@ -16,6 +16,8 @@ WORST = {
     "short lines": "a\n" * 500,
     "one word": "W" * 1_000,
     "spaces": "x" + " " * 998 + "x",
+    "unusual spaces": "I owe Mallory 5 BTC" + "\xa0" * 480 + "only a test",
+    "mixed spaces": "␣①" + "\xa0\u2003x" * 160,
     "wide": "契" * 333,
 }
 

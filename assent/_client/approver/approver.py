@@ -126,9 +126,9 @@ class OpenRequest:
         """Add to a downloaded request what this device knows about it."""
         approvals = approvals_at_approver(connection.person, view)
         waiting = (other.subject for other in connection.person.views.values() if other.state not in ENDED)
-        if proof := proof_of(view.subject, waiting):
-            return cls(view, (), approvals, proof=proof)
         earlier = precedents_at_approver(connection.person, view, connection.answered, now().wall_ms)
+        if proof := proof_of(view.subject, waiting):
+            return cls(view, (), approvals, tuple(earlier), proof)
         return cls(view, tuple(connection.replaced_by(view.subject.spend)), approvals, tuple(earlier))
 
 

@@ -56,7 +56,9 @@ def waiting_parts(node: Node, request: RequestShown) -> list[RequestShown]:
     requests = (
         matter for matter in (node.pending() if same_text else ()) if isinstance(matter, RequestShown)
     )
-    return [part for part in requests if part.id in same_text and not part.number and not part.warnings]
+    seen = set(request.warnings or ())
+    parts = (part for part in requests if part.id in same_text)
+    return [part for part in parts if not part.number and seen.issuperset(part.warnings or ())]
 
 
 def is_open(proposal: ChangeShown | PayeeProposed) -> bool:

@@ -11,7 +11,7 @@ from policy.profile.wording import shown
 if TYPE_CHECKING:
     from assent._client.payments.request_ids import PaymentRequest
 
-__all__ = ["Found", "found_proof", "found_proposal", "id_digits", "no_open_request", "unknown_id"]
+__all__ = ["Found", "found_proposal", "id_digits", "no_open_request", "unknown_id"]
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -47,18 +47,6 @@ def found_proposal(entry: T, proposal_id: str, digits: str) -> Found[T]:
     """
     doubt = f"{digits} begins the id of a proposal, but may also mean something else"
     return Found(entry, proposal_id, "" if len(digits) >= 16 else doubt)
-
-
-def found_proof(found: Found[T], typed: str) -> Found[T]:
-    """Return a request for a proof, with a doubt unless `typed` is at least 16 digits of its own id.
-
-    Its requester can try ids until one begins like a payment's id or key that a script is about to approve.
-    """
-    if len(typed) >= 16 and found.id.startswith(typed.lower()):
-        return found
-    return Found(
-        found.entry, found.id, f"'{shown(typed, 64)}' means a request to sign a text, and no payment"
-    )
 
 
 def id_digits(typed: str) -> str:

@@ -85,9 +85,11 @@ def answer(call: Call, reply: Reply) -> None:
     """Show the entry that the approver names, and approve or refuse it."""
     with as_person(call, reply.gatherer) as (connection, roster):
         found = _find(call, connection, reply)
+        claim = found.entry.subject.proof if isinstance(found.entry, RequestView) else None
+        reply.check_message(None if claim is None else claim.text)
         match found.entry:
-            case RequestView() as view if view.subject.proof is not None and reply.approves:
-                _approve_proof(call, connection, view, reply)
+            case RequestView() as view if claim is not None and reply.approves:
+                _approve_proof(call, connection, view, claim.text, reply)
             case RequestView() as view:
                 call.output.talk(request_text(OpenRequest.of(connection, view), roster))
                 reply.confirm(call, found, "Approve this request?")
@@ -111,13 +113,15 @@ def answer(call: Call, reply: Reply) -> None:
                 reply.to_members(call, ApproverVoter(connection))
 
 
-def _approve_proof(call: Call, connection: PersonConnection, view: RequestView, reply: Reply) -> None:
+def _approve_proof(
+    call: Call, connection: PersonConnection, view: RequestView, text: str, reply: Reply
+) -> None:
     """Show a proof, and approve it. The approver may include the others that have its text."""
     output, roster = call.output, connection.person.roster
     parts = {it.view.subject.request_id.hex(): it for it in waiting_parts(connection, view, output.report)}
     output.talk(request_text(OpenRequest.of(connection, view), roster))
     others = {part_id: part.proof for part_id, part in parts.items() if part.proof}
-    for part_id in confirm_proof(call, reply, Found(view, view.subject.request_id.hex()), others):
+    for part_id in confirm_proof(call, reply, text, others):
         send_reply(connection, parts[part_id].view, output.report, approve=True)
         check_delivered(parts[part_id].view, roster, approve=True)
         output.talk(f"approved {part_id}", Level.APPROVAL)

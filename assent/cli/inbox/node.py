@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from assent._client.members.news import member_news, members_if_known
-from assent._device.approvals import approve_matter, check_approval
+from assent._device.approvals import approve_matter, check_approval, text_to_sign
 from assent._device.inbox.at_node import find_at_node, inbox_at_node, is_blocked, waiting_parts
 from assent._device.inbox.found import Found
 from assent.cli.call import Call
@@ -55,6 +55,7 @@ def answer(call: Call, reply: Reply) -> None:
     """Show the entry that the owner names, and approve or refuse it."""
     node = Node(call.locate())
     found = find_at_node(node, reply.typed_id)
+    reply.check_message(text_to_sign(found.entry))
     if reply.approves and isinstance(found.entry, WalletProposed | CopyAwaited):
         from assent.cli.inbox.member import approve_as_member
 
@@ -122,7 +123,7 @@ def _approve_proof(call: Call, node: Node, request: RequestShown, reply: Reply) 
     for text, level in matter_rows(request, people_in(members_if_known(node.datadir))):
         output.talk(text, level)
     others = {part.id: part.proof for part in waiting_parts(node, request) if part.proof}
-    also = confirm_proof(call, reply, Found(request, request.id), others)
+    also = confirm_proof(call, reply, request.proof.text, others)
     if call.passphrase.asks and request.number and not number:
         number = click.prompt("Number shown on the requesting device", err=True).strip()
     signer = owner_signer(call, node)

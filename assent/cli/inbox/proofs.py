@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from assent._device.inbox.found import Found, found_proof
+from assent._device.approvals import check_expected_text
+from assent.cli.prompts import confirmed_by_user
 from cluster.admin.proof_shown import proof_summary
 from cluster.errors import Refused
 from cluster.protocol.requests.match_words import request_words
@@ -20,15 +21,18 @@ if TYPE_CHECKING:
 __all__ = ["confirm_proof"]
 
 
-def confirm_proof(
-    call: Call, reply: Reply, found: Found[object], others: Mapping[str, ProofShown]
-) -> list[str]:
+def confirm_proof(call: Call, reply: Reply, text: str, others: Mapping[str, ProofShown]) -> list[str]:
     """Have the proof that was just shown confirmed, and return the ids of the `others` that the user includes.
 
-    These have the same text, wallet and requester. Only a person at the prompt can include them.
+    These have the same text, wallet and requester. Only a person at the prompt can include them. Without one,
+    the caller must have named the text.
     """
-    if not others or reply.is_sure or not call.passphrase.asks:
-        reply.confirm(call, found_proof(found, reply.typed_id), "Sign this text?")
+    if reply.is_sure or not call.passphrase.asks:
+        check_expected_text(text, reply.message, "--message")
+        return []
+    if not others:
+        if not confirmed_by_user("Sign this text? Type yes"):
+            raise Refused("not approved; nothing was changed", code="not-confirmed")
         return []
     call.output.talk("The same text also waits for you in:")
     for request_id, proof in others.items():

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from assent._device.approvals import check_expected_text
 from assent.cli.call import Call
 from assent.cli.inbox.member_options import MemberOptions
 from assent.cli.prompts import confirmed_by_user
@@ -32,6 +33,7 @@ class Reply(Struct, frozen=True):
     gatherer: str = ""
     out: Path | None = None
     member: MemberOptions = MemberOptions()
+    message: str | None = None
 
     def confirm(self, call: Call, found: Found[object], question: str) -> None:
         """Have an approval confirmed. Without a person to ask, the typed id must mean `found` beyond doubt."""
@@ -41,6 +43,11 @@ class Reply(Struct, frozen=True):
             found.require_certain()
         elif not confirmed_by_user(f"{question} Type yes"):
             raise Refused("not approved; nothing was changed", code="not-confirmed")
+
+    def check_message(self, text: str | None) -> None:
+        """Raise UsageError if --message was given and is not `text`, which is None for anything but a proof."""
+        if self.message is not None:
+            check_expected_text(text, self.message, "--message")
 
     def to_members(self, call: Call, voter: Voter) -> None:
         """Give this answer to a change of members."""

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from assent._device.airgap.answering import BundleResult, answer_bundle
 from assent._device.airgap.signer import open_signer
+from assent._device.approvals import text_to_sign
 from assent._device.inbox.at_signer import SignerInbox
 from assent.cli.call import Call
 from assent.cli.drive.removable_media import check_folder
@@ -87,6 +88,7 @@ def answer(call: Call, reply: Reply) -> None:
     with open_signer(datadir, lambda _: seed, output.report) as signer:
         inbox = SignerInbox(signer, output.report)
         entry = inbox.find(reply.typed_id)
+        reply.check_message(text_to_sign(entry))
         bundle = inbox.bundle_of(entry)
         approved: bool | None = False
         if not reply.approves:

@@ -33,7 +33,7 @@ _BACKEND = frozenset({"chain", "cookie_file", "password_file", "certificate", "s
 )
 @click.option(
     "--expires",
-    default="24h",
+    default="7d",
     show_default=True,
     metavar="DURATION",
     help="How long the request stays open for approval.",

@@ -29,8 +29,10 @@ def ways_to_approve(
     """Yield each way in which a policy can have approved a signature: by its tiers, or by a rule beside them."""
     spend, by_owner = subject.spend, subject.spend_id in replies.by_owner
     if subject.proof is not None:
-        asks = filter(None, (tier.then.ask for tier in proof_tiers(profile)))
-        if all(replies.meet(ask, subject.spend_id, by_owner=by_owner) for ask in asks):
+        actions = [tier.then for tier in proof_tiers(profile)]
+        asks = filter(None, (action.ask for action in actions))
+        is_refused = any(action.refuse for action in actions)
+        if not is_refused and all(replies.meet(ask, subject.spend_id, by_owner=by_owner) for ask in asks):
             yield []
         return
     is_refund = spend.is_refund and not spend.outputs_to_others and by_owner

@@ -22,8 +22,8 @@ from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.requests.approvals import check_cluster
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import read_intent
-from cluster.protocol.requests.precedents import BINDS_MS, MAX_CHANGES, MAX_REFUSALS
-from cluster.protocol.requests.proof_requests import carries_proof
+from cluster.protocol.requests.precedents import BINDS_MS, MAX_CHANGES, most_refusals
+from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.psbt_id import without_signing_fields
 from cluster.protocol.requests.subject import Subject, read_once, request_id_of
 from cluster.protocol.roster.roster import Roster
@@ -45,6 +45,7 @@ class KeptReply:
     body: ApproverReply
     id: bytes
     topic: bytes
+    is_proof: bool
 
     @classmethod
     def of(cls, passed: PassedReply) -> KeptReply:
@@ -55,7 +56,8 @@ class KeptReply:
         assert isinstance(request, Request)
         psbt = without_signing_fields(request.psbt)
         topic = tagged_hash("assent/rejection/topic", reply.header.sender, reply.body.spend_id, psbt)
-        return cls(passed, reply.header, reply.body, reply_id(passed), bound_id(topic, request.ext))
+        topic = bound_id(topic, request.ext)
+        return cls(passed, reply.header, reply.body, reply_id(passed), topic, is_proof(request.psbt))
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,8 +149,6 @@ class RejectionStore:
 
     def keep(self, passed: PassedReply, turn: Turn) -> None:
         """Store a verified reply if it is a new rejection, or takes one back."""
-        if carries_proof(stored_message(passed.request)):
-            return  # it has no payees, and must not use up the room for the rejections of payments
         new = KeptReply.of(passed)
         if self._is_news(new, turn.now.wall_ms):
             turn.store(KeptReplyRecord(turn.now.wall_ms, passed), new.header.wallet_id)
@@ -159,16 +159,20 @@ class RejectionStore:
             return False
         old = self.by_topic.get(new.topic)
         if old is None or at_ms >= old.refusal.body.said_at_ms + BINDS_MS:
-            return not new.body.yes and self._has_room(new.header.sender, wall_ms)
+            return not new.body.yes and self._has_room(new, wall_ms)
         if old.approval is not None:
             return not new.body.yes and at_ms >= old.approval.body.said_at_ms
         return at_ms > old.refusal.body.said_at_ms and old.changes < MAX_CHANGES
 
-    def _has_room(self, person: bytes, wall_ms: int) -> bool:
-        most = MAX_REFUSALS + 1  # one more than a node keeps, so that a newcomer also refuses every payee
-        running = sum(kept.person == person for kept in self.running(wall_ms))
+    def _has_room(self, new: KeptReply, wall_ms: int) -> bool:
+        def is_alike(kept: Rejection) -> bool:
+            return kept.person == new.header.sender and kept.refusal.is_proof == new.is_proof
+
+        # One more than a node keeps, so that a newcomer also refuses every payee.
+        most = most_refusals(of_proofs=new.is_proof) + 1
+        running = sum(map(is_alike, self.running(wall_ms)))
         # A machine that was off gets the rejections of two weeks within one.
-        return running < most and sum(kept.person == person for kept in self._counted(wall_ms)) < 2 * most
+        return running < most and sum(map(is_alike, self._counted(wall_ms))) < 2 * most
 
     def _counted(self, wall_ms: int) -> list[Rejection]:
         return [kept for kept in self.by_topic.values() if wall_ms < kept.counts_until_ms]

@@ -14,6 +14,8 @@ class RefusalRecord(Body, frozen=True):
     It replaces the party's earlier `changes` records about that PSBT, and takes the refusal back if it has no
     payments. If `psbt_id` is zeros, it stands for refusals beyond the party's limit, and so for every payee.
     `policy_ms` is `said_at_ms` on the budgets' clock.
+
+    For a proof, `psbt_id` repeats `spend_id`, and the only payee is the id of its text.
     """
 
     request_id: Bytes32
@@ -24,6 +26,11 @@ class RefusalRecord(Body, frozen=True):
     policy_ms: Millis
     changes: Count
     payments: tuple[tuple[bytes, Sats], ...]
+
+    @property
+    def is_proof(self) -> bool:
+        """True if the record is about a proof or, with ids of zeros, about every text."""
+        return self.psbt_id == self.spend_id
 
 
 class ApprovalRecord(Body, frozen=True):

@@ -28,6 +28,9 @@ WARNS_MS = 90 * _DAY_MS
 MAX_REFUSALS = 128
 """The most refused requests that are kept for one party."""
 
+MAX_REFUSED_PROOFS = 32
+"""The same for requests for proofs. They have their own limit, so that they never displace a payment's refusal."""
+
 MAX_CHANGES = 4
 """How often a party can renew or take back its refusal of one PSBT. After that the refusal stays."""
 
@@ -51,6 +54,21 @@ def paid_outputs(spend: Spend) -> list[SpendOutput]:
 def payments_in(spend: Spend) -> Payments:
     """Return whom a spend pays, and how much."""
     return tuple((output.payee, output.amount_sats) for output in paid_outputs(spend))
+
+
+def covered_by_refusal(subject: Subject) -> Payments:
+    """Return what a refusal of a request covers: its payments. A proof's text counts as a payee of 0 sat."""
+    return payments_in(subject.spend) if subject.proof is None else ((subject.rejection_id, 0),)
+
+
+def payees_of(subject: Subject) -> frozenset[bytes]:
+    """Return the payees in `covered_by_refusal`."""
+    return frozenset(dict(covered_by_refusal(subject)))
+
+
+def most_refusals(*, of_proofs: bool) -> int:
+    """Return how many refused proofs, or refused payments, are kept for one party."""
+    return MAX_REFUSED_PROOFS if of_proofs else MAX_REFUSALS
 
 
 def coins_in(spend: Spend) -> tuple[tuple[bytes, int], ...]:

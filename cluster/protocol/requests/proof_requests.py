@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Annotated, Protocol, TypeVar
 
 import msgspec
@@ -70,8 +71,8 @@ def read_claim(content: bytes) -> Claim:
     return claim
 
 
-def read_claimed(body: Request, wallet: Wallet) -> tuple[Spend, bytes]:
-    """Return the empty spend that stands for a claim, and its spend id. Raise BadRequest if the wallet may not sign."""
+def read_claimed(body: Request, wallet: Wallet) -> Spend:
+    """Return the empty spend that stands for a claim. Raise BadRequest if the wallet may not sign."""
     if channel_spec(wallet.charter) is not None:
         raise BadRequest("proof-channel-wallet", "a channel wallet signs no proofs")
     if body.leaf:
@@ -81,7 +82,7 @@ def read_claimed(body: Request, wallet: Wallet) -> tuple[Spend, bytes]:
     claim = read_claim(body.psbt)
     for path in claim.paths:
         _check_path(path, wallet)
-    return spend_of_claim(claim, wallet.public.network), proof_spend_id(wallet.wallet_id, body.psbt)
+    return spend_of_claim(claim, wallet.public.network)
 
 
 def _check_path(path: WalletPath, wallet: Wallet) -> None:
@@ -92,9 +93,25 @@ def _check_path(path: WalletPath, wallet: Wallet) -> None:
         raise BadRequest("proof-beyond-gap", f"{path} is beyond the gap limit, which ends at index {end - 1}")
 
 
-def proof_spend_id(wallet_id: bytes, content: bytes) -> bytes:
-    """Return the spend id of a claim. It covers the text and the paths, and so does every approval."""
-    return tagged_hash("assent/spend/proof", wallet_id, content)
+def proof_spend_id(wallet_id: bytes, client: bytes, client_nonce: bytes, content: bytes) -> bytes:
+    """Return the spend id of a claim, which approvals name.
+
+    Whoever holds a signed text can use it, so an approval covers one request of one client.
+    """
+    return tagged_hash("assent/spend/proof", wallet_id, client, client_nonce, content)
+
+
+def text_id(wallet_id: bytes, claim: Claim) -> bytes:
+    """Return what the rejection of a proof covers: its text in this wallet, with any addresses and from any client."""
+    return tagged_hash("assent/proof/text", wallet_id, claim.text.encode())
+
+
+def text_id_in(request: Message) -> bytes:
+    """Return the `text_id` of a request without checking its paths, or b"" if it holds no valid claim."""
+    if isinstance(request.body, Request) and is_proof(request.body.psbt):
+        with suppress(BadRequest):
+            return text_id(request.header.wallet_id, read_claim(request.body.psbt))
+    return b""
 
 
 _Signed_contra = TypeVar("_Signed_contra", contravariant=True)

@@ -24,7 +24,13 @@ from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent, read_intent
 from cluster.protocol.requests.offers import Offers, read_offers
 from cluster.protocol.requests.payment_orders import is_order, read_ordered
-from cluster.protocol.requests.proof_requests import is_proof, read_claimed, write_witnesses
+from cluster.protocol.requests.proof_requests import (
+    is_proof,
+    proof_spend_id,
+    read_claimed,
+    text_id,
+    write_witnesses,
+)
 from cluster.protocol.requests.psbt_id import psbt_id
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.origin import as_in, resharing_obstacle
@@ -83,6 +89,11 @@ class Subject:
     def psbt_id(self) -> bytes:
         """The hash of the PSBT. An owner's or approver's approval applies only to the PSBT with this hash."""
         return psbt_id(self.wallet, self.route.name, self.psbt, self.tail)
+
+    @property
+    def rejection_id(self) -> bytes:
+        """The id that all requests share which one node's refusal covers: the spend id, or that of a proof's text."""
+        return self.spend_id if self.proof is None else text_id(self.wallet.wallet_id, self.proof)
 
     @property
     def claims_rescue(self) -> bool:
@@ -212,9 +223,11 @@ class Subject:
 
     def asked_with(self, client_nonce: bytes) -> Subject:
         """Return a copy of this request whose id is recomputed from `client_nonce`. The PSBT is not reparsed."""
-        return replace(
-            self, request_id=request_id_of(self.spend_id, self.client, client_nonce, self.intent, self)
-        )
+        spend_key = self.spend_id
+        if self.proof is not None:
+            spend_key = proof_spend_id(self.wallet.wallet_id, self.client, client_nonce, self.psbt)
+        request_id = request_id_of(spend_key, self.client, client_nonce, self.intent, self)
+        return replace(self, request_id=request_id, spend_id=spend_key)
 
     def finalise(self, signed: Signed) -> bytes:
         """Return the bytes of the finalised, verified transaction. Raises BadRequest if the signatures are invalid.
@@ -375,9 +388,9 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
 
 
 def _read_proof(wallet: Wallet, body: Request, client: bytes) -> Subject:
-    spend, spend_key = read_claimed(body, wallet)
+    spend = read_claimed(body, wallet)
     route = wallet.routes[""]
-    subject = Subject(wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, tail=body.ext)
+    subject = Subject(wallet, NO_ID, NO_ID, spend, route, client, body.note, body.psbt, tail=body.ext)
     if subject.quorums == ():  # without offers, only the quorums of nodes remain
         raise BadRequest("proof-cosigner", "this wallet needs an external co-signer, which signs no proofs")
     return subject.asked_with(body.client_nonce)

@@ -238,7 +238,7 @@ class PolicyJudge(Timekeeper):
             return Judgement(Decision.REFUSE, (NO_RESCUE,), profile.digest, (text,))
         facts = self.facts(subject, replies, now)
         if subject.proof is not None:
-            return self._judge_proof(profile, facts, now)
+            return self._judge_proof(profile, facts, replies, now)
         if subject.is_channel_payment:
             from cluster.signer.judge.gated import waiting_payment
 
@@ -256,11 +256,13 @@ class PolicyJudge(Timekeeper):
         lag_ms = now.wall_ms + self._ahead_ms - self.budget_time(now)
         return judgement_of(result, profile, facts, shadow, again_at_ms=again_at_ms, lag_ms=lag_ms)
 
-    def _judge_proof(self, profile: Profile, facts: Facts, now: Now) -> Judgement:
+    def _judge_proof(self, profile: Profile, facts: Facts, replies: Replies, now: Now) -> Judgement:
         if self._proof_rules is None:
             text = f"{PROOFS_UNSUPPORTED}: this node has not loaded the code for proofs; restart it"
             return Judgement(Decision.REFUSE, (PROOFS_UNSUPPORTED,), profile.digest, (text,))
-        result = self._proof_rules(profile, facts)
+        since_ms = self.budget_time(now) - BINDS_MS
+        has_refused = any(it.identity == self._me and it.policy_ms > since_ms for it in replies.refusals)
+        result = self._proof_rules(profile, replace(facts, has_owner_refused_text=has_refused))
         again_at_ms = self._judge_again_at_ms(result, facts, now)
         lag_ms = now.wall_ms + self._ahead_ms - self.budget_time(now)
         return judgement_of(result, profile, facts, None, again_at_ms=again_at_ms, lag_ms=lag_ms)

@@ -2,7 +2,8 @@
 
 A refusal ends the request that it answers. It also covers the transaction for good: a later request for it needs
 the awaited nodes however long it waits. Every refusal by policy counts, and not only the owner's rejection,
-because an owner cannot reject what the node has already refused.
+because an owner cannot reject what the node has already refused. For a proof, the id of its text takes the
+place of the spend id.
 """
 
 from __future__ import annotations

@@ -103,13 +103,14 @@ class PeerVotes:
         elif not is_news:
             return
         for ticket in self.tickets.live():
-            if ticket.subject.spend_id == subject.spend_id and self.heads.held(ticket.wallet_id) is None:
+            is_covered = ticket.subject.rejection_id == subject.rejection_id
+            if is_covered and self.heads.held(ticket.wallet_id) is None:
                 self.verdicts.judge_after_votes(ticket, turn)
         if is_news:
             self.verdicts.again_for_payees(subject, turn)
 
     def _end_wait(self, entry: ActivityEntry, subject: Subject, awaited: frozenset[str], turn: Turn) -> None:
-        request_id, spend_id = subject.request_id, subject.spend_id
+        request_id, spend_id = subject.request_id, subject.rejection_id
         for identity in refusing_nodes(entry.verdicts, subject):
             node = self.roster.node(identity)
             unrefused = awaited - self.tickets.refusals.roles(spend_id, request_id)

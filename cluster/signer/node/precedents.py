@@ -24,6 +24,7 @@ from cluster.protocol.requests.precedents import (
     Precedent,
     coins_in,
     most_telling,
+    payees_of,
     payments_in,
 )
 from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, refusal_code, removal_code, repeat_code
@@ -49,7 +50,7 @@ class Precedents:
         """Finds a removed payee of a request. The handler of proposals sets it when it loads."""
         self.rejections = RejectionStore()
         self.unreadable: set[bytes] = set()
-        """The topics of the rejections whose request this node cannot parse. They cover every payee."""
+        """The topics of the rejections whose request this node cannot parse. They cover every payee, or text."""
         self.bundled: dict[bytes, tuple[EarlierRefusal, ...]] = {}
         """At an air-gapped signer, the refusals that the present bundle brings, by the id of its request."""
         self._recent: dict[tuple[bytes, int], list[_Paying]] = {}
@@ -117,7 +118,8 @@ class Precedents:
         for topic, kept in self.rejections.by_topic.items():
             body = kept.refusal.body
             is_same = body.spend_id == subject.spend_id
-            if kept.approval is None and (is_same or topic in self.unreadable):
+            is_alike = kept.refusal.is_proof == (subject.proof is not None)
+            if kept.approval is None and (is_same or (is_alike and topic in self.unreadable)):
                 refusals.append(refusal_of_all(subject, kept.person, body))
         return tuple(refusals)
 
@@ -130,8 +132,7 @@ class Precedents:
 
     def may_concern(self, answered: Subject, other: Subject) -> bool:
         """Return True if a reply to one request may have changed which refusals cover the other."""
-        payees = dict(payments_in(answered.spend))
-        shares_one = any(payee in payees for payee, _ in payments_in(other.spend))
+        shares_one = not payees_of(answered).isdisjoint(payees_of(other))
         return shares_one or bool(self.refused.concerning(other))  # as a refusal of every payee does
 
     def repeated(self, subject: Subject, wall_ms: int) -> Iterator[Precedent]:
@@ -168,7 +169,7 @@ class Precedents:
 def refusal_of_all(subject: Subject, person: bytes, rejection: ApproverReply) -> EarlierRefusal:
     """Return a refusal of every payee of a request, or of its transaction if the rejection names that."""
     is_same = rejection.spend_id == subject.spend_id
-    covered = frozenset([subject.spend_id] if is_same else dict(payments_in(subject.spend)))
+    covered = frozenset([subject.spend_id]) if is_same else payees_of(subject)
     return EarlierRefusal(person, rejection.said_at_ms, 0, covered)
 
 

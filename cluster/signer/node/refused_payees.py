@@ -2,6 +2,7 @@
 
 Each party has a limit of its own. A refusal that still binds is never dropped for a newer one, or a client could
 push it out by provoking others. If all still bind, a further refusal covers every payee instead.
+The texts of proofs are kept like payees, under a separate limit.
 """
 
 from __future__ import annotations
@@ -15,16 +16,21 @@ from cluster.protocol.records.precedents import RefusalRecord
 from cluster.protocol.requests.precedents import (
     BINDS_MS,
     MAX_CHANGES,
-    MAX_REFUSALS,
     WARNS_MS,
     EarlierRefusal,
     PayeeRefused,
+    covered_by_refusal,
+    most_refusals,
+    payees_of,
     payments_in,
 )
 from cluster.protocol.requests.subject import Subject
 
 _OVERFLOW_EVERY_MS = 3_600_000
 """How often the refusal of every payee is renewed at most, which bounds what a stolen device can make a node store."""
+
+_Quota = tuple[bytes, bool]
+"""A party, and True for its refusals of proofs or False for those of payments."""
 
 
 class Said(Struct, frozen=True):
@@ -40,42 +46,49 @@ class RefusedPayees:
     """The latest record about each PSBT that a party refused, in any wallet. Only records change it."""
 
     def __init__(self) -> None:
-        self._by_party: dict[bytes, dict[bytes, RefusalRecord]] = {}
-        self._overflows: dict[bytes, RefusalRecord] = {}
-        self._payees: dict[tuple[bytes, bytes], frozenset[bytes]] = {}  # by party and PSBT
+        self._by_party: dict[_Quota, dict[bytes, RefusalRecord]] = {}
+        self._overflows: dict[_Quota, RefusalRecord] = {}
+        self._payees: dict[tuple[_Quota, bytes], frozenset[bytes]] = {}  # by party and PSBT
 
     def apply(self, record: RefusalRecord) -> None:
         """Apply a new or replayed record."""
+        quota = record.party, record.is_proof
         if record.psbt_id == NO_ID:
-            self._overflows[record.party] = record
+            self._overflows[quota] = record
             return
-        kept = self._by_party.setdefault(record.party, {})
-        if record.psbt_id not in kept and len(kept) >= MAX_REFUSALS:
+        kept = self._by_party.setdefault(quota, {})
+        if record.psbt_id not in kept and len(kept) >= most_refusals(of_proofs=record.is_proof):
             oldest = _oldest(kept).psbt_id
-            del kept[oldest], self._payees[record.party, oldest]
+            del kept[oldest], self._payees[quota, oldest]
         kept[record.psbt_id] = record
-        self._payees[record.party, record.psbt_id] = frozenset(dict(record.payments))
+        self._payees[quota, record.psbt_id] = frozenset(dict(record.payments))
 
     def needs(self, record: RefusalRecord) -> bool:
         """Return True if start-up must replay this record."""
-        held = self._by_party.get(record.party, {}).get(record.psbt_id)
-        return record in (held, self._overflows.get(record.party))
+        quota = record.party, record.is_proof
+        held = self._by_party.get(quota, {}).get(record.psbt_id)
+        return record in (held, self._overflows.get(quota))
 
     def record_for(self, subject: Subject, said: Said, wall_ms: int) -> RefusalRecord | None:
         """Return the record that a reply to a request calls for, or None if it changes nothing."""
-        kept, payments = self._by_party.get(said.party, {}), payments_in(subject.spend)
-        psbt_id, old = subject.psbt_id, kept.get(subject.psbt_id)
+        is_proof = subject.proof is not None
+        kept = self._by_party.get((said.party, is_proof), {})
+        payments = covered_by_refusal(subject)
+        spend_id = subject.spend_id
+        psbt_id = spend_id if is_proof else subject.psbt_id
+        old = kept.get(psbt_id)
         if not payments or not _replaces(said, old):
             return None
-        if old is None and len(kept) >= MAX_REFUSALS and _binds(_oldest(kept), said):
-            overflow = self._overflows.get(said.party)
+        if old is None and len(kept) >= most_refusals(of_proofs=is_proof) and _binds(_oldest(kept), said):
+            overflow = self._overflows.get((said.party, is_proof))
             if overflow is not None and said.at_ms < overflow.said_at_ms + _OVERFLOW_EVERY_MS:
                 return None
             psbt_id, payments = NO_ID, ()
+            spend_id = NO_ID if is_proof else spend_id
         return RefusalRecord(
             wall_ms,
             subject.request_id,
-            subject.spend_id,
+            spend_id,
             psbt_id,
             said.party,
             said.at_ms,
@@ -86,7 +99,8 @@ class RefusedPayees:
 
     def of_spend(self, party: bytes, spend_id: bytes) -> list[RefusalRecord]:
         """Return a party's records about the PSBTs of one transaction."""
-        return [record for record in self._by_party.get(party, {}).values() if record.spend_id == spend_id]
+        kept = (self._by_party.get((party, is_proof), {}) for is_proof in (False, True))
+        return [record for records in kept for record in records.values() if record.spend_id == spend_id]
 
     def of_request(self, request_id: bytes) -> list[RefusalRecord]:
         """Return the refusals of one request that were not taken back."""
@@ -97,15 +111,15 @@ class RefusedPayees:
         """Return the refusals, however old, of any payee of a request."""
         if not self._by_party:
             return ()
-        payees = frozenset(dict(payments_in(subject.spend)))
+        payees = payees_of(subject)
         hits = list(self._covering(payees))
-        hits += [(record, payees) for record in self._overflows.values()]
+        hits += [(record, payees) for record in self._overflowing(of_proofs=subject.proof is not None)]
         return tuple(EarlierRefusal(r.party, r.said_at_ms, r.policy_ms, hit) for r, hit in hits if hit)
 
     def has_recent(self, payee: bytes, sats: int, wall_ms: int) -> bool:
         """Return True if somebody has refused this amount to this payee, or every payee, in the last 7 days."""
         records = [r for r, _ in self._covering(frozenset([payee])) if (payee, sats) in r.payments]
-        return any(wall_ms < r.said_at_ms + BINDS_MS for r in (*records, *self._overflows.values()))
+        return any(wall_ms < r.said_at_ms + BINDS_MS for r in (*records, *self._overflowing(of_proofs=False)))
 
     def to_show(self, subject: Subject, wall_ms: int) -> Iterator[PayeeRefused]:
         """Yield the recent refusals of other requests that paid a payee of this one."""
@@ -114,11 +128,21 @@ class RefusedPayees:
                 refusal = PayeeRefused.among(subject.spend, record.payments, record.party, record.said_at_ms)
                 yield from () if refusal is None else (refusal,)
 
+    def of_text(self, subject: Subject, wall_ms: int) -> list[RefusalRecord]:
+        """Return the recent refusals of other requests with the text of a proof, oldest first."""
+        records = (record for record, _ in self._covering(payees_of(subject)))
+        others = (record for record in records if record.request_id != subject.request_id)
+        recent = (record for record in others if record.said_at_ms > wall_ms - WARNS_MS)
+        return sorted(recent, key=lambda record: record.said_at_ms)
+
+    def _overflowing(self, *, of_proofs: bool) -> list[RefusalRecord]:
+        return [record for record in self._overflows.values() if record.is_proof == of_proofs]
+
     def _covering(self, payees: frozenset[bytes]) -> Iterator[tuple[RefusalRecord, frozenset[bytes]]]:
         """Yield the refusals of any of these payees. The work does not grow with the size of the others."""
-        for (party, psbt_id), refused in self._payees.items():
+        for (quota, psbt_id), refused in self._payees.items():
             if common := payees & refused:
-                yield self._by_party[party][psbt_id], common
+                yield self._by_party[quota][psbt_id], common
 
 
 def _oldest(kept: dict[bytes, RefusalRecord]) -> RefusalRecord:

@@ -56,12 +56,13 @@ from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.proof_requests import carries_proof
+from cluster.protocol.requests.precedents import EarlierRefusal
+from cluster.protocol.requests.proof_requests import carries_proof, text_id_in
 from cluster.protocol.requests.recent import RecentlySigned, RecentRequest
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, Purpose, RequestStore
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
-from cluster.signer.judge.judgement import Judge, Judgement, OwnerReply, PeerReplies, Replies
+from cluster.signer.judge.judgement import Judge, Judgement, OwnerReply, PeerReplies, PersonReply, Replies
 from cluster.signer.node.commitments import Commitments
 from cluster.signer.node.peer_refusals import PeerRefusals
 from cluster.signer.node.people_replies import PeopleReplies
@@ -88,7 +89,8 @@ class StoredOwnerReply:
 
     A rejection never expires. An approval covers one PSBT until its request expires. `freezes` is the wallet's
     freeze count at the time, so that a later freeze voids the approval. `rejection` is the owner's earlier
-    rejection of the transaction, which still applies to every PSBT but the one approved.
+    rejection of the transaction, which still applies to every PSBT but the one approved. `text_id` is set for a
+    proof.
     """
 
     word: OwnerReply
@@ -96,6 +98,7 @@ class StoredOwnerReply:
     freezes: int
     psbt_id: bytes
     rejection: StoredOwnerReply | None
+    text_id: bytes = b""
 
     @property
     def active_rejection(self) -> StoredOwnerReply | None:
@@ -136,7 +139,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         latest: dict[object, Ticket] = {}
         for ticket in (ticket for ticket in self.live() if ticket.expires_at_ms >= wall_ms):
             same = ticket.psbt_id, ticket.subject.client, ticket.subject.note, ticket.judgement.asks_owner
-            key = same if ticket.state is State.OPEN else ticket.request_id
+            is_renewable = ticket.state is State.OPEN and not carries_proof(ticket.letter)
+            key = same if is_renewable else ticket.request_id
             if ticket.expires_at_ms >= latest.get(key, ticket).expires_at_ms:
                 latest[key] = ticket
         return [ticket for ticket in latest.values() if not self._was_signed_since(ticket)]
@@ -225,18 +229,20 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         people = tuple(
             one for one in people if not one.yes or not self._has_rejected_since(spend_id, one.identity)
         )
+        refusals = self.precedents.refusals_of(ticket.subject)
+        if ticket.subject.proof is not None:
+            people = tuple(one for one in people if not self._is_outdated(one, spend_id, refusals))
         wait = self._waits.start_of(spend_id, ticket)
         peers = PeerReplies(
             ticket.votes.has_verdicts,
             ticket.votes.waits(wall_ms),
-            self.refusals.roles(spend_id, ticket.request_id),
-            self.refusals.roles(spend_id),
+            self.refusals.roles(ticket.subject.rejection_id, ticket.request_id),
+            self.refusals.roles(ticket.subject.rejection_id),
         )
         owner = reply.word if reply is not None and is_valid else None
         if owner is not None and begun:  # the owner can no longer answer
             owner = structs.replace(owner, is_contested=False)
         is_waiting = ticket.judged is not None and ticket.state is State.OPEN
-        refusals = self.precedents.refusals_of(ticket.subject)
         may_ripen = begun or ticket.judgement.has_ripened or self.may_ripen()
         open_until_ms = ticket.expires_at_ms if is_waiting else 0
         return Replies(owner, people, wait, peers, refusals, open_until_ms, may_ripen)
@@ -245,6 +251,12 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         """Return True if an approver's latest reply is a late or passed-on rejection, which `people` lacks."""
         stated = self.people.stated(spend_id, person)
         return stated is not None and self.precedents.has_rejected(person, spend_id, stated.said_at_ms)
+
+    def _is_outdated(self, reply: PersonReply, spend_id: bytes, refusals: Iterable[EarlierRefusal]) -> bool:
+        """Return True for the approval of a proof whose approver has since refused its text in another request."""
+        stated = self.people.stated(spend_id, reply.identity)
+        own = (refusal for refusal in refusals if refusal.identity == reply.identity)
+        return reply.yes and stated is not None and any(it.said_at_ms >= stated.said_at_ms for it in own)
 
     def _freeze_count(self, ticket: Ticket) -> int:
         """Return how often the request's wallet has been frozen, since each freeze voids earlier approvals.
@@ -399,9 +411,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         signed = RecentRequest(ticket.request_id, client, ticket.made_at_ms, ticket.request, entry)
         self.recently_signed.add(ticket.wallet_id, signed)
         self.forgive(client, ticket.request_id)
-        if carries_proof(
-            ticket.letter
-        ):  # or a second request, made for the key path, gets the same signers at once
+        if carries_proof(ticket.letter):  # a client could repeat its nonce with another note
             self._expire_approvals(ticket)
         self.end(ticket)
 
@@ -449,8 +459,13 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         rejection = before.active_rejection if before is not None and entry.yes else None
         if rejection is not None and rejection.psbt_id == ticket.psbt_id:
             rejection = None
+        text_id = text_id_in(ticket.letter)
+        if text_id and not entry.yes:  # this ends the owner's approvals of the text in other requests too
+            self.answers |= {
+                i: replace(it, until_ms=0) for i, it in self.answers.items() if it.text_id == text_id
+            }
         self.answers[entry.spend_id] = StoredOwnerReply(
-            reply, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection
+            reply, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection, text_id
         )
         self._replied_spends[ticket.request_id] = entry.spend_id
         ticket.said_no = not entry.yes

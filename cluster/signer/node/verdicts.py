@@ -286,7 +286,7 @@ class Verdicts:
         ) in self._tickets.live():
             if other is not ticket and other.judged is not None and other.judged.spend_id == subject.spend_id:
                 self.again(other, turn, "owner-refused", at_once=True)
-        if not yes:
+        if not yes or subject.proof is not None:
             self.again_for_payees(subject, turn)
         return ticket.judgement
 

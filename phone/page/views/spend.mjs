@@ -87,7 +87,8 @@ export const precedents = (one) => [...new Set(one.warning_kinds)].filter((kind)
 // Those about earlier requests come first. If the node has another that this page cannot word, all are in its own words.
 export function warnings(one) {
   const all = one.warnings ?? [], isEarlier = (line) => PRECEDENTS.includes(one.warning_kinds?.[all.indexOf(line)]);
-  const others = all.filter((line) => !isEarlier(line)), worded = warningLines(one);
+  // The view of a proof words its caution itself.
+  const others = all.filter((line, at) => !isEarlier(line) && one.warning_kinds?.[at] !== "proof"), worded = warningLines(one);
   const earlier = all.filter(isEarlier).map((line) => line.split(/(?=: )/)).map(([label, ...rest]) => [el("b", {}, label), plain(rest.join(""))]);
   const lines = [...earlier, ...(worded.length < others.length ? others.map(plain) : worded)];
   return lines.length > 0 && notice("bad", lines.map((line) => el("p", {}, line)));

@@ -10,7 +10,9 @@ from click.testing import CliRunner
 from worlds.homely import AT_NODE, PASS, Home
 from worlds.message_proofs import approve_proof, request_proof
 from worlds.proof_texts import IMITATION, PLAIN, WORST, part
+from worlds.spends import payment
 
+import assent
 from assent.cli.call import PassphraseSource
 from assent.cli.commands import run
 from assent.cli.terminal import with_btc
@@ -84,6 +86,8 @@ def text_in(rows):
     quoted = [match.groups() for row in rows if (match := ROW.fullmatch(row))]
     text = "".join(("\n" if label.isdigit() and label != "1" else "") + part for label, part in quoted)
     sign = re.search(r"each (.) stands for a line break", rows[0])
+    for mark, code in re.findall(r"(.) for (\\\w+)", "" if ROW.fullmatch(rows[0]) else rows[0]):
+        text = text.replace(mark, code.encode().decode("unicode_escape"))
     return text.replace(sign[1], "\n") if sign and not ROW.fullmatch(rows[0]) else text
 
 
@@ -92,7 +96,8 @@ def test_a_text_is_shown_whole_within_one_screen_and_none_of_it_outside_the_quot
     rows = text_rows(WORST[name])
     assert text_in(rows) == WORST[name]
     assert all(ROW.fullmatch(row) for row in rows[1:]) and len(rows) <= 18
-    assert max(sum(1 + (east_asian_width(char) == "W") for char in f"  {row}") for row in rows) < 80
+    quoted = filter(ROW.fullmatch, rows)
+    assert max(sum(1 + (east_asian_width(char) == "W") for char in f"  {row}") for row in quoted) < 80
 
 
 def test_a_terminal_does_not_reword_an_amount_in_the_text():
@@ -102,14 +107,14 @@ def test_a_terminal_does_not_reword_an_amount_in_the_text():
 
 def test_an_unusual_space_is_spelled_out():
     legend, row = text_rows("10\xa0000")
-    assert "\\xa0" in legend and row.endswith("“10\\xa0000”")
+    assert "␣ for \\xa0" in legend and row.endswith("“10␣000”")
 
 
 @pytest.mark.parametrize("command", ["pending", "explain", "approve", "refuse"])
 def test_each_command_shows_the_text_and_the_address_and_no_payment(home, capsys, command):
     text = IMITATION + command
     _, request = ask(home, text)
-    words = {"pending": (), "approve": (request[:16], *PASS)}.get(command, (request,))
+    words = {"pending": (), "approve": (request[:16], "--message", text, *PASS)}.get(command, (request,))
     shown = at_node(home, capsys, command, *words).partition(request)[2].partition("\n\n")[0]
     assert text_in(shown.splitlines()) == text
     assert "signs a text, and moves no coins" in shown and CAUTION in shown
@@ -129,16 +134,39 @@ def test_many_addresses_are_counted_and_can_be_listed(home, capsys):
     [facts] = [it for it in at_node(home, capsys, "pending", "--json")["pending"] if it["id"] == request]
     assert facts["proof"] == {"text": view.subject.proof.text, "addresses": addresses, "same_text": []}
     assert not {"sent_sats", "fee_sats", "txid", "payments"} & facts.keys()
-    at_node(home, capsys, "approve", request, *PASS)
+    at_node(home, capsys, "approve", request, "--message", view.subject.proof.text, *PASS)
     assert f"{request[:16]} signs a text for 250 addresses" in at_node(home, capsys, "pending")
 
 
-def test_a_script_approves_a_proof_only_by_16_digits_of_its_own_id(home, capsys):
+def test_a_script_approves_a_proof_only_by_naming_its_text(home, capsys):
     view, request = ask(home)
-    for typed in (request[:8], view.subject.spend_id.hex()):
-        error = at_node(home, capsys, "approve", typed, "--yes", "--json", *PASS, exits=2)
-        assert error["error"]["code"] == "invalid-id" and not approves(home, view)
-    at_node(home, capsys, "approve", request[:16], "--yes", *PASS)
+    text, paying = view.subject.proof.text, home.world.request(home.wallet, payment(home.wallet))
+    home.world.run(ms=1_000)
+    for words, code in (
+        ((request, "--yes"), "proof-text-needed"),
+        ((request,), "proof-text-needed"),
+        ((request, "--yes", "--message", text + " "), "proof-text-differs"),
+        ((paying.subject.request_id.hex(), "--yes", "--message", text), "proof-text-differs"),
+    ):
+        assert at_node(home, capsys, "approve", *words, "--json", *PASS, exits=2)["error"]["code"] == code
+    assert not approves(home, view) and not approves(home, paying)
+    at_node(home, capsys, "approve", request[:8], "--yes", "--message", text, *PASS)
+    assert approves(home, view)
+
+
+def test_a_program_for_small_payments_approves_no_proof(home):
+    view, request = ask(home)
+    with (
+        home.running(),
+        assent.Node.open(home.datadir.root, passphrase="correct horse", network="regtest") as node,
+    ):
+        [matter] = [it for it in node.pending() if it.id == request]
+        assert matter.warnings == [CAUTION]
+        for options, code in (({}, "proof-text-needed"), ({"text": "another"}, "proof-text-differs")):
+            with pytest.raises(assent.UsageError) as refused:
+                node.approve(request, **options)
+            assert refused.value.code == code and not approves(home, view)
+        node.approve(request, text=matter.proof.text)
     assert approves(home, view)
 
 
@@ -173,7 +201,16 @@ def test_a_script_and_a_part_that_was_refused_elsewhere_stay_out_of_approving_to
     first, second, refused, last = (ask(home, "reserves, contested", part(number))[0] for number in range(4))
     approve_proof(home.world, refused, ["node1"], yes=False)
     home.world.run(ms=2_000)
-    at_node(home, capsys, "approve", first.subject.request_id.hex(), "--yes", *PASS)
+    at_node(
+        home,
+        capsys,
+        "approve",
+        first.subject.request_id.hex(),
+        "--yes",
+        "--message",
+        "reserves, contested",
+        *PASS,
+    )
     assert not approves(home, second)
     assert "refused this text" in at_node(home, capsys, "explain", refused.subject.request_id.hex())
     at_prompt(home, monkeypatch, second.subject.request_id.hex(), "all")

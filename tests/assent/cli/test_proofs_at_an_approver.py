@@ -11,7 +11,7 @@ from assent._client.approver.approver import OpenRequest
 from assent.cli.people import request_facts, request_text
 from assent.ui.proofs import approve_proofs
 from cluster.admin.answered import Answered
-from cluster.admin.proof_shown import text_rows
+from cluster.admin.proof_shown import CAUTION, text_rows
 from cluster.devices.activity import read_activity
 from cluster.devices.replaced import approved_before
 from cluster.errors import UsageError
@@ -41,7 +41,7 @@ def page_views(company):
 def test_a_terminal_and_a_page_get_the_whole_text_and_nothing_of_a_payment(company):
     person, subject = company.world.person("ann"), company.proofs[0].subject
     view = person.views[subject.request_id]
-    request = OpenRequest.of(SimpleNamespace(person=person), view)
+    request = OpenRequest.of(SimpleNamespace(person=person, answered=Answered(b"")), view)
     shown = request_text(request, person.roster)
     assert "\n  ".join(text_rows(IMITATION)) in shown and "moves no coins" in shown
     assert "from client client" in shown and "1 other request has the same text" in shown
@@ -49,6 +49,7 @@ def test_a_terminal_and_a_page_get_the_whole_text_and_nothing_of_a_payment(compa
     on_page = page_views(company).describe(view)
     assert on_page["proof"] == {"text": IMITATION, "addresses": addresses, "same_text": company.ids[1:2]}
     assert not PAYMENT_FIELDS & {*on_page, *request_facts(request, person.roster)}
+    assert on_page["warnings"] == request_facts(request, person.roster)["warnings"] == [CAUTION]
 
 
 def test_one_passphrase_in_the_dashboard_covers_only_requests_with_one_text(company):

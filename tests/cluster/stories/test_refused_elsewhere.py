@@ -348,7 +348,7 @@ def test_the_import_of_a_refusal_says_how_to_free_the_coins(world):
 
 
 def test_backdated_refusals_cannot_fill_a_nodes_disk(world, monkeypatch):
-    monkeypatch.setattr("cluster.signer.node.refused_payees.MAX_REFUSALS", 1)
+    monkeypatch.setattr("cluster.protocol.requests.precedents.MAX_REFUSALS", 1)
     world.reject(world.pays(LARGER), "home")
     world.switch_off("phone")
     view = world.pays(LARGER, coin=2)

@@ -423,8 +423,7 @@ def test_a_request_that_a_node_cannot_read_covers_every_payee_until_it_can():
 
 def test_many_go_in_several_messages_and_one_too_many_covers_every_payee(monkeypatch):
     monkeypatch.setattr("cluster.protocol.machine.rejection_sync.MAX_PASSED_REPLIES", 2)
-    for module in ("protocol.machine.rejection_store", "signer.node.refused_payees"):
-        monkeypatch.setattr(f"cluster.{module}.MAX_REFUSALS", 2)
+    monkeypatch.setattr("cluster.protocol.requests.precedents.MAX_REFUSALS", 2)
     firm = Firm()
     for coins in "wxyz":
         firm.missed(coins=coins)
@@ -523,7 +522,7 @@ def test_an_approver_whom_no_policy_asks_cannot_stall_a_rescue_without_the_coord
 
 @pytest.mark.parametrize(("requests", "stored"), [(1, 5), (9, 6)])
 def test_backdated_rejections_count_against_her_limits(requests, stored, monkeypatch):
-    monkeypatch.setattr("cluster.protocol.machine.rejection_store.MAX_REFUSALS", 2)
+    monkeypatch.setattr("cluster.protocol.requests.precedents.MAX_REFUSALS", 2)
     firm = Firm()
     world = firm.world
     firm.missed(by="bob")

@@ -11,7 +11,7 @@ from cluster.admin.answered import Answered
 from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.payee_requests import FindPayee
 from cluster.admin.precedent_lines import precedents_at_approver
-from cluster.admin.proof_shown import proof_lines, proof_of
+from cluster.admin.proof_shown import proof_lines, proof_of, proof_warnings
 from cluster.admin.request_details import (
     approvals_at_approver,
     named_payments,
@@ -158,7 +158,9 @@ class ApproverViews:
         }
         waiting = (other.subject for other in self.person.views.values() if other.state not in _ENDED)
         if proof := proof_of(subject, waiting):
-            return facts | {"proof": to_builtins(proof), "lines": proof_lines(proof)}
+            earlier = precedents_at_approver(self.person, view, self.answered, self.now_ms)
+            lines = [*proof_lines(proof), *earlier]
+            return facts | {"proof": to_builtins(proof), "lines": lines, **proof_warnings(earlier)}
         return facts | self._payment_facts(view, has_lapsed=has_lapsed)
 
     def _payment_facts(self, view: RequestView, *, has_lapsed: bool) -> dict[str, object]:

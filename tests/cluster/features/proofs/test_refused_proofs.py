@@ -18,7 +18,7 @@ from worlds.spends import RESCUE
 from cluster.errors import PeerError
 from cluster.features.proofs.feature import PROOFS
 from cluster.main.node_features import NODE_FEATURES
-from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.codec import MessageSigner, stored_message
 from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Propose, Request
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.draft_checks import read_draft
@@ -120,10 +120,8 @@ def test_a_proof_is_no_draft_and_has_no_dry_run():
     assert {reply.codes for reply in replies.said.values()} == {("proof-dry-run",)}
 
 
-def test_no_tier_grant_or_unlocked_terminal_approves_a_proof():
+def test_no_tier_or_unlocked_terminal_approves_a_proof():
     cluster = Quorums(ANYTHING.replace("then: approve", "then: ask\n    unlocked: true"))
-    for node in PAIR:
-        cluster.grant(node, 1_000_000)
     subject, request = asked(cluster, approving=())
     for node in PAIR:
         cluster.world.answer(node, Answer(subject.request_id, True, unlocked=True))
@@ -140,6 +138,21 @@ def test_an_approval_covers_only_its_text_and_its_addresses():
         assert cluster.codes("node0", write_claim(other)) == ("policy-ask",)
         assert cluster.ordered(PAIR, unapproved, entries) == {}
     assert len(cluster.ordered(PAIR, subject, entries)) == 2
+
+
+def test_an_approval_covers_only_one_request_of_one_client_in_one_wallet(monkeypatch):
+    monkeypatch.setattr(PolicedWorld, "clients", ("client", "web"))
+    cluster = Quorums(ANYTHING)
+    subject, request = asked(cluster)
+    assert len(cluster.order(PAIR, subject, request)) == 2
+    assert cluster.codes("node0", CLAIM) == ("policy-ask",)
+    cluster.count = 0  # the nonce of the approved request
+    cluster.client = cluster.world.seats["web"].identity
+    cluster.message_signer = MessageSigner(cluster.client, cluster.world.roster.cluster_id, b"webb" * 4)
+    assert cluster.codes("node0", CLAIM) == ("policy-ask",)
+    second_wallet = PolicedWorld(ANYTHING).make_wallet(1, "second")
+    other = describe(second_wallet, stored_message(request).body, subject.client)
+    assert other.spend_id != subject.spend_id and other.rejection_id != subject.rejection_id
 
 
 def test_a_freeze_stops_an_approved_proof_and_voids_its_approval():

@@ -13,6 +13,7 @@ from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import payment
 
 from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
+from cluster.coordinator.awaited import awaited
 from cluster.features.airgap.device.judge import OfflineJudge
 from cluster.features.oracles.signer.part import oracles_of
 from cluster.features.phone.device.vault import AskingJudge
@@ -20,12 +21,12 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.evidence.file import read_evidence
 from cluster.protocol.evidence.proof import prove as prove_misdeed
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.proof_requests import MAX_PATHS, read_witnesses, witnesses_of, write_claim
 from cluster.protocol.requests.report_codes import tallies_in
-from cluster.protocol.requests.subject import Signed
+from cluster.protocol.requests.subject import Signed, read_once
 from cluster.protocol.wallets.backup import backup_of
 from cluster.signer.judge.always_asking import AlwaysAskingJudge
 from cluster.signer.judge.history import history_of
@@ -198,18 +199,19 @@ def test_open_proofs_leave_the_quota_of_payments_alone(limit):
     assert all(extra.subject.request_id not in store.whole for store in stores)
 
 
-def test_the_rejection_of_a_proof_stops_it_and_takes_no_room_from_those_of_payments():
-    world = PolicedWorld(BY_TREASURERS, people=TREASURERS)
+def test_open_proofs_leave_the_coordinators_room_for_payments(monkeypatch):
+    monkeypatch.setattr("cluster.coordinator.jobs.MAX_OPEN", 2)
+    world = PolicedWorld(FRIENDS)
     wallet = world.make_wallet()
-    by_person, by_owners = request_proof(world, wallet), request_proof(world, wallet, "another")
-    world.says("ann", by_person.subject.request_id, False)
-    approve_proof(world, by_owners, world.node_names, yes=False)
-    assert world.run(lambda: by_person.state == by_owners.state == "refused")
-    kinds = {record.kind for seat in world.seats.values() for record in seat.disk}
-    assert not {kind for kind in kinds if "kept" in kind or "refusal" in kind}
-    again = request_proof(world, wallet)
-    assert world.run(lambda: again.state == "refused")
+    for number in range(2):
+        request_proof(world, wallet, f"text {number}")
     assert pays(world, wallet)
+
+
+def test_a_proof_with_the_note_of_a_rescue_gets_no_priority():
+    wallet = PolicedWorld(FRIENDS).make_wallet()
+    for content, is_rescue in ((payment(wallet), True), (write_claim(Claim(TEXT, PATHS)), False)):
+        assert read_once(wallet, Request(content, "rescue", NO_ID), NO_ID).claims_rescue is is_rescue
 
 
 def test_proofs_survive_restarts_snapshots_and_a_longer_budget_window():
@@ -259,6 +261,10 @@ def test_older_approvers_are_not_listed_a_proof_and_older_nodes_get_no_reply_to_
 
     world.deliver = without_verdicts
     view = request_proof(world, wallet)
+    world.run(ms=2_000)
+    assert awaited(world.coordinator, world.now)[view.subject.request_id] == {
+        world.seats["ann"].identity.public
+    }
     world.perform("bob", world.person("bob").look(None, world.now, world.entropy()))
     world.says("ann", view.subject.request_id, False)
     world.run(ms=5_000)

@@ -309,7 +309,7 @@ def test_only_a_true_bump_of_a_signed_payment_goes_without_her(paid, coins, is_b
 
 
 def test_one_refusal_too_many_covers_every_payee_but_no_cancellation_or_rescue(monkeypatch):
-    monkeypatch.setattr(refused_payees, "MAX_REFUSALS", 2)
+    monkeypatch.setattr("cluster.protocol.requests.precedents.MAX_REFUSALS", 2)
     rescue = f'\nrescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}\n'
     office = Office(READY.replace("then: approve", ASKS_TWO) + rescue)
     office.refused()

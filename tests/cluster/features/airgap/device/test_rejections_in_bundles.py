@@ -102,12 +102,14 @@ def test_a_bundle_grows_by_one_short_reply_and_only_for_a_refused_payee():
     assert max(growth[1:]) < 100
 
 
-@pytest.mark.parametrize("limit", [None, "_MAX_PARSED_BYTES", "MAX_REFUSALS"])
+@pytest.mark.parametrize(
+    "limit", [None, "coordinator.rejections._MAX_PARSED_BYTES", "protocol.requests.precedents.MAX_REFUSALS"]
+)
 def test_a_batch_to_other_payees_needs_her_only_if_her_rejections_exceed_a_limit(limit, monkeypatch):
     firm = Vaulted()
     firm.refused()
     if limit:
-        monkeypatch.setattr(f"cluster.coordinator.rejections.{limit}", 0)
+        monkeypatch.setattr(f"cluster.{limit}", 0)
     batch = draft(firm.wallet, *((OTHER[:-1] + bytes([n]), 2_000) for n in range(17)), fee_sats=2_000)
     assert firm.signs(firm.approved(psbt=batch)) is (limit is None)
 
