@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import os
 import shutil
+import signal
 import sqlite3
 import tempfile
 import time
 from collections.abc import Callable, Generator, Iterator
-from contextlib import AbstractContextManager, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
@@ -169,14 +170,26 @@ def _in_place(path: Path) -> Iterator[sqlite3.Connection]:
 
 @contextmanager
 def _copied(path: Path, copy: Callable[[Path, Path], object]) -> Iterator[sqlite3.Connection]:
-    with tempfile.TemporaryDirectory(prefix="assent-log-") as folder:
-        target = Path(folder) / path.name
-        copy(path, target)
-        with suppress(FileNotFoundError):
-            shutil.copyfile(_log_of(path), _log_of(target))
-        with closing(connect(target)) as connection:
+    """Open a copy whose files are already unlinked, so that no records are left behind if the process is ended."""
+    with ExitStack() as stack:
+        with _stops_deferred(), tempfile.TemporaryDirectory(prefix="assent-log-") as folder:
+            target = Path(folder) / path.name
+            copy(path, target)
+            with suppress(FileNotFoundError):
+                shutil.copyfile(_log_of(path), _log_of(target))
+            connection = stack.enter_context(closing(connect(target)))
             prepare(connection)
-            yield connection
+            connection.execute("PRAGMA user_version").fetchone()  # the first read opens the write-ahead log
+        yield connection
+
+
+@contextmanager
+def _stops_deferred() -> Iterator[None]:
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT})
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
 def _copy_right_edge(path: Path, target: Path) -> None:

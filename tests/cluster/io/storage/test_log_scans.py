@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import shutil
+import signal
 import sqlite3
+import subprocess
+import sys
 from contextlib import closing
 
 import pytest
@@ -158,3 +162,30 @@ def test_a_file_that_is_no_log_is_reported(path, content, code):
     with pytest.raises(StateError) as fault:
         scanned(path)
     assert fault.value.code == code
+
+
+ENDED = """
+import os, shutil, signal, sys
+from pathlib import Path
+from cluster.io.storage.scanning import LogScan
+
+def copy_and_end(source, target, copy=shutil.copyfile):
+    copy(source, target)
+    os.kill(os.getpid(), signal.SIGTERM)
+
+if sys.argv[2] == "copying":
+    shutil.copyfile = copy_and_end
+for _ in LogScan(Path(sys.argv[1])).records():
+    os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+
+@pytest.mark.parametrize(("when", "ended_by"), [("copying", signal.SIGTERM), ("reading", signal.SIGKILL)])
+def test_a_scan_that_is_ended_leaves_no_copy(path, tmp_path, when, ended_by):
+    temporary = tmp_path / "temporary"
+    temporary.mkdir()
+    with Store.create(path) as store:
+        grow(store, 20)
+        environment = os.environ | {"TMPDIR": str(temporary)}
+        ended = subprocess.run([sys.executable, "-c", ENDED, path, when], env=environment, check=False)
+    assert (ended.returncode, list(temporary.iterdir())) == (-ended_by, [])
