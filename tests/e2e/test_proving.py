@@ -141,11 +141,15 @@ def test_reserves_keep_their_block_while_coins_move_and_hold_up_no_payment(firm,
     words, height = reserves(firm, "audit"), firm.node("getblockcount")
     service = firm.cluster.running[CLIENT] = firm.cluster.begin(CLIENT, "service", "run")
     assert "learns these addresses" in firm.client("prove", *words, *BRIEFLY, code=5).talk
+    proving = firm.begin(*words)
+    firm.waiting()
     payment = firm.cluster.begin(CLIENT, "pay", MINER, "150000sat", "--fee", "2sat/vB", "--wallet", "main")
     eventually(lambda: firm.node("getrawmempool") or payment.poll() is not None)
     firm.node.mine(1)
     firm.cluster.finish(payment).need()
+    assert proving.poll() is None
     firm.answer()
+    firm.cluster.finish(proving).need()
     firm.settle()
     late = firm.client("prove", *words)
     assert (late.facts["height"], late.facts["total_sats"], late.facts["addresses"]) == (height, 300_000, 2)

@@ -16,6 +16,7 @@ from assent._client.proofs.events import CoinsSought
 from assent._client.proofs.proof_file import ProvenCoin, ReservesProof
 from assent.events import Progress
 from chain.source import ChainFault, Source, Tip
+from cluster.devices.sweep import MATURITY
 from cluster.errors import ChainError, Refused
 from cluster.io.walletdb.backend_config import BackendConfig
 from cluster.io.walletdb.backends import connect_backends
@@ -45,7 +46,10 @@ class SpentCoin(Struct, frozen=True):
 
 
 class CheckedReserves(Struct, frozen=True):
-    """A valid proof of reserves. `proven_sats` were unspent at its block, and `unspent_sats` of them at the tip."""
+    """A valid proof of reserves. `proven_sats` were unspent at its block, and `unspent_sats` of them at the tip.
+
+    `immature_sats` of them are coinbase outputs that cannot be spent yet, at the tip.
+    """
 
     network: Network
     message: str
@@ -56,6 +60,7 @@ class CheckedReserves(Struct, frozen=True):
     coins: int
     proven_sats: int
     unspent_sats: int
+    immature_sats: int
     spent_since: tuple[SpentCoin, ...]
     tip_height: int
     tip_time_s: int
@@ -68,6 +73,7 @@ class _Seen:
 
     created: dict[OutPoint, tuple[int, bytes, int]] = field(default_factory=dict)
     spent: dict[OutPoint, tuple[int, bytes]] = field(default_factory=dict)
+    minted: set[OutPoint] = field(default_factory=set)
 
 
 def check_reserves(
@@ -124,14 +130,20 @@ def look_up(progress: Progress, proof: ReservesProof, source: Source) -> Checked
         if coin.outpoint in seen.created or coin.height >= max(source.first, source.stored_from):
             _check_coin(coin, address, scripts[address], seen, proof.block.height)
     if unknown := next((coin for _, coin in listed if coin.outpoint not in seen.created), None):
-        raise ChainError(
-            _unchecked(
-                f"{source.where} does not have block {unknown.height}, with the coin {unknown.outpoint}; "
-                "use a backend that is not pruned"
-            ),
-            code="proof-unchecked",
-        )
+        raise ChainError(_unchecked(_why_unseen(unknown, source)), code="proof-unchecked")
     return _result(proof, source, tip, seen)
+
+
+def _why_unseen(coin: ProvenCoin, source: Source) -> str:
+    if coin.height < source.first:
+        return (
+            f"the coin {coin.outpoint} is in block {coin.height}, and Assent reads no block before {source.first}; "
+            "look it up with another tool, or have the owner move it and prove again"
+        )
+    return (
+        f"{source.where} does not have block {coin.height}, with the coin {coin.outpoint}; "
+        "use a backend that is not pruned"
+    )
 
 
 def _check_block(proof: ReservesProof, source: Source, tip: Tip) -> None:
@@ -160,6 +172,8 @@ def _scan(source: Source, scripts: list[bytes], wanted: set[OutPoint], first: in
                 # A pruned node gives an empty script for an output that it does not list.
                 if script and (outpoint := OutPoint(tx.txid, vout)) in wanted:
                     seen.created[outpoint] = height, script, sats
+                    if tx.minted:
+                        seen.minted.add(outpoint)
     return seen
 
 
@@ -197,6 +211,7 @@ def _result(proof: ReservesProof, source: Source, tip: Tip, seen: _Seen) -> Chec
         for coin in funded.coins
         if (spend := seen.spent.get(coin.outpoint)) is not None
     )
+    minted = (seen.created[outpoint] for outpoint in seen.minted - seen.spent.keys())
     return CheckedReserves(
         network=proof.network,
         message=proof.message,
@@ -207,6 +222,7 @@ def _result(proof: ReservesProof, source: Source, tip: Tip, seen: _Seen) -> Chec
         coins=proof.coin_count,
         proven_sats=proof.total_sats,
         unspent_sats=proof.total_sats - sum(coin.sats for coin in spent),
+        immature_sats=sum(sats for height, _, sats in minted if tip.height + 1 < height + MATURITY),
         spent_since=spent,
         tip_height=tip.height,
         tip_time_s=tip.time_s,

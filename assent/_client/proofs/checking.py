@@ -9,6 +9,7 @@ from assent._client.proofs.proof_file import AddressProof, ReservesProof, Reserv
 from assent.events import Progress
 from cluster.errors import Refused, UsageError
 from taproot import Network, OutPoint
+from taproot.keyless_proofs import is_keyless
 from taproot.message_proofs import verify_message
 from taproot.scripts import address_to_script
 
@@ -24,11 +25,10 @@ def invalid(reason: str) -> str:
 
 def check_address_proof(proof: AddressProof, network: Network | None = None) -> None:
     """Raise Refused unless the address has signed the text, and belongs to `network` if that is given."""
-    if not any(_is_address(proof.address, each) for each in Network):
+    own = next((each for each in Network if _is_address(proof.address, each)), None)
+    if own is None:
         raise UsageError(f"{proof.address[:100]} is not a Bitcoin address", code="invalid-address")
-    if network is not None:
-        _script_of(proof.address, network)
-    _check_signature(proof.address, proof.message, proof.signature)
+    _check_signature(proof.address, network or own, proof.message, proof.signature)
 
 
 def check_signatures(progress: Progress, proof: ReservesProof, network: Network | None = None) -> None:
@@ -41,7 +41,7 @@ def check_signatures(progress: Progress, proof: ReservesProof, network: Network 
     _check_text(proof)
     reported_s = time.monotonic()
     for done, funded in enumerate(proof.addresses, 1):
-        _check_signature(funded.address, proof.message, funded.signature)
+        _check_signature(funded.address, proof.network, proof.message, funded.signature)
         if done == len(proof.addresses) or time.monotonic() - reported_s >= _REPORT_EVERY_S:
             progress(SignaturesChecked(done, len(proof.addresses)))
             reported_s = time.monotonic()
@@ -59,7 +59,8 @@ def check_total(proof: ReservesProof) -> None:
         )
 
 
-def _check_signature(address: str, text: str, signature: str) -> None:
+def _check_signature(address: str, network: Network, text: str, signature: str) -> None:
+    script = _script_of(address, network)
     # A full signature can be by a key whose timelock has not ended, and which therefore controls nothing yet.
     if signature.lstrip().startswith(("ful", "pof")):
         raise UsageError(
@@ -70,6 +71,11 @@ def _check_signature(address: str, text: str, signature: str) -> None:
         raise Refused(
             invalid(f"the signature is not one of {address} for this text; the text must match exactly"),
             code="proof-signature",
+        )
+    if is_keyless(address, script, text, signature):
+        raise Refused(
+            invalid(f"the signature shows no key of {address}, so anybody may have made it"),
+            code="proof-keyless",
         )
 
 

@@ -108,6 +108,8 @@ def _reserves_lines(checked: CheckedReserves) -> Iterator[str]:
         f"still unspent at block {checked.tip_height:,} of {_date(checked.tip_time_s)}: "
         f"{btc_and_sat(checked.unspent_sats)}"
     )
+    if checked.immature_sats:
+        yield f"  of that, newly mined and not yet spendable: {btc_and_sat(checked.immature_sats)}"
     yield f"The chain is as {one_line(checked.backend)} shows it. Compare the challenge with the one that you gave."
     yield "This shows control of these coins, but not debts, and not that the coins were not borrowed."
 

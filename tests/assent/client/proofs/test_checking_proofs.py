@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
+from btclib.script import sig_hash
+from btclib_wallet import bip322
+from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from worlds.btcd import MINER
 from worlds.damage import altered
 from worlds.message_proofs import prove, signatures_of
+from worlds.outside import outside_data
 from worlds.paper_money import PaperNode
 from worlds.policed import FRIENDS, PolicedWorld
 
@@ -20,7 +26,9 @@ from assent._client.proofs.proof_file import (
     ReservesText,
 )
 from assent.cli.commands import run
-from taproot import Network, OutPoint, WalletPath, address_to_script
+from curve import SecretScalar, ecdsa_sign
+from taproot import Network, OutPoint, WalletPath, address_to_script, script_to_address
+from taproot.message_proofs import encode_signature
 from taproot.message_text import text_fault
 
 PATHS = (WalletPath(0, 0), WalletPath(0, 1))
@@ -192,6 +200,7 @@ def test_no_figure_is_given_if_the_backend_cannot_say(auditor, check, monkeypatc
         monkeypatch.setattr(chain, name, value)
     code, error = check(proof)
     assert (code, error["kind"]) == (9, "ChainError")
+    assert ("not pruned" in error["text"]) == (trouble == "pruned")
     coins(proof)[0]["sats"] += 1
     assert check(proof)[1]["code"] == "proof-amount"
 
@@ -260,9 +269,70 @@ def test_one_address_is_checked_without_a_backend_and_proves_no_amount(auditor, 
     )
 
 
+SECRET = SecretScalar.derive("test/proof-key")
+PUBLIC = SECRET.point().to_bytes()
+KEY, CHECKSIG = b"\x21" + PUBLIC, b"\xac"
+
+
+def signed_by_script(script: bytes, text: str, stack=lambda signature: [signature]) -> tuple[str, str]:
+    """Return the P2WSH address of a script, and the witness that `stack` makes of a signature by `SECRET`."""
+    script_pubkey = b"\x00\x20" + sha256(script).digest()
+    to_sign = bip322.to_sign(bip322.to_spend(text.encode(), script_pubkey))
+    compact = ecdsa_sign(SECRET, sig_hash.segwit_v0(script, to_sign, 0, 1, 0))
+    signature = encode_dss_signature(int.from_bytes(compact[:32]), int.from_bytes(compact[32:])) + b"\x01"
+    return script_to_address(script_pubkey, Network.REGTEST), encode_signature([*stack(signature), script])
+
+
+KEYLESS = {
+    "true": (b"\x51", lambda _: []),
+    "hash lock": (b"\xa8\x20" + sha256(b"known").digest() + b"\x87", lambda _: [b"known"]),
+    "branch without a key": (b"\x63" + KEY + CHECKSIG + b"\x67\x51\x68", lambda _: [b""]),
+    "0 of 1": (b"\x00" + KEY + b"\x51\xae", lambda _: [b""]),
+    "key from the witness": (CHECKSIG, lambda signature: [signature, PUBLIC]),
+    "keys from the witness": (KEY + b"\x52\xae", lambda signature: [b"", signature, b"\x01", PUBLIC]),
+}
+
+
+@pytest.mark.parametrize("name", [*KEYLESS, "anchor"])
+def test_a_signature_that_anybody_can_make_proves_no_address_and_no_reserves(auditor, check, name):
+    address, signature = "bcrt1pfeesnyr2tx", "AA=="
+    if name in KEYLESS:
+        script, stack = KEYLESS[name]
+        address, signature = signed_by_script(script, auditor.text, stack)
+    reserves = auditor.proof()
+    reserves["addresses"][1].update(address=address, signature=signature)
+    for proof in (AddressProof(1, address, auditor.text, signature).encode(), reserves):
+        code, error = check(proof)
+        assert (code, error["code"]) == (4, "proof-keyless")
+
+
+def test_the_simple_signatures_of_the_official_vectors_are_accepted(check):
+    accepted = 0
+    for name in ("basic-test-vectors.json", "generated-test-vectors.json"):
+        for case in json.loads(outside_data(f"bip322/{name}").read_text(encoding="utf-8"))["simple"]:
+            for signature in case["bip322_signatures"]:
+                assert check(AddressProof(1, case["address"], case["message"], signature).encode())[0] == 0
+                accepted += 1
+    assert accepted >= 8
+
+
+def test_a_coinbase_that_cannot_be_spent_yet_is_pointed_out(auditor, check, command, monkeypatch):
+    assert check(auditor.proof())[1]["immature_sats"] == 0
+    made = list(auditor.chain.made)
+    made[1] = made[1][0], [replace(auditor.early, minted=True)]
+    monkeypatch.setattr(auditor.chain, "made", made)
+    for _ in range(95):
+        auditor.chain.mine([])
+    assert check(auditor.proof())[1]["immature_sats"] == 5_000
+    assert "not yet spendable" in command("--check", "proof.json", "--chain", "127.0.0.1:1")[1]
+    auditor.chain.mine([])
+    assert check(auditor.proof())[1]["immature_sats"] == 0
+
+
 def test_a_text_with_terminal_escapes_is_shown_as_text(command):
-    anybodys = "bcrt1qft5p2uhsdcdc3l2ua4ap5qqfg4pjaqlp250x7us7a8qqhrxrxfsqseac85"  # OP_TRUE signs any text
-    code, out, _ = command(anybodys, "--message", "a\x1b[2J\r\u202eb", "--signature", "AQFR")
+    text = "a\x1b[2J\r\u202eb"
+    address, signature = signed_by_script(KEY + CHECKSIG, text)
+    code, out, _ = command(address, "--message", text, "--signature", signature)
     assert code == 0
     assert all(line.isprintable() for line in out.split("\n"))
 
