@@ -25,6 +25,7 @@ from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.device_notes import DeviceNote
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.roster.roster import NodeEntry, Roster
+from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.parties import membership_of
 from cluster.signer.judge.profiles import Texts
 from policy.linting.membership import Membership
@@ -54,6 +55,7 @@ class WalletView:
     profile: Profile
     roster: Roster
     membership: Membership
+    charter: Charter
 
 
 def wallet_views(node: Node, status: NodeStatus, *, with_unheard: bool = True) -> Iterator[WalletView]:
@@ -78,7 +80,9 @@ def wallet_views(node: Node, status: NodeStatus, *, with_unheard: bool = True) -
         profiles = {name: profile for name, profile in known.items() if profile is not None} | {
             status.name: own
         }
-        yield WalletView(wallet.name, own, roster, membership_of(roster, held.charter, profiles))
+        yield WalletView(
+            wallet.name, own, roster, membership_of(roster, held.charter, profiles), held.charter
+        )
 
 
 def _noted(note: DeviceNote | None, wallet_id: bytes, roster: Roster) -> Profile | None:

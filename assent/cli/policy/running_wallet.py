@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -11,6 +12,8 @@ from assent.cli.call import Call
 from assent.cli.policy.losses import own_node
 from cluster.admin.facts import no_wallet, several_wallets
 from cluster.errors import StateError, UsageError
+from cluster.protocol.wallets.charter_summary import leaf_line, participant_names
+from cluster.protocol.wallets.leaf_locks import ChainPosition
 from policy.profile.profile import Profile
 from taproot import payee_text
 
@@ -49,8 +52,29 @@ class RunningWallet:
         return {
             "wallet": self.view.name,
             "unknown_policies": list(self.view.membership.unknown),
+            "unheard": sorted(self.unheard),
+            "outsiders": list(self.view.membership.outsiders),
+            "leaves": list(self._leaf_facts()),
             "rescue_addresses": [{"address": to, "nodes": nodes} for to, nodes in self.rescues().items()],
         }
+
+    def _leaf_facts(self) -> Iterator[dict[str, object]]:
+        names = participant_names(self.view.charter, self.view.roster)
+        for leaf in self.view.charter.leaves:
+            yield {
+                "name": leaf.name,
+                "keys": [names[index] for index in leaf.keys],
+                "needed": None if leaf.kind == "frost" else leaf.needed,
+                "wallet_id": leaf.wallet.hex() if leaf.kind == "frost" else None,
+                "older": leaf.older,
+                "after": leaf.after,
+            }
+
+    def leaf_lines(self) -> list[str]:
+        """Return who can spend by each recovery leaf, and when."""
+        names = participant_names(self.view.charter, self.view.roster)
+        position = ChainPosition.estimated(self.view.profile.network, int(time.time()))
+        return [leaf_line(leaf, names, position) for leaf in self.view.charter.leaves]
 
     def assumptions(self) -> Iterator[str]:
         """Yield the sentences that say what the report rests on."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from assent.cli.policy.running_wallet import RunningWallet
     from policy.exposure.bands import Quorum
     from policy.exposure.survey import Band, Survey
+    from policy.profile.profile import Profile
 
 __all__ = ["who_can"]
 
@@ -74,8 +75,14 @@ def who_can(
         named, threshold = running.profiles, running.threshold
     survey = survey_of(named, threshold, stolen)
     token_facts, token_lines = token_report(call, named, threshold)
-    facts = {**_facts(survey), "stolen_token": token_facts, **(running.facts() if running else {})}
-    call.output.give(facts, "\n".join(_survey_lines(survey, token_lines, running)))
+    proofs = {role: _proof_words(profile) for role, profile in named.items()}
+    facts = {
+        **_facts(survey),
+        "stolen_token": token_facts,
+        "proofs": proofs,
+        **(running.facts() if running else {}),
+    }
+    call.output.give(facts, "\n".join(_survey_lines(survey, token_lines, proofs, running)))
 
 
 def _check_options(*, has_files: bool) -> None:
@@ -147,7 +154,9 @@ def _lists(quorums: Iterable[Quorum]) -> list[list[str]]:
     return [sorted(quorum) for quorum in quorums]
 
 
-def _survey_lines(survey: Survey, token_lines: Sequence[str], running: RunningWallet | None) -> list[str]:
+def _survey_lines(
+    survey: Survey, token_lines: Sequence[str], proofs: Mapping[str, str], running: RunningWallet | None
+) -> list[str]:
     from policy.explaining.prose import OFFER_PROVES
     from taproot import offer_of
 
@@ -168,8 +177,44 @@ def _survey_lines(survey: Survey, token_lines: Sequence[str], running: RunningWa
         lost = " and ".join(remaining.lost) or "nothing"
         lines += wrapped(f"without {lost}: {'; '.join(limits) or 'nobody can be paid'}", "  ", "      ")
     lines += [line for text in _rescue_sentences(survey, running) for line in wrapped(text, "", "  ")]
-    lines += ["", *loss_lines(survey), "", *token_lines, *routing_lines(survey)]
+    lines += wrapped(_proof_sentence(proofs), "", "  ")
+    lines += ["", *loss_lines(survey), *_leaf_lines(running), "", *token_lines, *routing_lines(survey)]
     return [*lines, *(line for note in survey.notes for line in wrapped(f"Note: {note}.", "", "  "))]
+
+
+def _proof_words(profile: Profile) -> str:
+    """Say who must approve before a node with this policy signs a text as a proof."""
+    from policy.explaining.prose import ask_words
+    from policy.profile.proof_rule import proof_tiers
+
+    tiers = proof_tiers(profile)
+    if profile.receive_only.value or any(tier.then.refuse for tier in tiers):
+        return "never"
+    asked = dict.fromkeys(ask_words(tier.then.ask) for tier in tiers if tier.then.ask is not None)
+    return f"if approved by {', and by '.join(asked)}"
+
+
+def _proof_sentence(proofs: Mapping[str, str]) -> str:
+    parts = (
+        f"{', '.join(role for role in proofs if proofs[role] == words)} {words}"
+        for words in dict.fromkeys(proofs.values())
+    )
+    return f"Proofs (`assent prove`) are signed by: {'; '.join(parts)}."
+
+
+def _leaf_lines(running: RunningWallet | None) -> list[str]:
+    leaves = [] if running is None else running.leaf_lines()
+    if not leaves:
+        return []
+    caution = (
+        "No figure here bounds the recovery leaves. Whoever has the keys of a leaf can take every coin for which "
+        "it is open, whatever the policies say:"
+    )
+    return [
+        "",
+        *wrapped(caution, "", ""),
+        *(line for leaf in leaves for line in wrapped(leaf, "  ", "      ")),
+    ]
 
 
 def _rescue_sentences(survey: Survey, running: RunningWallet | None) -> list[str]:

@@ -134,7 +134,7 @@ def test_who_can_for_programs(capsys: pytest.CaptureFixture[str]) -> None:
     found = json.loads(capsys.readouterr().out)
     assert set(found) == {
         "threshold", "roles", "bands", "after_loss", "rescue", "worst_losses", "notes", "stolen_token",
-        "unchecked", "routing",
+        "unchecked", "routing", "proofs",
     }  # fmt: skip
     assert found["roles"] == ["home", "phone", "offline"]
     assert {tuple(loss["stolen"]) for loss in found["worst_losses"]} == {("phone",)}
