@@ -9,6 +9,7 @@ from assent._client.members.news import members_if_known
 from assent._device.approvals import only_match
 from assent._device.inbox.at_node import find_at_node
 from assent._device.inbox.found import id_digits
+from assent._device.node_log.collected import collected_log
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.inbox.devices import device_kind
 from assent.cli.request_rows import people_in, spend_rows_of, status_rows
@@ -16,6 +17,7 @@ from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import RequestShown
 from cluster.errors import StateError, UsageError, one_line
+from cluster.io.storage.datadir import DataDir
 
 __all__ = ["explain_request"]
 
@@ -37,6 +39,9 @@ def explain_request(call: Call, *, request: str) -> None:
     Examples:
       assent explain 3f9a1c07
     """
+    if (collected := collected_log(call.datadir, call.network)) is not None:
+        _explain_without_node(call, collected, request)
+        return
     match device_kind(call):
         case "approver":
             from assent.cli.inbox.approver import explain
@@ -54,9 +59,14 @@ def _explain_at_node(call: Call, typed_id: str) -> None:
     node, output = Node(call.locate()), call.output
     try:
         shown = find_at_node(node, typed_id).entry
-    except (UsageError, StateError) as error:
-        may_be_past = error.code == "unknown-id" or (isinstance(error, StateError) and not node.is_running())
-        if may_be_past and id_digits(typed_id) and _explain_past(call, id_digits(typed_id)):
+    except StateError:
+        if node.is_running():
+            raise
+        _explain_without_node(call, node.datadir, typed_id)
+        return
+    except UsageError as error:
+        digits = str(error.facts.get("txid") or id_digits(typed_id))
+        if error.code == "unknown-id" and _explain_past(call, digits):
             return
         raise
     if not isinstance(shown, RequestShown):
@@ -83,4 +93,10 @@ def _explain_at_node(call: Call, typed_id: str) -> None:
 def _explain_past(call: Call, digits: str) -> bool:
     from assent.cli.node_log.explaining import explain_from_log  # imported late: most requests are open
 
-    return explain_from_log(call, digits)
+    return explain_from_log(call, call.locate(), digits)
+
+
+def _explain_without_node(call: Call, datadir: DataDir, typed_id: str) -> None:
+    from assent.cli.node_log.explaining import explain_without_node  # imported late, as above
+
+    explain_without_node(call, datadir, typed_id)

@@ -162,6 +162,7 @@ def test_a_paid_payment_is_explained_and_bumped_by_its_old_ids(company, ids):
         assert company("home", "explain", typed)["id"] == ids["request"]
         done = company.run("home", "bump", typed, "--yes", "--json")
         assert "unknown-payment" not in done.stdout and ids["short payment"] in done.stdout, done
+    assert company("office", "explain", ids["short payment"])["id"] == ids["request"]
 
 
 @pytest.mark.parametrize(

@@ -22,6 +22,7 @@ from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note, read
 from cluster.protocol.roster.public_part import PublicPart, write_public_part
+from cluster.signer.node.node import Node
 from curve import tagged_hash
 
 
@@ -29,8 +30,9 @@ def stored(world: World, root: Path, name: str = "node0", *, with_backup: bool =
     """Write a node's directory below `root`. Without the backup, the wallet's keys are unknown there."""
     datadir, seat = DataDir(Path(tempfile.mkdtemp(dir=root)), world.network), world.seats[name]
     datadir.create()
-    node = world.node(name)
-    entry = node.roster.node_ever(seat.identity.public)
+    # An air-gapped signer has no running machine.
+    node = world.node(name) if isinstance(seat.machine, Node) else None
+    entry = (world.roster if node is None else node.roster).node_ever(seat.identity.public)
     keys = entry.identity, entry.transport, entry.host_pubkeys, entry.signing_pubkeys
     part = PublicPart(1, world.network, "node", entry.name, *keys, (entry.role,), "", "")
     write_private(datadir.path / "public.json", write_public_part(part, seat.identity))

@@ -26,6 +26,7 @@ class PaymentRequest:
     status: str
     request_id: str
     doubt: str = ""
+    txid: str = ""
 
     def doubt_about(self, typed: str, request_id: str) -> str:
         """Return `doubt`, unless the user has typed enough of the request's own id."""
@@ -35,7 +36,7 @@ class PaymentRequest:
     def reported(cls, payment: PaymentInfo) -> PaymentRequest:
         """Return the open request that the first device reports for a payment."""
         doubt = f"only the first device says which request is payment {payment.id[:12]}"
-        return cls(payment.id, payment.status, payment.request_id or "", doubt)
+        return cls(payment.id, payment.status, payment.request_id or "", doubt, payment.txid or "")
 
 
 def request_at_client(datadir: DataDir, name: str) -> PaymentRequest | None:
@@ -57,4 +58,6 @@ def request_at_client(datadir: DataDir, name: str) -> PaymentRequest | None:
                     payment.id, payment.status, name.lower()
                 )  # it may mean an earlier request
     doubt = f"payment {payment.id[:12]} is paid in a batch with others" if payment.batch else ""
-    return PaymentRequest(payment.id, payment.status, payment.request_id or newest.hex(), doubt)
+    return PaymentRequest(
+        payment.id, payment.status, payment.request_id or newest.hex(), doubt, payment.txid or ""
+    )

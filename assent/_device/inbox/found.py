@@ -71,8 +71,10 @@ def unknown_id(typed: str, trouble: str = "") -> UsageError:
 
 def no_open_request(payment: PaymentRequest) -> UsageError:
     """Return the error for a payment of which this device knows no request."""
-    return UsageError(
+    error = UsageError(
         f"payment {payment.id[:12]} is {payment.status.replace('_', ' ')}, and has no open request here; "
         f"`assent payments {payment.id[:12]}` shows who answered what",
         code="unknown-id",
     )
+    error.facts["txid"] = payment.txid or None
+    return error

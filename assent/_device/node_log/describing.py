@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from hashlib import sha256
+from collections.abc import Callable, Mapping
+from functools import partial
 
-from assent._device.node_log.entries import Payee, RequestEntry, utc_time
+from msgspec.structs import replace
+
+from assent._device.node_log.entries import Entry, Payee, RequestEntry, Uncounted, utc_time
 from assent._device.node_log.replies import Counted
 from assent._device.node_log.state import NodeState, PastPolicy
 from assent._device.node_log.trail import Trail
@@ -14,13 +16,7 @@ from policy.exposure.places import layers
 from policy.judging.rescuing import is_rescue
 from taproot import Claim, PublicWallet, Spend, SpendOutput
 
-__all__ = ["payees_digest", "request_entry"]
-
-
-def payees_digest(spend: Spend) -> bytes:
-    """Return a hash of whom a spend pays, or empty bytes if it pays nobody."""
-    payees = sorted(output.payee for output in spend.outputs_to_others)
-    return sha256(b"".join(payees)).digest() if payees else b""
+__all__ = ["at_air_gapped_signer", "request_entry"]
 
 
 def request_entry(trail: Trail, state: NodeState, replies: Counted) -> RequestEntry:
@@ -30,6 +26,7 @@ def request_entry(trail: Trail, state: NodeState, replies: Counted) -> RequestEn
     claim = None if spend is None else spend.proof
     payments = () if spend is None else spend.outputs_to_others
     claimed = () if spend is None or trail.is_verified else spend.change_outputs
+    wallet_of = partial(state.other_wallet_with, trail.wallet_id)
     return RequestEntry(
         time=utc_time(trail.at_ms),
         record=trail.number,
@@ -42,9 +39,9 @@ def request_entry(trail: Trail, state: NodeState, replies: Counted) -> RequestEn
         requester=state.roster.name_of(trail.client),
         sats=None if spend is None or claim else spend.sent_sats,
         fee_sats=None if spend is None or claim else spend.fee_sats,
-        payees=tuple(_payee(output, policy, note.names) for output in payments),
+        payees=tuple(_payee(output, policy, note.names, wallet_of) for output in payments),
         is_verified=trail.is_verified,
-        unverified_change=tuple(_payee(output, policy, note.names) for output in claimed),
+        unverified_change=tuple(_payee(output, policy, note.names, wallet_of) for output in claimed),
         unverified_note=note.text,
         unverified_origin=note.origin,
         approved_by=replies.approved_by,
@@ -54,10 +51,24 @@ def request_entry(trail: Trail, state: NodeState, replies: Counted) -> RequestEn
         codes=trail.codes,
         policy=trail.policy,
         grant=trail.grant.hex() or None,
-        replaces=None if trail.replaced is None else trail.replaced[0][::-1].hex(),
+        replaces=tuple(txid[::-1].hex() for txid in trail.overlap.replaces),
+        repeats=trail.overlap.repeats.hex() or None,
         payment_hashes=() if spend is None else tuple(it.payment_hash.hex() for it in spend.invoices),
         proof_text=None if claim is None else claim.text,
         proof_addresses=() if claim is None else _addresses(claim, state.keys[trail.wallet_id]),
+    )
+
+
+def at_air_gapped_signer(entry: Entry) -> Entry:
+    """Mark an entry's times as a bundle's, and count the owner, whom such a signer asks whatever its policy says."""
+    entry = replace(entry, is_dated_by_bundle=True)
+    if not isinstance(entry, RequestEntry):
+        return entry
+    owners = [reply for reply in entry.not_counted if reply.is_owner and reply.why is Uncounted.NOT_NEEDED]
+    return replace(
+        entry,
+        approved_by=(*entry.approved_by, *(replace(reply, why=None) for reply in owners)),
+        not_counted=tuple(reply for reply in entry.not_counted if reply not in owners),
     )
 
 
@@ -71,6 +82,8 @@ def _kind(trail: Trail, policy: PastPolicy | None) -> str:
         return "unreadable"
     if spend.proof is not None:
         return "proof"
+    if trail.overlap.repeats:
+        return "repeat"
     if spend.channel_payment is not None:
         return "channel-payment" if spend.channel_payment.loop is None else "loop-out"
     if policy is not None and policy.profile is not None and is_rescue(policy.profile, spend):
@@ -79,14 +92,25 @@ def _kind(trail: Trail, policy: PastPolicy | None) -> str:
         return "channel-funding"
     if spend.is_refund:
         return "swap-refund"
-    if trail.replaced is not None and trail.replaced[1] == payees_digest(spend):
-        return "fee-bump"
-    if trail.replaced is not None:
-        return "replacement" if spend.outputs_to_others else "cancellation"
+    if trail.overlap.replaces:
+        return _replacing_kind(trail, spend)
     return "swap" if spend.swaps else "payment"
 
 
-def _payee(output: SpendOutput, policy: PastPolicy | None, claimed_names: Mapping[int, str]) -> Payee:
+def _replacing_kind(trail: Trail, spend: Spend) -> str:
+    if not trail.is_verified:  # what it calls change may go to anybody
+        return "replacement"
+    if trail.overlap.is_bump:
+        return "fee-bump"
+    return "replacement" if spend.outputs_to_others else "cancellation"
+
+
+def _payee(
+    output: SpendOutput,
+    policy: PastPolicy | None,
+    claimed_names: Mapping[int, str],
+    wallet_of: Callable[[bytes], str],
+) -> Payee:
     address = output.address or f"script:{output.script_pubkey.hex()}"
     swap_to = "" if output.swap is None else output.swap.invoice.payee_name
     files = () if policy is None or policy.profile is None else layers(policy.profile)
@@ -98,4 +122,5 @@ def _payee(output: SpendOutput, policy: PastPolicy | None, claimed_names: Mappin
         lists=tuple(dict.fromkeys(lists)),
         unverified_name=claimed_names.get(output.index, ""),
         swap_to=swap_to,
+        own_wallet=wallet_of(output.script_pubkey),
     )

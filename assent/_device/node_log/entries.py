@@ -61,7 +61,13 @@ class Uncounted(StrEnum):
 
 
 class Reply(Struct, frozen=True):
-    """An approval or rejection by an approver, or by this node's owner. `key` is the identity key in hex."""
+    """An approval or rejection by an approver, or by this node's owner.
+
+    Attributes:
+        key: the identity key in hex.
+        time: when it reached this node.
+        unverified_time: the time that the reply states, if that is more than a minute off.
+    """
 
     name: str
     key: str
@@ -69,10 +75,14 @@ class Reply(Struct, frozen=True):
     roles: tuple[str, ...]
     time: str
     why: Uncounted | None = None
+    unverified_time: str | None = None
 
 
 class Payee(Struct, frozen=True):
-    """An output to others. `name` and `lists` are from this node's policy, and `unverified_name` from the note."""
+    """An output to others. `name` and `lists` are from this node's policy, and `unverified_name` from the note.
+
+    `own_wallet` names another wallet of this node that has the address.
+    """
 
     address: str
     sats: int
@@ -80,6 +90,7 @@ class Payee(Struct, frozen=True):
     lists: tuple[str, ...] = ()
     unverified_name: str = ""
     swap_to: str = ""
+    own_wallet: str = ""
 
 
 class PolicyUsed(Struct, frozen=True):
@@ -92,12 +103,16 @@ class PolicyUsed(Struct, frozen=True):
 
 
 class _Dated(Struct, frozen=True, kw_only=True, tag_field="type"):
-    """`time` is by this node's clock, and `record` is the number of the first record that the entry comes from."""
+    """`time` is by this node's clock, and `record` is the number of the first record that the entry comes from.
+
+    With `is_dated_by_bundle`, the node is an air-gapped signer, and its times are those at which bundles were made.
+    """
 
     time: str
     record: int
     wallet: str
     kind: str
+    is_dated_by_bundle: bool = False
 
 
 class RequestEntry(_Dated, frozen=True, kw_only=True, tag="request"):
@@ -109,7 +124,8 @@ class RequestEntry(_Dated, frozen=True, kw_only=True, tag="request"):
         fee_sats: for a payment through channels, the cap.
         left_sats: what a settled payment through channels has cost, with its fee.
         reported_signers: as the coordinator listed them. A FROST signature does not prove who made it.
-        replaces: the txid of an earlier signed transaction that spends one of the same coins.
+        replaces: the txids of the earlier signed transactions that spend one of the same coins.
+        repeats: the id of an earlier request by which the same transaction was signed.
     """
 
     outcome: Outcome
@@ -131,7 +147,8 @@ class RequestEntry(_Dated, frozen=True, kw_only=True, tag="request"):
     codes: tuple[str, ...]
     policy: PolicyUsed | None
     grant: str | None = None
-    replaces: str | None = None
+    replaces: tuple[str, ...] = ()
+    repeats: str | None = None
     reported_signers: tuple[str, ...] = ()
     payment_hashes: tuple[str, ...] = ()
     left_sats: int | None = None

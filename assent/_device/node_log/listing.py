@@ -8,7 +8,8 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
-from assent._device.node_log.entries import Entry
+from assent._device.node_log.describing import at_air_gapped_signer
+from assent._device.node_log.entries import Entry, utc_time
 from assent._device.node_log.other_changes import OtherChanges
 from assent._device.node_log.policy_changes import PolicyChanges
 from assent._device.node_log.requests import Requests
@@ -101,7 +102,7 @@ def read_log(datadir: DataDir, selection: Selection, progress: Progress = ignore
             fault = reader.read(_reported(scan, progress), datadir)
             if fault is None:
                 _check_wallet(selection.wallet, [charter.name for charter in state.board.charters.values()])
-            yield Listing(part.name, scratch.entries(), scan.head, reader.policy, fault)
+            yield Listing(part.name, reader.entries(), scan.head, reader.policy, fault)
     except sqlite3.Error as error:
         raise StateError(
             f"cannot write a temporary file ({error}); set TMPDIR to a folder with as much free space as the log takes",
@@ -120,6 +121,13 @@ class _Reader:
         self._requests = Requests(state, scratch, selection)
         self._policies = PolicyChanges(state, scratch)
         self._others = OtherChanges(state)
+        self._bundle_times = scratch.table("bundle", bool)
+        """When the bundles were made that an air-gapped signer has read. It records that after all else of a run."""
+
+    def entries(self) -> Iterator[Entry]:
+        """Yield the selected entries by date, once all records are read."""
+        for entry in self._scratch.entries():
+            yield at_air_gapped_signer(entry) if self._bundle_times.get(entry.time.encode()) else entry
 
     def read(self, records: Iterable[tuple[int, Record]], datadir: DataDir) -> StateError | None:
         """Take all records. Return the fault that ended them early, if any."""
@@ -128,6 +136,9 @@ class _Reader:
                 if record.kind in _ABOUT_REQUESTS:
                     with replaying(record, number):
                         self._request(number, record)
+                elif record.kind == "visit":
+                    with replaying(record, number):
+                        self._bundle_times.put(utc_time(read(record).at_ms).encode(), value=True)
                 elif record.kind in _ABOUT_CHANGES or record.kind not in KINDS:
                     with replaying(record, number):
                         self._change(number, record)

@@ -27,7 +27,8 @@ from cluster.protocol.records.journal import (
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import LinkRecord, NodeJoined, Resumed, SeatTaken, Suspended
 from cluster.protocol.records.sources import RefusedSpend, UnrequestedSpend
-from cluster.protocol.wallets.charter_summary import participant_names
+from cluster.protocol.wallets.charter_summary import leaf_line, participant_names
+from cluster.protocol.wallets.leaf_locks import ChainPosition
 from cluster.signer.judge.grants import GrantBody, id_of_grant
 from policy.profile.wording import duration, sats
 from taproot import payee_text
@@ -78,9 +79,10 @@ class OtherChanges:
                 charter = self._state.holders(wallet_id)[1]
                 names = participant_names(charter, roster)
                 holders = ", ".join(names[index] for index in charter.cosigners)
-                return _Words("wallet", f"this node got its share; any {charter.t} of {holders} sign")
+                summary = f"this node got its share; any {charter.t} of {holders} sign"
+                return _Words("wallet", summary, self._leaves(wallet_id, entry.at_ms))
             case LinkRecord(link=link):
-                return self._shares(wallet_id) if is_share_link(link) else self._epoch(link)
+                return self._shares(wallet_id, entry.at_ms) if is_share_link(link) else self._epoch(link)
             case _:
                 return None
 
@@ -101,7 +103,7 @@ class OtherChanges:
         summary = f"the members changed, to epoch {epoch.number}"
         return _Words("members", summary, tuple(details), by, epoch.proposal_id.hex())
 
-    def _shares(self, wallet_id: bytes) -> _Words | None:
+    def _shares(self, wallet_id: bytes, at_ms: int) -> _Words | None:
         board = self._state.board
         chain = chain_of(board.history, board.charters[wallet_id]) if wallet_id in board.charters else None
         if chain is None or chain.current.parent is None or chain.current.id in self._described:
@@ -109,7 +111,15 @@ class OtherChanges:
         self._described.add(chain.current.id)
         target = chain.current.target
         holders = ", ".join(node.name for node in target.nodes)
-        return _Words("shares", f"new shares were dealt; any {target.t} of {holders} sign")
+        summary = f"new shares were dealt; any {target.t} of {holders} sign"
+        return _Words("shares", summary, self._leaves(wallet_id, at_ms))
+
+    def _leaves(self, wallet_id: bytes, at_ms: int) -> tuple[str, ...]:
+        """Describe the recovery leaves, whose keys are those of the first charter for ever."""
+        charter = self._state.board.charters[wallet_id]
+        names = participant_names(charter, self._state.roster)
+        position = ChainPosition.estimated(self._state.network, at_ms // 1000)
+        return tuple(leaf_line(leaf, names, position) for leaf in charter.leaves)
 
     def _restraint(self, entry: Body) -> _Words | None:
         name_of = self._state.roster.name_of

@@ -7,7 +7,7 @@ record of the node's own signature says which they are.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -29,8 +29,11 @@ _OUT_TAP_DERIVATION = b"\x07"
 _HARDENED = 2**31
 _SOME_OWN_PATH = WalletPath(1, 0)
 
+PathOf = Callable[[bytes], WalletPath | None]
+"""Searches the wallet for a script whose path the PSBT does not give."""
 
-def outline_of(content: bytes, network: Network, keys: PublicWallet | None) -> Spend:
+
+def outline_of(content: bytes, network: Network, keys: PublicWallet | None, path_of: PathOf) -> Spend:
     """Return the spend in the `psbt` field of a request, without its size and its inputs' paths.
 
     Raise PsbtRefused, BadRequest or NotProven if this release no longer reads it.
@@ -46,7 +49,7 @@ def outline_of(content: bytes, network: Network, keys: PublicWallet | None) -> S
     unsigned_tx = frame.unsigned_tx or read_document(content, TAPROOT_SIGNATURES).unsigned_tx
     inputs = tuple(_inputs(frame))
     outputs = tuple(
-        _classified(output, fields, network, keys)
+        _classified(output, fields, network, keys, path_of)
         for output, fields in zip(_outputs(unsigned_tx, network), frame.outputs, strict=True)
     )
     fee_sats = sum(coin.amount_sats for coin in inputs) - sum(output.amount_sats for output in outputs)
@@ -89,12 +92,15 @@ def _outputs(unsigned_tx: bytes, network: Network) -> Iterator[SpendOutput]:
         yield SpendOutput(index, amount_sats, script, address, script_type, None)
 
 
-def _classified(output: SpendOutput, fields: Map, network: Network, keys: PublicWallet | None) -> SpendOutput:
+def _classified(
+    output: SpendOutput, fields: Map, network: Network, keys: PublicWallet | None, path_of: PathOf
+) -> SpendOutput:
     for path in _claimed_paths(fields):
         if keys is None or keys.script(path) == output.script_pubkey:
             return replace(output, path=path)
     if INVOICE not in fields:
-        return output
+        own = path_of(output.script_pubkey)
+        return output if own is None else replace(output, path=own)
     if keys is not None:
         return proven(output, fields, keys, by_recovery=False)
     try:

@@ -104,7 +104,7 @@ class PolicyChanges:
                 verb, kind = (
                     ("add", "payee-added") if isinstance(body, PayeeProposal) else ("remove", "payee-removed")
                 )
-                what = f"{verb} the payee {body.name}".rstrip()
+                what = f"{verb} the payee “{body.name}”" if body.name else f"{verb} a payee"
                 self._proposals.put(
                     entry.proposal_id, _Proposal(kind, what, wallet_id, [sender], body.addresses)
                 )
@@ -173,7 +173,7 @@ def _differences(old: PastPolicy | None, new: PastPolicy) -> Iterator[str]:
     destinations = ChangedDestinations(before, new.profile, "" if old is None else old.text, new.text)
     changed = destinations.without_keywords()
     for payee in islice(changed, MAX_DESTINATIONS):
-        name = f" ({payee.unverified_name})" if payee.unverified_name else ""
+        name = f" “{payee.unverified_name}”" if payee.unverified_name else ""
         yield f"{payee.change}: {payee.to}{name}, in {', '.join(payee.now_in or payee.no_longer_in)}"
     if more := sum(1 for _ in changed):
         yield f"and {more:,} more destinations"

@@ -5,37 +5,55 @@ The rules are those of `cluster.signer.node.tickets.Tickets.words` and `cluster.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import NamedTuple
 
 from msgspec import Struct
 
-from assent._device.node_log.entries import Reply, Uncounted, utc_time
+from assent._device.node_log.entries import PolicyUsed, Reply, Uncounted, utc_time
 from assent._device.node_log.scratch import Scratch
 from assent._device.node_log.state import NodeState
 from assent._device.node_log.tiers import why_unasked
 from assent._device.node_log.trail import Trail
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.kinds import ApproverReply, Decision
-from cluster.protocol.records.journal import AnswerRecord
+from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Decision
+from cluster.protocol.records.journal import AnswerRecord, ApproverReplyRecord
+from cluster.protocol.records.precedents import RefusalRecord
+from cluster.protocol.requests.precedents import BINDS_MS, payments_in
 from cluster.protocol.roster.roster import PersonEntry
 from policy.budget.clock import ClockReading
 from policy.judging import tags
 from policy.judging.facts import Facts, PersonSaid, WalletFacts
 from policy.judging.rescuing import is_rescue
 
-__all__ = ["Counted", "Replies"]
+__all__ = ["Counted", "Replies", "When"]
+
+_SAME_TIME_MS = 60_000
+
+
+class When(NamedTuple):
+    """When a reply reached this node, and the time that its sender stated. The node orders replies by the latter."""
+
+    arrived_ms: int
+    stated_ms: int
 
 
 class _Said(Struct):
-    """One party's last approval and last rejection of a spend. `freezes` counts those before the approval."""
+    """One party's last approval and last rejection of a spend.
+
+    Attributes:
+        freezes: the number of freezes before the approval.
+        asked_under: the policy under which the node had asked its owner for the approval.
+    """
 
     party: bytes
-    approved_ms: int | None = None
+    approved: When | None = None
     policy_ms: int = 0
     until_ms: int = 0
     psbt_id: bytes = b""
     freezes: int = 0
-    rejected_ms: int | None = None
+    asked_under: PolicyUsed | None = None
+    rejected: When | None = None
     is_rejecting: bool = False
 
 
@@ -53,37 +71,51 @@ class Replies:
     def __init__(self, state: NodeState, scratch: Scratch) -> None:
         self._state = state
         self._said = scratch.table("said", _Said)
+        self._refusals = defaultdict[bytes, dict[bytes, RefusalRecord]](dict)
+        """By party and PSBT, the refusals that may still bind their payees. A node records a limited number."""
 
     def add_owner(self, answer: AnswerRecord, trail: Trail) -> None:
         """Take the owner's reply to a request."""
         said = self._of(answer.spend_id, self._state.me)
         said.is_rejecting = not answer.yes
+        when = When(answer.at_ms, answer.at_ms)
         if answer.yes:
-            self._approve(said, trail, answer.at_ms, answer.policy_ms)
+            self._approve(said, trail, when, answer.policy_ms)
+            said.asked_under = trail.asked_under or said.asked_under
             said.freezes = len(self._state.frozen_ms[trail.wallet_id])
         else:
-            said.rejected_ms = answer.at_ms
+            said.rejected = when
         self._said.put(answer.spend_id + said.party, said)
 
-    def add_approver(self, message: Message, policy_ms: int, trail: Trail) -> None:
+    def add_approver(self, message: Message, record: ApproverReplyRecord, trail: Trail) -> None:
         """Take an approver's reply to a request."""
         reply, party = message.body, message.header.sender
         assert isinstance(reply, ApproverReply)
+        when = When(record.at_ms, reply.said_at_ms)
         if not reply.yes:
-            self.add_rejection(reply.spend_id, party, reply.said_at_ms)
+            self.add_rejection(reply.spend_id, party, when)
             return
         said = self._of(reply.spend_id, party)
-        self._approve(said, trail, reply.said_at_ms, policy_ms)
+        self._approve(said, trail, when, record.policy_ms)
         said.until_ms = min(said.until_ms, message.header.expires_at_ms)
         said.freezes = sum(at_ms < reply.said_at_ms for at_ms in self._state.frozen_ms[trail.wallet_id])
-        said.is_rejecting = said.rejected_ms is not None and said.rejected_ms >= reply.said_at_ms
+        said.is_rejecting = said.rejected is not None and said.rejected.stated_ms >= when.stated_ms
         self._said.put(reply.spend_id + party, said)
 
-    def add_rejection(self, spend_id: bytes, party: bytes, said_at_ms: int) -> None:
+    def add_refusal(self, refusal: RefusalRecord) -> None:
+        """Take the record of whom a rejected request pays, which has no payments if the rejection is taken back."""
+        earlier = self._refusals[refusal.party].items()
+        recent = {key: it for key, it in earlier if refusal.at_ms < it.said_at_ms + BINDS_MS}
+        self._refusals[refusal.party] = recent | {refusal.psbt_id: refusal}
+        if refusal.payments:
+            self.add_rejection(refusal.spend_id, refusal.party, When(refusal.at_ms, refusal.said_at_ms))
+
+    def add_rejection(self, spend_id: bytes, party: bytes, when: When) -> None:
         """Take a rejection by an approver or by another node's owner, which may have arrived late."""
         said = self._of(spend_id, party)
-        said.rejected_ms = max(said_at_ms, said.rejected_ms or 0)
-        said.is_rejecting = said.approved_ms is None or said.rejected_ms >= said.approved_ms
+        if said.rejected is None or said.rejected.stated_ms < when.stated_ms:
+            said.rejected = when
+        said.is_rejecting = said.approved is None or said.rejected.stated_ms >= said.approved.stated_ms
         self._said.put(spend_id + party, said)
 
     def end_approvals(self, trail: Trail) -> None:
@@ -98,23 +130,26 @@ class Replies:
         everybody = self._said.under(trail.spend_id) if trail.spend_id else []
         if not everybody:
             return Counted()
-        approving = [said for said in everybody if said.approved_ms is not None]
+        approving = [said for said in everybody if said.approved is not None]
         why = {said.party: self._why_void(said, trail, at_ms) for said in approving}
         valid = [said for said in approving if why[said.party] is None]
         why |= self._why_unused(valid, trail, at_ms, policy_ms)
-        approvals = [self._reply(said.party, said.approved_ms or 0, why[said.party]) for said in approving]
+        approvals = [self._reply(it.party, it.approved, why[it.party]) for it in everybody if it.approved]
+        rejections = (
+            self._reply(it.party, it.rejected) for it in everybody if it.is_rejecting and it.rejected
+        )
         return Counted(
             tuple(reply for reply in approvals if reply.why is None),
             tuple(reply for reply in approvals if reply.why is not None),
-            tuple(self._reply(it.party, it.rejected_ms or 0, None) for it in everybody if it.is_rejecting),
+            tuple(rejections),
         )
 
     def _of(self, spend_id: bytes, party: bytes) -> _Said:
         return self._said.get(spend_id + party) or _Said(party)
 
     @staticmethod
-    def _approve(said: _Said, trail: Trail, at_ms: int, policy_ms: int) -> None:
-        said.approved_ms = at_ms
+    def _approve(said: _Said, trail: Trail, when: When, policy_ms: int) -> None:
+        said.approved = when
         said.policy_ms = policy_ms
         said.until_ms = trail.expires_ms
         said.psbt_id = trail.psbt_id
@@ -131,9 +166,22 @@ class Replies:
             Uncounted.LAPSED: at_ms > said.until_ms,
             Uncounted.REMOVED: is_approver and not roster.counts_in(said.party, trail.wallet_id),
             Uncounted.SUSPENDED: is_approver and said.party in state.suspended,
-            Uncounted.REQUESTER: requester is not None and requester.identity == said.party,
+            Uncounted.REQUESTER: requester is not None
+            and requester.identity == said.party
+            and not self._had_rejected(said, trail, at_ms),
         }
         return next((why for why, applies in faults.items() if applies), None)
+
+    def _had_rejected(self, said: _Said, trail: Trail, at_ms: int) -> bool:
+        """Return True if an approval lifts the party's rejection of this spend, or of another one to its payee."""
+        if said.rejected is not None:
+            return True
+        refusals = [it for it in self._refusals[said.party].values() if at_ms < it.said_at_ms + BINDS_MS]
+        if not refusals or trail.spend is None or trail.overlap.is_bump:
+            return False
+        payees = {payee for payee, _ in payments_in(trail.spend)}
+        refused = {payee for refusal in refusals for payee, _ in refusal.payments}
+        return bool(payees) and (bool(payees & refused) or any(it.psbt_id == NO_ID for it in refusals))
 
     def _is_rescue(self, trail: Trail) -> bool:
         policy = self._state.policy_for(trail.wallet_id)
@@ -147,25 +195,27 @@ class Replies:
             return {said.party: Uncounted.NOT_APPROVED for said in valid}
         me, policy = self._state.me, self._state.policy_for(trail.wallet_id)
         people = {it.party: self._person_said(it, at_ms, policy_ms) for it in valid if it.party != me}
-        why = (
-            {me: None if tags.ASK in trail.codes else Uncounted.NOT_NEEDED}
-            if len(people) < len(valid)
-            else {}
-        )
+        why = {it.party: _why_owner_unasked(it, trail) for it in valid if it.party == me}
         if policy is None or policy.profile is None or trail.spend is None:
             return why | dict.fromkeys(people, Uncounted.UNKNOWN_TIER)
-        facts = self._facts(trail, tuple(people.values()), at_ms)
+        refusers = (
+            people[it.party] for it in valid if it.party != me and self._had_rejected(it, trail, at_ms)
+        )
+        facts = self._facts(trail, tuple(people.values()), tuple(refusers), at_ms)
         return why | {
             party: why_unasked(person, policy.profile, facts, trail.codes, knows_change=trail.is_verified)
             for party, person in people.items()
         }
 
     def _person_said(self, said: _Said, at_ms: int, policy_ms: int | None) -> PersonSaid:
-        reply = self._reply(said.party, 0, None)
-        given_ms = (said.approved_ms or 0) if policy_ms is None else at_ms - (policy_ms - said.policy_ms)
+        assert said.approved is not None  # only approvals are valid
+        reply = self._reply(said.party, said.approved)
+        given_ms = said.approved.arrived_ms if policy_ms is None else at_ms - (policy_ms - said.policy_ms)
         return PersonSaid(reply.name, reply.roles, True, given_ms)
 
-    def _facts(self, trail: Trail, people: tuple[PersonSaid, ...], at_ms: int) -> Facts:
+    def _facts(
+        self, trail: Trail, people: tuple[PersonSaid, ...], refusers: tuple[PersonSaid, ...], at_ms: int
+    ) -> Facts:
         assert trail.spend is not None  # checked by the caller
         roster, charter = self._state.roster, self._state.board.charters[trail.wallet_id]
         requester = roster.person_of(trail.client)
@@ -178,11 +228,24 @@ class Replies:
             initiator_roles=() if requester is None else requester.roles,
             clock=ClockReading(at_ms, in_doubt=False),
             people=people,
+            refusers=refusers,
         )
 
-    def _reply(self, party: bytes, at_ms: int, why: Uncounted | None) -> Reply:
+    def _reply(self, party: bytes, when: When, why: Uncounted | None = None) -> Reply:
         roster = self._state.roster
         entry = next((it for it in (*roster.people, *roster.former) if it.identity == party), None)
         roles = entry.roles if isinstance(entry, PersonEntry) else ()
         is_owner = roster.node_ever(party) is not None
-        return Reply(roster.name_of(party), party.hex(), is_owner, roles, utc_time(at_ms), why)
+        stated = utc_time(when.stated_ms) if abs(when.stated_ms - when.arrived_ms) > _SAME_TIME_MS else None
+        return Reply(
+            roster.name_of(party), party.hex(), is_owner, roles, utc_time(when.arrived_ms), why, stated
+        )
+
+
+def _why_owner_unasked(said: _Said, trail: Trail) -> Uncounted | None:
+    """Return why the owner's approval played no part. `always_ask` and offers leave no tag in the last verdict."""
+    if tags.ASK in trail.codes or said.rejected is not None:
+        return None
+    if said.asked_under is None or trail.grant:
+        return Uncounted.NOT_NEEDED
+    return None if said.asked_under == trail.policy else Uncounted.UNKNOWN_TIER

@@ -6,18 +6,20 @@ approvals and policy are those of that moment.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
 
-from assent._device.node_log.describing import payees_digest, request_entry
+from assent._device.node_log.describing import request_entry
 from assent._device.node_log.entries import Outcome
 from assent._device.node_log.outline import as_signed, outline_of
-from assent._device.node_log.replies import Replies
+from assent._device.node_log.overlaps import Overlaps
+from assent._device.node_log.replies import Replies, When
 from assent._device.node_log.scratch import Scratch
 from assent._device.node_log.selection import Selection
 from assent._device.node_log.state import NodeState
-from assent._device.node_log.trail import Trail
+from assent._device.node_log.trail import Overlap, Trail
 from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Request
@@ -40,7 +42,8 @@ from cluster.protocol.requests.psbt_id import without_signing_fields
 from cluster.protocol.wallets.charter_summary import participant_names
 from cluster.signer.node.tickets import MAX_REQUEST_LIFE_MS
 from curve import tagged_hash
-from taproot import OutPoint, PsbtRefused, Spend
+from policy.judging import tags
+from taproot import PsbtRefused, Spend
 from taproot.framing import sized
 from taproot.invoices import NotProven
 
@@ -64,7 +67,7 @@ class Requests:
         self._selection = selection
         self._replies = Replies(state, scratch)
         self._trails = scratch.table("trail", Trail)
-        self._spent = scratch.table("spent", tuple[bytes, bytes])
+        self._overlaps = Overlaps(scratch)
         self._funded = scratch.table("funded", bytes)
         """By txid, the channel that a transaction funds."""
         self._live = scratch.table("live", bytes)
@@ -83,6 +86,8 @@ class Requests:
         """Take the next record."""
         if len(self._outdated) > _MAX_OUTDATED:
             self.flush()
+        if isinstance(entry, SignedRecord | FinalRecord):
+            self._state.note_used(wallet_id, entry.next_receive, entry.next_change)
         match entry:
             case RequestRecord():
                 self._add(number, entry, wallet_id)
@@ -100,14 +105,15 @@ class Requests:
             case ApproverReplyRecord():
                 message = stored_message(entry.word)
                 if (trail := self._trails.get(message.header.request_id)) is not None:
-                    self._replies.add_approver(message, entry.policy_ms, trail)
+                    self._replies.add_approver(message, entry, trail)
                     self._list_if_open(trail, entry.at_ms)
-            case RefusalRecord() if entry.payments and entry.party != self._state.me:
-                self._replies.add_rejection(entry.spend_id, entry.party, entry.said_at_ms)
+            case RefusalRecord() if entry.party != self._state.me:
+                self._replies.add_refusal(entry)
             case KeptReplyRecord():
                 message = stored_message(entry.passed.reply)
                 if isinstance(reply := message.body, ApproverReply) and not reply.yes:
-                    self._replies.add_rejection(reply.spend_id, message.header.sender, reply.said_at_ms)
+                    when = When(entry.at_ms, reply.said_at_ms)
+                    self._replies.add_rejection(reply.spend_id, message.header.sender, when)
             case ChannelVerdictRecord():
                 self._note_funding(entry)
             case PaymentsEnded():
@@ -133,7 +139,7 @@ class Requests:
             note=request.note,
             spend=spend,
             is_verified=spend is not None and (self._state.keys[wallet_id] is not None or not spend.inputs),
-            replaced=None if spend is None else self._replaced_by(spend),
+            overlap=Overlap() if spend is None else self._overlaps.of(header.request_id, spend),
             share_epoch=self._state.holders(wallet_id)[0],
             at_ms=entry.at_ms,
         )
@@ -142,8 +148,11 @@ class Requests:
         self._list_if_open(trail, entry.at_ms)
 
     def _spend_in(self, request: Request, wallet_id: bytes) -> Spend | None:
+        state = self._state
         try:
-            return outline_of(request.psbt, self._state.network, self._state.keys[wallet_id])
+            return outline_of(
+                request.psbt, state.network, state.keys[wallet_id], partial(state.path_of, wallet_id)
+            )
         except (PsbtRefused, BadRequest, NotProven):
             return None
 
@@ -153,10 +162,6 @@ class Requests:
         content = without_signing_fields(request.psbt) if has_outsiders else request.psbt
         plain_id = tagged_hash("assent/psbt", wallet_id, sized(request.leaf.encode()), content)
         return bound_id(plain_id, request.ext)
-
-    def _replaced_by(self, spend: Spend) -> tuple[bytes, bytes] | None:
-        earlier = (self._spent.get(_key_of(coin.outpoint)) for coin in spend.inputs)
-        return next((it for it in earlier if it is not None and it[0] != spend.txid), None)
 
     def _advance(self, trail: Trail, entry: Body) -> None:
         match entry:
@@ -182,6 +187,8 @@ class Requests:
         trail.decision = Decision(entry.decision)
         trail.codes = entry.codes
         trail.policy = None if policy is None else policy.used
+        if trail.decision is Decision.ASK and not {tags.ASK, tags.ASK_NUMBER}.isdisjoint(entry.codes):
+            trail.asked_under = trail.policy
         if trail.decision is Decision.REFUSE:
             self._end(trail, Outcome.REFUSED, entry.at_ms)
             return
@@ -237,11 +244,12 @@ class Requests:
             self._funded.put(made.txid, made.channel)
 
     def _note_signed(self, trail: Trail) -> None:
-        if (spend := trail.spend) is not None:
+        if (spend := trail.spend) is not None and spend.inputs:
             trail.funds_channel = self._funded.get(spend.txid) is not None
-            signed = spend.txid, payees_digest(spend)
-            for coin in spend.inputs:
-                self._spent.put(_key_of(coin.outpoint), signed)
+            # Compared again, since another request may have been signed while this one waited.
+            trail.overlap = self._overlaps.of(trail.request_id, spend)
+            if not trail.overlap.repeats:
+                self._overlaps.add(trail.request_id, spend)
 
     def _end(self, trail: Trail, outcome: Outcome, at_ms: int, policy_ms: int | None = None) -> None:
         self._live.remove(trail.psbt_id + trail.request_id)
@@ -271,7 +279,3 @@ class Requests:
             txid = b"" if trail.spend is None else trail.spend.txid[::-1]
             return any(key.hex().startswith(digits) for key in (trail.request_id, txid, trail.spend_id))
         return self._selection.has_time(trail.at_ms)
-
-
-def _key_of(coin: OutPoint) -> bytes:
-    return coin.txid + coin.vout.to_bytes(4, "big")

@@ -15,7 +15,7 @@ from policy.judging import tags
 from policy.judging.conditions import said_of
 from policy.judging.facts import Facts, PersonSaid
 from policy.judging.rescuing import is_rescue, rescue_way
-from policy.judging.when_people import approvers, missing
+from policy.judging.when_people import approvers, heeds, missing
 from policy.profile.actions import Ask
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.proof_rule import proof_tier
@@ -38,7 +38,10 @@ _DECIDABLE_WITH_CHANGE = _DECIDABLE | {
 def why_unasked(
     person: PersonSaid, profile: Profile, facts: Facts, codes: Collection[str], *, knows_change: bool
 ) -> Uncounted | None:
-    """Return why a valid approval played no part in an approving verdict with these codes, or None if it did."""
+    """Return why a valid approval played no part in an approving verdict with these codes, or None if it did.
+
+    `facts.refusers` has the approvals that lift a rejection by the same approver.
+    """
     decidable = _DECIDABLE_WITH_CHANGE if knows_change else _DECIDABLE
     files = _deciding(profile, facts, codes)
     tiered = [layer for layer in files if layer.tiers]
@@ -113,6 +116,10 @@ def _may_approve(tier: Tier, facts: Facts, asks_people: bool) -> bool:
 
 
 def _why_under(tier: Tier, person: PersonSaid, facts: Facts) -> Uncounted | None:
+    if person in facts.refusers and heeds(tier.then, person.roles):
+        return None
+    if person.name == facts.initiator_person:
+        return Uncounted.REQUESTER
     if _names_role((*tier.clauses, *tier.limits), person):
         return None
     if (ask := _people_asked(tier)) is None:

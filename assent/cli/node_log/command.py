@@ -55,8 +55,9 @@ def node_log(
     """List this node's own records by date: payments, proofs, and changes of policies, payees and members.
 
     A payment has its payees, those whose approvals counted, and the policy then in force. "Signed" does not mean
-    that it was broadcast or mined. The node may be running or stopped, and --datadir may name a copy. The command
-    needs no passphrase and changes nothing. It exits with code 3 if the log was altered or is damaged.
+    that it was broadcast or mined. The node may be running or stopped, and --datadir may name a folder with just
+    records.sqlite3* and public.json. The command needs no passphrase and changes nothing. It exits with code 3 if the
+    log was altered or is damaged.
 
     \b
     Examples:
@@ -64,6 +65,7 @@ def node_log(
       assent node log --since 2026-01-01 --until 2026-03-31 --csv > first-quarter.csv
       assent node log --policy 2
     """
+    from assent._device.node_log.collected import collected_log
     from assent._device.node_log.listing import read_log
 
     if as_csv and call.output.as_json:
@@ -71,11 +73,12 @@ def node_log(
     if policy is not None and (as_csv or (since, until, day) != (None, None, None)):
         raise UsageError("--policy prints one policy, so it takes no --csv and no dates")
     selection = Selection(*_period(since, until, day), wallet, policy=_policy_id(policy))
-    with read_log(call.locate(may_be_pending=True), selection, call.output.report) as listing:
+    datadir = collected_log(call.datadir, call.network) or call.locate(may_be_pending=True)
+    with read_log(datadir, selection, call.output.report) as listing:
         if policy is not None:
             _show_policy(call.output, listing, policy)
         else:
-            _show_entries(call.output, listing, as_csv=as_csv)
+            _show_entries(call.output, listing, selection, as_csv=as_csv)
     if listing.fault is not None:
         raise listing.fault
 
@@ -124,7 +127,7 @@ def _show_policy(output: Output, listing: Listing, typed: str) -> None:
     output.give(to_builtins(policy.used) | texts, "\n".join(map(one_line, lines)))
 
 
-def _show_entries(output: Output, listing: Listing, *, as_csv: bool) -> None:
+def _show_entries(output: Output, listing: Listing, selection: Selection, *, as_csv: bool) -> None:
     from assent.cli.node_log.table import csv_lines
 
     output.given = True
@@ -132,21 +135,34 @@ def _show_entries(output: Output, listing: Listing, *, as_csv: bool) -> None:
         if as_csv:
             sys.stdout.buffer.writelines(line.encode() for line in csv_lines(listing.entries))
         else:
-            sys.stdout.writelines(_json_parts(listing) if output.as_json else _text_parts(output, listing))
+            sys.stdout.writelines(
+                _json_parts(listing) if output.as_json else _text_parts(output, listing, selection)
+            )
         sys.stdout.flush()
     except BrokenPipeError:
         # The reader has seen enough. Redirect stdout, or the flush at exit fails too.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def _text_parts(output: Output, listing: Listing) -> Iterator[str]:
+def _period_words(selection: Selection) -> str:
+    from assent._device.node_log.entries import utc_time
+
+    first = "" if selection.from_s is None else utc_time(selection.from_s * 1000)[:10]
+    last = "" if selection.until_s is None else utc_time(selection.until_s * 1000 - 1)[:10]
+    if first and first == last:
+        return f" of {first} (UTC)"
+    ends = (f" since {first}" if first else "") + (f" until {last}" if last else "")
+    return ends and f"{ends} (UTC)"
+
+
+def _text_parts(output: Output, listing: Listing, selection: Selection) -> Iterator[str]:
     from assent.cli.node_log.text import entry_lines
 
     count = 0
     for entry in listing.entries:
         count += 1
-        yield output.amounts("\n".join(entry_lines(entry))) + "\n\n"
-    entries = f"{count:,} {'entry' if count == 1 else 'entries'}"
+        yield "\n".join(entry_lines(entry, output.amounts)) + "\n\n"
+    entries = f"{count:,} {'entry' if count == 1 else 'entries'}{_period_words(selection)}"
     if listing.fault is not None:
         yield f"{entries} from the log of {listing.node}. INCOMPLETE: it could not be read to its end.\n"
         return

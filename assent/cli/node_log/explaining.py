@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from msgspec import to_builtins
 
+from assent._device.inbox.found import id_digits
 from assent._device.node_log.entries import Outcome
 from assent._device.node_log.finding import find_request
 from assent.cli.call import Call
 from assent.cli.node_log.text import entry_lines
 from cluster.admin.reports import VerdictShown
+from cluster.errors import ClusterError, StateError
+from cluster.io.storage.datadir import DataDir
+from policy.profile.wording import shown
 
-__all__ = ["explain_from_log"]
+__all__ = ["explain_from_log", "explain_without_node"]
 
 _STATES = {
     Outcome.SIGNED: "final",
@@ -24,14 +28,46 @@ _STATES = {
 }
 
 
-def explain_from_log(call: Call, digits: str) -> bool:
+def explain_without_node(call: Call, datadir: DataDir, typed: str) -> None:
+    """Print a request from the files of a stopped node or of a copy. Raise StateError if they have none."""
+    if explain_from_log(call, datadir, id_digits(typed)):
+        return
+    if explain_from_log(call, datadir, _id_at_client(datadir, typed)):
+        return
+    # A copy must never be started, so this does not advise that.
+    raise StateError(
+        f"the log in {datadir.path} has no request with the id or txid {shown(typed, 64)}; for a payment's own id "
+        "or key, give the txid that `assent payments` or the books show with it",
+        code="not-running",
+    )
+
+
+def _id_at_client(datadir: DataDir, typed: str) -> str:
+    """Return the txid or request id of a payment of the client in the same directory, or ""."""
+    client = datadir.beside("client")
+    if not typed or not client.config_file.exists():
+        return ""
+    from assent._client.payments.request_ids import request_at_client  # imported late: it loads the wallet
+
+    try:
+        payment = request_at_client(client, typed)
+    except ClusterError as error:
+        if error.code == "ambiguous-id":
+            raise
+        return ""
+    return "" if payment is None else payment.txid or payment.request_id
+
+
+def explain_from_log(call: Call, datadir: DataDir, digits: str) -> bool:
     """Print the request with this id or txid as `assent node log` does. Return False if the log has none."""
-    entry = find_request(call.locate(), digits, call.output.report)
+    entry = find_request(datadir, digits, call.output.report) if digits else None
     if entry is None:
         return False
     state, lines = _STATES.get(entry.outcome, "closed"), entry_lines(entry)
     pays = [f"pay {payee.sats:_}sat to {payee.address}" for payee in entry.payees]
     verdict = VerdictShown(entry.id, entry.wallet, state, pays, entry.verdict, list(entry.codes), [], lines)
-    text = "\n".join([f"request {entry.id} of wallet {entry.wallet}, {state}", *lines])
-    call.output.give(to_builtins(verdict) | {"logged": entry}, call.output.amounts(text))
+    text = "\n".join(
+        [f"request {entry.id} of wallet {entry.wallet}, {state}", *entry_lines(entry, call.output.amounts)]
+    )
+    call.output.give(to_builtins(verdict) | {"logged": entry}, text)
     return True

@@ -22,6 +22,7 @@ COLUMNS = (
         "policy_digest",
     ),
     *("details", "unverified_name", "unverified_note", "unverified_change_sats", "record"),
+    *("is_verified", "replaces", "repeats", "repeated_sats", "left_sats", "own_wallet", "is_dated_by_bundle"),
 )
 
 _BYTE_ORDER_MARK = "\ufeff"
@@ -43,8 +44,13 @@ def _cell(value: str | int | None) -> str:
     return escape(value) if isinstance(value, str) else "" if value is None else str(value)
 
 
+def _flag(value: bool) -> str:
+    return "yes" if value else "no"
+
+
 def _common(entry: Entry) -> _Row:
     row: _Row = {"wallet": entry.wallet, "kind": entry.kind, "id": entry.id, "record": entry.record}
+    row = {**row, "is_dated_by_bundle": _flag(entry.is_dated_by_bundle)}
     if (policy := entry.policy) is None:
         return row
     return {**row, "policy": policy.name, "policy_version": policy.version, "policy_digest": policy.digest}
@@ -55,7 +61,7 @@ def _change_row(change: Change) -> _Row:
 
 
 def _request_rows(entry: RequestEntry) -> Iterator[_Row]:
-    """Yield the rows of a request. Only the first has the fee, so that the column adds up."""
+    """Yield the rows of a request. The columns add up: only the first row has the fee, and a repeat has none."""
     grant = [f"grant {entry.grant[:16]}"] if entry.grant else []
     shared: _Row = {
         "outcome": entry.outcome.value,
@@ -66,12 +72,18 @@ def _request_rows(entry: RequestEntry) -> Iterator[_Row]:
         "rejected_by": ", ".join(map(party_words, entry.rejected_by)),
         "reported_signers": ", ".join(entry.reported_signers),
         "unverified_note": entry.unverified_note,
+        "is_verified": _flag(entry.is_verified),
+        "replaces": " ".join(entry.replaces),
+        "repeats": entry.repeats,
     }
-    outputs = [_payee_cells(payee, "sats", entry) for payee in entry.payees]
+    totals: _Row = {} if entry.repeats else {"fee": entry.fee_sats, "left_sats": entry.left_sats}
+    outputs = [
+        _payee_cells(payee, "repeated_sats" if entry.repeats else "sats", entry) for payee in entry.payees
+    ]
     outputs += [_payee_cells(payee, "unverified_change_sats", entry) for payee in entry.unverified_change]
     outputs += [{"address": address, "details": entry.proof_text} for address in entry.proof_addresses]
     for index, cells in enumerate(outputs or [{}]):
-        yield {**shared, **cells, "fee": entry.fee_sats if index == 0 else None}
+        yield {**shared, **cells, **(totals if index == 0 else {})}
 
 
 def _uncounted(reply: Reply) -> str:
@@ -83,6 +95,7 @@ def _payee_cells(payee: Payee, column: str, entry: RequestEntry) -> _Row:
     return {
         "address": payee.address,
         "name": payee.name,
+        "own_wallet": payee.own_wallet,
         "unverified_name": payee.unverified_name,
         "details": swap if payee.swap_to else "",
         column: payee.sats,

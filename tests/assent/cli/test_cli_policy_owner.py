@@ -10,10 +10,12 @@ from typing import cast
 import pytest
 from worlds.homely import AT_NODE, PASS, Home
 from worlds.spends import STRANGER, payment
+from worlds.world import World
 
 from assent.cli.commands import run
 from cluster.protocol.records.shadows import ShadowRecord
 from cluster.protocol.records.table import read
+from cluster.protocol.wallets.charter import LeafPlan
 from policy.explaining.budgets import BAR_WIDTH, bar
 
 TO = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
@@ -298,6 +300,7 @@ def test_an_ended_request_is_explained_from_the_log(home: Home, capsys: pytest.C
     facts = given(capsys)
     assert (facts["id"], facts["state"], facts["codes"]) == (small.hex(), "final", ["policy-tier"])
     assert run(["explain", "00" * 32, *AT_NODE]) == 3
+    assert "give the txid" in fault(capsys)
 
 
 @pytest.mark.slow
@@ -405,7 +408,10 @@ def test_what_needs_a_running_node_says_so(home: Home, capsys: pytest.CaptureFix
 
 
 @pytest.mark.slow
-def test_who_can_takes_the_running_wallet_and_names_the_policies_that_it_cannot_know(here, capsys):
+def test_who_can_takes_the_running_wallet_and_names_the_policies_that_it_cannot_know(
+    here, capsys, monkeypatch
+):
+    monkeypatch.setattr(World, "leaves", (LeafPlan("alone", "pk", (2,), 1, older=5),))
     home = Home.make(here, POLICY + f"rescue: {{to: {TO}, fee: 20_000sat}}\n")
     home.world.adopt("node2", STRICTER)
     home.world.run(ms=120_000)
@@ -417,10 +423,15 @@ def test_who_can_takes_the_running_wallet_and_names_the_policies_that_it_cannot_
         facts = given(capsys)
         assert (facts["threshold"], facts["roles"]) == (2, ["node0", "role1", "role2"])
         assert facts["unknown_policies"] == ["node2"]
+        assert [(it["name"], it["keys"], it["older"]) for it in facts["leaves"]] == [("alone", ["node2"], 5)]
+        assert facts["outsiders"] == []
+        assert "node0" not in facts["unheard"]
         assert facts["rescue_addresses"] == [{"address": TO, "nodes": ["node0", "node1"]}]
         assert run(["policy", "who-can", *AT_NODE]) == 0
         shown = " ".join(capsys.readouterr().out.split())
         assert "It cannot know those of node2" in shown
+        assert "are signed by: node0, role1, role2 if approved by the owner." in shown
+        assert "whatever the policies say: leaf alone: node2 alone can spend" in shown
         assert f"Rescue: everything can go to {TO}" in shown
         assert run(["policy", "who-can", "--wallet", "other", *AT_NODE]) == 3
         assert run(["policy", "who-can", "--threshold", "3", *AT_NODE]) == 2

@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import json
+import shutil
 import sqlite3
 import subprocess
 import sys
@@ -14,6 +15,7 @@ from datetime import date
 
 import pytest
 from worlds.call_counts import at_most_calls
+from worlds.message_proofs import request_proof
 from worlds.node_logs import repeat_last_request, stored
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
@@ -81,8 +83,30 @@ def test_a_weekday_is_the_last_one(typed, day):
 def test_a_note_stays_text_in_the_terminal_and_is_marked_unverified(log):
     lines = log("--day", "2027-01-15").out.splitlines()
     assert all(line.isprintable() for line in lines)
-    assert [line for line in lines if "calc" in line or "SUM" in line if line.endswith("(unverified)")][1:]
+    assert "    the requester calls it “@SUM(A1)” (unverified)" in lines
+    assert "  note (unverified):" in lines
     assert not any(word in line for line in lines[:-1] for word in ("paid", "mined"))
+
+
+@pytest.mark.parametrize("place", ["note", "name", "origin", "proof"])
+def test_a_requesters_text_starts_no_row_and_keeps_its_amounts(tmp_path, capsys, monkeypatch, place):
+    world, forged = PolicedWorld(FRIENDS), "5_000sat”" + "一" * 30 + " forged"
+    wallet, texts = world.make_wallet(), dict.fromkeys(("note", "name", "origin"), "") | {place: forged}
+    if place == "proof":
+        view = request_proof(world, wallet, "I owe 5_000sat" + " " * 80 + "forged")
+    else:
+        note = write_note(texts["note"], {0: texts["name"]}, texts["origin"])
+        view = world.request(wallet, payment(wallet, script=STRANGER), note)
+    world.run(ms=3_000)
+    at_node = "--datadir", str(stored(world, tmp_path).path)
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    for words in (("node", "log"), ("explain", view.subject.request_id.hex())):
+        assert run([*words, *at_node]) == 0
+        out = capsys.readouterr().out
+        rows = [row for row in out.splitlines() if "一" in row or "forged" in row or "5_000sat" in row]
+        assert rows
+        assert all(" | “" in row[:10] and len(row) + row.count("一") <= 80 for row in rows)
+        assert "5_000sat" in out
 
 
 def test_a_note_stays_text_in_the_csv(log):
@@ -91,6 +115,31 @@ def test_a_note_stays_text_in_the_csv(log):
     first, second = (row for row in rows if row["kind"] == "payment")
     assert (first["unverified_name"], first["unverified_note"][:5]) == ("'@SUM(A1)", "'=cmd")
     assert (second["sats"], second["fee"], second["policy_version"]) == ("40000", "500", "2")
+
+
+def test_the_listing_says_which_days_it_took(log):
+    assert log("--day", "2027-01-16").out.startswith("0 entries of 2027-01-16 (UTC) from")
+    assert log("--since", "2028-01-01", "--until", "2028-02-01").out.startswith(
+        "0 entries since 2028-01-01 until 2028-02-01 (UTC) from"
+    )
+
+
+@pytest.mark.parametrize("below", ["", "regtest"])
+def test_the_files_that_an_auditor_collects_are_enough(log, datadir, tmp_path, capsys, below):
+    whole, folder = json.loads(log("--json").out), tmp_path / "office"
+    (folder / below).mkdir(parents=True)
+    for file in (*datadir.path.glob("records.sqlite3*"), datadir.path / "public.json"):
+        shutil.copy(file, folder / below)
+    files = sorted(folder.rglob("*"))
+    assert run(["node", "log", "--json", "--datadir", str(folder)]) == 0
+    assert json.loads(capsys.readouterr().out) == whole
+    assert run(["explain", whole["entries"][-1]["txid"], "--datadir", str(folder)]) == 0
+    assert "note “tuesday”" in capsys.readouterr().out
+    assert run(["explain", "28dfb3225002", "--datadir", str(folder)]) == 3
+    advice = capsys.readouterr().err
+    assert "give the txid" in advice
+    assert "assent run" not in advice
+    assert sorted(folder.rglob("*")) == files
 
 
 def test_a_past_policy_is_printed_whole(log):

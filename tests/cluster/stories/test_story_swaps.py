@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.absences import never_confirm
 from worlds.audits import audited, datadirs
+from worlds.node_logs import requests_of
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.swaps import PROVIDER, SHOP, invoice, locking, preimage, swap_for
 from worlds.twins import unlike
@@ -203,6 +204,8 @@ def test_a_refund_beyond_the_budget_asks_the_owners_and_the_audit_agrees(tmp_pat
         store.close()
     _, rules, said = audited(datadirs(tmp_path), capsys)
     assert rules["N4"] == "holds", said  # the other rules need transcripts and unaltered record logs
+    refund = requests_of(world, tmp_path)[-1]
+    assert (refund.kind, refund.sats, refund.approved_by[0].name) == ("swap-refund", 0, "node0")
 
 
 def test_a_refund_ends_its_delay_at_nodes_that_have_not_caught_up():

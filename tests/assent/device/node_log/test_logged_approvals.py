@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 from worlds.company import DAY_MS, HEAD, PEOPLE, TWO
 from worlds.members import MemberWorld
 from worlds.message_proofs import PATHS, request_proof
 from worlds.node_logs import requests_of
 from worlds.spends import STRANGER, payment
 
+from cluster.io.settings.files import profile_of_texts
+from cluster.signer.judge.always_asking import AlwaysAskingJudge
 from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
 from taproot.framing import read_frame, write_frame
 
@@ -163,6 +166,62 @@ def test_no_approval_is_said_to_count_if_that_depends_on_an_unknown_tier(tmp_pat
     first = f"tiers:\n  - {{name: first, when: {{{condition}}}, then: {{ask: {{people: {{intern: 1}}}}}}}}\n"
     policy = HEAD.replace("tiers:\n", first) + "    then: {ask: {people: {treasurer: 1}}}\n"
     assert Firm(policy).asks().reply("eve", "ann").logged(tmp_path)[1:] == expected
+
+
+VETO = HEAD + "    then: {wait: {delay: 1h, cancel: [board]}}\n"
+
+
+@pytest.mark.parametrize("client_of", ["", "bob"])
+@pytest.mark.parametrize("is_same", [False, True])
+def test_the_approval_that_lifts_a_rejection_counts(tmp_path, client_of, is_same):
+    firm = Firm(VETO, client_of=client_of).asks().reply("bob", yes=False)
+    if is_same:
+        firm.reply("bob").asks().reply("eve")
+    else:
+        firm.asks(payment(firm.wallet, script=STRANGER, label="2")).reply("eve", "bob")
+    firm.wait(2 * 3_600_000)
+    assert firm.logged(tmp_path) == ("signed", ["bob"], {"eve": "not-needed"})
+
+
+def test_no_approval_is_needed_for_a_rejection_that_is_old_or_not_heeded(tmp_path):
+    firm = Firm(VETO).asks().reply("bob", yes=False)
+    firm.wait(8 * DAY_MS)
+    firm.asks(payment(firm.wallet, script=STRANGER, label="2")).reply("eve", yes=False)
+    firm.asks(payment(firm.wallet, script=STRANGER, label="3")).reply("eve", "bob")
+    firm.wait(2 * 3_600_000)
+    assert firm.logged(tmp_path) == ("signed", [], {"eve": "not-needed", "bob": "not-needed"})
+
+
+def test_the_owner_counts_after_lifting_the_own_rejection_under_a_tier_that_asks_nobody(tmp_path):
+    firm = Firm(VETO).asks().reply("node0", yes=False).reply("node0")
+    firm.wait(2 * 3_600_000)
+    assert firm.logged(tmp_path)[1:] == (["node0"], {})
+
+
+def test_the_owner_counts_if_the_node_asked_although_its_last_verdict_does_not_say_so(tmp_path):
+    class AlwaysAsking(Firm):
+        def judge(self, name):
+            return AlwaysAskingJudge(self.roster, self.key(name), profile_of_texts, self.seats[name].chain)
+
+    firm = AlwaysAsking(HEAD + "    then: approve\n").asks().reply("node0", "node1")
+    assert firm.logged(tmp_path) == ("signed", ["node0"], {})
+    assert firm.entry.codes == ("policy-tier",)
+
+
+@pytest.mark.parametrize("yes", [True, False])
+def test_a_reply_has_the_time_of_its_arrival_and_its_senders_date_is_a_claim(tmp_path, yes):
+    firm = Firm().asks()
+    firm.wait(3 * DAY_MS)
+    request_id, ann = firm.reply("bob").view.subject.request_id, firm.person("ann")
+    firm.perform("ann", ann.look(None, firm.now, firm.entropy()))
+    assert firm.run(lambda: request_id in ann.views)
+    early = replace(firm.now, wall_ms=firm.now.wall_ms - DAY_MS // 2)
+    firm.perform("ann", ann.says(request_id, yes, early, firm.entropy()))
+    firm.run(ms=5_000)
+    firm.logged(tmp_path)
+    bobs, anns = *firm.entry.approved_by, *firm.entry.not_counted, *firm.entry.rejected_by
+    assert anns.unverified_time < bobs.time <= anns.time
+    assert bobs.unverified_time is None
 
 
 def test_a_proof_has_its_text_its_addresses_and_the_approvers_of_the_rule_for_proofs(tmp_path):

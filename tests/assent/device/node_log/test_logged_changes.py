@@ -4,11 +4,16 @@ from __future__ import annotations
 
 from worlds import nodes
 from worlds.node_logs import entries_in, requests_of, stored
+from worlds.policed import FRIENDS, PolicedWorld
+from worlds.quorums import Quorums
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, SupplierWorld, address
 
+from assent.cli.node_log.text import entry_lines
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.table import note
+from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Freeze, Thaw
 
 
@@ -37,7 +42,7 @@ def test_payees_and_limits_change_with_the_names_of_those_who_agreed(tmp_path):
         ("proposal-ended", added.hex(), ()),
     ]
     assert entries[0].details == (ACME,)
-    assert any(line.startswith(f"added: {ACME} (acme)") for line in entries[1].details)
+    assert any(line.startswith(f"added: {ACME} “acme”") for line in entries[1].details)
     assert "raised from" in entries[2].details[0]
     assert [entry.policy.version for entry in entries if entry.policy] == [2, 3, 4]
 
@@ -101,3 +106,39 @@ def test_signers_keep_their_names_when_a_node_is_replaced(tmp_path):
     assert members.details[0].startswith("replace node node0 (LOST) with a new node node0")
     assert members.by == ("node1", "node2")
     assert "any 2 of" in shares.summary
+    assert "joined" in [it.kind for it in entries_in(stored(world, tmp_path, "heir"))]
+
+
+def test_a_node_that_joined_later_says_that_it_lacks_earlier_records(tmp_path):
+    world = SupplierWorld()
+    world.write("node0", note(NodeJoined(world.now.wall_ms)))
+    assert [it.kind for it in changes(world, tmp_path)] == ["joined"]
+
+
+def test_a_wallet_is_listed_with_its_recovery_leaves(tmp_path, monkeypatch):
+    monkeypatch.setattr(PolicedWorld, "leaves", (LeafPlan("alone", "pk", (2,), 1, older=5),))
+    world = PolicedWorld(FRIENDS)
+    world.make_wallet()
+    [leaf] = entries_in(stored(world, tmp_path))[2].details
+    assert leaf.startswith("leaf alone: node2 alone can spend coins that are 5 blocks old")
+
+
+def test_a_grant_is_listed_with_its_payment_and_its_end(tmp_path):
+    quorums = Quorums(FRIENDS.replace("then: approve", "then: grant"))
+    ids = [quorums.grant(node, 50_000, must_sign="role0") for node in ("node0", "node1")]
+    assert quorums.pays(("node0", "node1"), quorums.psbt(20_000, 1))
+    quorums.end("node0", ids[0])
+    grant, paid, revoked = changes(quorums.world, tmp_path)
+    assert (grant.kind, grant.by, revoked.kind) == ("grant", ("node0",), "grant-revoked")
+    assert grant.id == paid.grant == revoked.id == ids[0].hex()
+    assert "up to 50_000sat" in grant.summary
+
+
+def test_a_proposed_name_cannot_start_a_row_of_the_terminal(tmp_path):
+    world = SupplierWorld()
+    name = "Acme of the north and of the south"
+    world.add(name=name)
+    rows = [row for entry in changes(world, tmp_path) for row in entry_lines(entry)]
+    assert max(map(len, rows)) <= 80
+    assert " UTC  the proposal" in rows[0]
+    assert any(row.startswith("    + ") and "south”" in row for row in rows)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import csv
+
 from worlds import swaps
 from worlds.channels import Cluster
 from worlds.node_logs import entries_in, requests_of, stored
@@ -11,6 +13,7 @@ from worlds.rescuing import POLICY
 from worlds.spends import RESCUE, STRANGER, payment, sweep
 from worlds.suppliers import ACME, DAY_MS, SupplierWorld
 
+from assent.cli.node_log.table import csv_lines
 from cluster.protocol.requests.notes import write_note
 from cluster.signer.node.owner_commands import Answer
 from taproot import Network, WalletPath, address_to_script, script_to_address
@@ -29,6 +32,10 @@ def ask(world, psbt, note=""):
     view = world.request(world.wallet, psbt, note)
     world.run(ms=3_000)
     return view
+
+
+def rows_of(entries):
+    return list(csv.DictReader(csv_lines(entries)))
 
 
 def test_a_payment_has_its_ids_amounts_and_policy_at_every_node(tmp_path):
@@ -64,6 +71,7 @@ def test_a_payee_that_poses_as_change_is_never_hidden(tmp_path):
     assert not entry.is_verified
     change = world.wallet.public.address(WalletPath(1, 0))
     assert [output.address for output in entry.unverified_change] == [FRIEND, change]
+    assert {row["is_verified"] for row in rows_of([entry])} == {"no"}
 
 
 def test_a_second_spend_of_a_coin_is_a_fee_bump_or_a_cancellation(tmp_path):
@@ -72,10 +80,60 @@ def test_a_second_spend_of_a_coin_is_a_fee_bump_or_a_cancellation(tmp_path):
     bump = ask(world, payment(world.wallet, script=STRANGER, fee_sats=900))
     ask(world, payment(world.wallet, fee_sats=1_500))
     assert [(entry.kind, entry.replaces) for entry in requests_of(world, tmp_path)] == [
-        ("payment", None),
-        ("fee-bump", first.final.txid_hex),
-        ("cancellation", bump.final.txid_hex),
+        ("payment", ()),
+        ("fee-bump", (first.final.txid_hex,)),
+        ("cancellation", (bump.final.txid_hex,)),
     ]
+
+
+def test_a_second_spend_that_pays_more_is_no_fee_bump(tmp_path):
+    world = started()
+    first = ask(world, payment(world.wallet, script=STRANGER, amount_sats=1_000))
+    ask(world, payment(world.wallet, script=STRANGER, amount_sats=45_000))
+    ask(world, payment(world.wallet, script=STRANGER, amount_sats=44_000, fee_sats=1_500))
+    entries = requests_of(world, tmp_path)
+    assert [entry.kind for entry in entries] == ["payment", "replacement", "fee-bump"]
+    assert rows_of(entries)[1]["replaces"] == first.final.txid_hex
+    assert requests_of(world, tmp_path, "node2", with_backup=False)[2].kind == "replacement"
+
+
+def test_a_replacement_is_called_so_although_both_requests_waited_together(tmp_path):
+    world = started(FRIENDS.replace("then: approve", "then: ask"))
+    views = [ask(world, payment(world.wallet, script=STRANGER, fee_sats=fee)) for fee in (500, 900)]
+    for view in views:
+        for node in ("node0", "node1"):
+            world.answer(node, Answer(view.subject.request_id, True))
+        world.run(ms=3_000)
+    assert [entry.kind for entry in requests_of(world, tmp_path)] == ["payment", "fee-bump"]
+
+
+def test_a_transaction_that_is_signed_twice_is_summed_once(tmp_path):
+    world = started()
+    for note in ("a", "b"):
+        assert ask(world, payment(world.wallet, script=STRANGER), note).final
+    for node in ("node0", "node2"):
+        first, second = rows_of(requests_of(world, tmp_path, node))
+        assert (first["kind"], first["sats"], first["fee"]) == ("payment", "40000", "500")
+        assert (second["kind"], second["sats"], second["fee"]) == ("repeat", "", "")
+        assert (second["repeats"], second["repeated_sats"]) == (first["id"], "40000")
+
+
+def test_a_transfer_to_an_own_address_without_a_path_pays_nobody_at_any_node(tmp_path):
+    world = started()
+    assert ask(world, payment(world.wallet, script=world.wallet.public.script(WalletPath(0, 990)))).final
+    beyond = world.wallet.public.script(WalletPath(0, 1_020))  # within the gap limit only after the first
+    assert ask(world, payment(world.wallet, script=beyond, label="2")).final
+    for node in ("node0", "node2"):
+        entries = requests_of(world, tmp_path, node)
+        assert [(it.sats, it.payees, it.is_verified) for it in entries] == [(0, (), True)] * 2
+
+
+def test_a_move_names_the_wallet_that_gets_the_coins(tmp_path):
+    world = started(FRIENDS.replace("[friends, own]", "anyone"))
+    successor = world.make_wallet(1, "next")
+    for label, script in (("move", successor.public.script(WalletPath(0, 3))), ("other", STRANGER)):
+        assert ask(world, payment(world.wallet, script=script, label=label)).final
+    assert [row["own_wallet"] for row in rows_of(requests_of(world, tmp_path))] == ["next", ""]
 
 
 def test_a_rescue_and_a_refusal_are_called_so(tmp_path):
@@ -126,6 +184,7 @@ def test_a_payment_through_channels_is_settled_only_once_the_node_has_seen_that(
         ("channel-payment", "failed", 200, None, None),
         ("channel-payment", "approved", 300, None, None),
     ]
+    assert [row["left_sats"] for row in rows_of(entries)] == ["102", "", ""]
 
 
 def test_a_payment_is_listed_whole_on_the_day_of_its_signature_with_the_names_of_that_day(tmp_path):

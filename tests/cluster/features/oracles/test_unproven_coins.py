@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.followed import ASKER, FollowedWorld
 from worlds.mined_chain import deposit
+from worlds.node_logs import entries_in, stored
 from worlds.oracles import chain_section, oracle_key, report_of
 from worlds.spends import STRANGER
 
@@ -119,6 +120,17 @@ def test_another_spend_of_the_requested_coins_is_charged_with_all_that_it_pays(w
     world.mined.mine(transaction(coins, [(STRANGER, 90_000), (world.script(0, 1), 109_000)]))
     world.sync()
     assert charged(world) == [90_000]
+
+
+def test_the_nodes_log_lists_a_refused_and_an_unrequested_spend(world, tmp_path):
+    view = request(world, old_and_new_coin(world), 20_000)
+    coin = world.fund()
+    world.sync()
+    world.mined.mine(transaction_of(view), transaction([coin], [(STRANGER, 90_000)]))
+    assert world.run(lambda: world.is_at(world.mined), ms=15_000)
+    spends = {entry.kind: entry for entry in entries_in(stored(world, tmp_path, ASKER))}
+    assert spends["refused-spend"].id == view.subject.request_id.hex()
+    assert spends["unrequested-spend"].details[1].startswith("90_000sat to ")
 
 
 def test_a_spend_with_an_input_that_no_request_can_have_is_charged(world):

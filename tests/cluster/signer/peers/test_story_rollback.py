@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 import pytest
 from worlds.damage import altered
 from worlds.evil import EvilCoordinator
+from worlds.node_logs import entries_in, stored
 from worlds.older_disks import (
     MINUTE_MS,
     Answers,
@@ -81,12 +82,13 @@ def test_each_earlier_copy_is_noticed_by_the_anchor_alone() -> None:
         assert (kept.height, kept.seen_height, kept.by) == (height, len(disk), bytes(32))
 
 
-def test_a_chain_that_goes_beside_the_anchor_is_noticed() -> None:
+def test_a_chain_that_goes_beside_the_anchor_is_noticed(tmp_path) -> None:
     """An older copy that was used since has at least as many records, but a different log."""
     world, _, disk = lived(3)
     other = [*disk[:-5], *[note(BootRecord(world.now.wall_ms, bytes(16)))] * 8]
     put_back(world, "node0", other, head_of(disk))
     assert quarantine(world) is not None
+    assert entries_in(stored(world, tmp_path))[-1].kind == "quarantine"
 
 
 def test_a_node_in_quarantine_signs_nothing_through_any_restart() -> None:

@@ -3,6 +3,7 @@
 import pytest
 from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, needing
 from worlds.codes import has_code
+from worlds.node_logs import requests_of
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER
 
@@ -122,6 +123,13 @@ def test_no_round_trip_before_an_approval_and_no_second_one_when_it_is_old():
     assert world.hand_in(answer).outcome is Outcome.AWAITED
     world.answer("node0", Answer(view.subject.request_id, True))
     assert world.is_paid(view)
+
+
+def test_the_signers_log_says_that_its_times_are_those_of_the_bundles(world, tmp_path):
+    assert world.hand_in(world.visit(world.export(world.asks()))).outcome is Outcome.FINAL
+    [signer], [online] = (requests_of(world, tmp_path, it, with_backup=False) for it in ("node2", "node0"))
+    assert (signer.is_dated_by_bundle, online.is_dated_by_bundle) == (True, False)
+    assert [reply.name for reply in signer.approved_by] == ["node2"]
 
 
 def test_the_owner_is_always_asked_and_may_take_a_rejection_back(world):

@@ -6,6 +6,7 @@ from worlds.channel_changes import dealt
 from worlds.lending_members import debts_at, lending, terms_of, transactions
 from worlds.many_peers import Many
 from worlds.nested import fresh
+from worlds.node_logs import requests_of
 from worlds.oracle_members import ORACLES, SMALL, OracleCluster, chain_section
 from worlds.paying_host import Payers
 
@@ -98,6 +99,8 @@ def test_a_member_that_watches_by_oracles_lends_and_takes_the_proof_at_six_block
             assert len(shown(world, proof)[0]) == (0 if owed else 3)
             assert debts_at(world, SMALL).owed_sats == owed
             world.mine()
+        logged = requests_of(world, tmp_path, SMALL, with_backup=False)[-1]
+        assert (logged.kind, logged.outcome) == ("loop-out", "settled")
     finally:
         world.end()
 
