@@ -20,6 +20,7 @@ from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Decision
 from cluster.protocol.records.journal import AnswerRecord, ApproverReplyRecord
 from cluster.protocol.records.precedents import RefusalRecord
 from cluster.protocol.requests.precedents import BINDS_MS, payments_in
+from cluster.protocol.requests.proof_requests import text_id
 from cluster.protocol.roster.roster import PersonEntry
 from policy.budget.clock import ClockReading
 from policy.judging import tags
@@ -71,7 +72,7 @@ class Replies:
     def __init__(self, state: NodeState, scratch: Scratch) -> None:
         self._state = state
         self._said = scratch.table("said", _Said)
-        self._refusals = defaultdict[bytes, dict[bytes, RefusalRecord]](dict)
+        self._refusals = defaultdict[bytes, dict[tuple[bytes, bool], RefusalRecord]](dict)
         """By party and PSBT, the refusals that may still bind their payees. A node records a limited number."""
 
     def add_owner(self, answer: AnswerRecord, trail: Trail) -> None:
@@ -106,7 +107,7 @@ class Replies:
         """Take the record of whom a rejected request pays, which has no payments if the rejection is taken back."""
         earlier = self._refusals[refusal.party].items()
         recent = {key: it for key, it in earlier if refusal.at_ms < it.said_at_ms + BINDS_MS}
-        self._refusals[refusal.party] = recent | {refusal.psbt_id: refusal}
+        self._refusals[refusal.party] = recent | {(refusal.psbt_id, refusal.is_proof): refusal}
         if refusal.payments:
             self.add_rejection(refusal.spend_id, refusal.party, When(refusal.at_ms, refusal.said_at_ms))
 
@@ -173,13 +174,20 @@ class Replies:
         return next((why for why, applies in faults.items() if applies), None)
 
     def _had_rejected(self, said: _Said, trail: Trail, at_ms: int) -> bool:
-        """Return True if an approval lifts the party's rejection of this spend, or of another one to its payee."""
+        """Return True if an approval lifts the party's rejection of this spend, or of its payee or text."""
         if said.rejected is not None:
             return True
-        refusals = [it for it in self._refusals[said.party].values() if at_ms < it.said_at_ms + BINDS_MS]
-        if not refusals or trail.spend is None or trail.overlap.is_bump:
+        if (spend := trail.spend) is None or trail.overlap.is_bump:
             return False
-        payees = {payee for payee, _ in payments_in(trail.spend)}
+        alike = (it for it in self._refusals[said.party].values() if it.is_proof == (spend.proof is not None))
+        refusals = [it for it in alike if at_ms < it.said_at_ms + BINDS_MS]
+        if not refusals:
+            return False
+        payees = (
+            {payee for payee, _ in payments_in(spend)}
+            if spend.proof is None
+            else {text_id(trail.wallet_id, spend.proof)}
+        )
         refused = {payee for refusal in refusals for payee, _ in refusal.payments}
         return bool(payees) and (bool(payees & refused) or any(it.psbt_id == NO_ID for it in refusals))
 

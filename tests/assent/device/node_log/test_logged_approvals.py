@@ -224,6 +224,15 @@ def test_a_reply_has_the_time_of_its_arrival_and_its_senders_date_is_a_claim(tmp
     assert bobs.unverified_time is None
 
 
+def test_the_requesters_approval_counts_if_it_lifts_the_rejection_of_a_text(tmp_path):
+    firm = Firm(client_of="bob")
+    firm.view = request_proof(firm, firm.wallet, "Audit")
+    firm.reply("bob", yes=False)
+    firm.view = request_proof(firm, firm.wallet, "Audit")
+    assert firm.reply("ann", "node0", "node1").logged(tmp_path)[0] == "open"
+    assert firm.reply("bob").logged(tmp_path) == ("signed", ["ann", "node0", "bob"], {})
+
+
 def test_a_proof_has_its_text_its_addresses_and_the_approvers_of_the_rule_for_proofs(tmp_path):
     firm = Firm()
     firm.view = request_proof(firm, firm.wallet, "Audit\n2026")
