@@ -122,6 +122,8 @@ def test_only_the_signers_that_every_tier_demands_are_demanded():
     assert conditions(NOT_ALONE + OTHER_TIER % wider) == conditions(NOT_ALONE)
     assert conditions(NOT_ALONE).never_only == (frozenset("ab"),)
     assert conditions(NOT_ALONE + OTHER_TIER % "").never_only == ()
+    assert conditions(NOT_ALONE + OTHER_TIER % ", quorum: {roles: [c]}") == conditions(NOT_ALONE)
+    assert conditions(NOT_ALONE + OTHER_TIER % ", quorum: {roles: [c], or_after: 1h}").never_only == ()
     assert conditions("    quorum: {roles: [c]}\n").roles == ("c",)
 
 

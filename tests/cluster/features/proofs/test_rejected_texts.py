@@ -2,6 +2,7 @@
 
 import pytest
 from worlds.air_gapped import DAY_MS, SafeWorld
+from worlds.audited_worlds import audit_of
 from worlds.couples import ANN, BOB, SPARE, CoupleWorld
 from worlds.message_proofs import TEXT, approve_proof, request_proof
 from worlds.older_release import run_older
@@ -16,6 +17,7 @@ from cluster.coordinator.refusals import MAX_KEPT
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.records.table import read
 from cluster.protocol.requests import precedents
 
 PEOPLE = dict.fromkeys(("ann", "bob", "cy"), ("treasurer",))
@@ -155,6 +157,8 @@ def test_owners_refusals_of_texts_displace_none_of_payments_and_reach_no_older_n
     for number in range(MAX_KEPT):
         approve_proof(world, view := ask(world, text=f"text {number}"), ["node0", "node1"], yes=False)
         assert world.run(lambda view=view: view.state == "refused")
+    oldest = next(record for record in world.seats["coord"].disk if record.kind == "kept-verdict")
+    assert world.coordinator.refusals.needs(read(oldest), oldest.wallet_id)
     run_older(world, "node2", revision=9)
     shown, deliver = [], world.deliver
 
@@ -200,6 +204,17 @@ def test_one_partner_and_the_spare_prove_only_after_three_days(air_gapped):
     if air_gapped:
         world.round_trip(view, SPARE)
     assert is_signed(world, view)
+
+
+def test_the_audit_accepts_a_proof_for_which_the_spare_stood_in():
+    world = CoupleWorld()
+    world.reject(ask(world, text="another"), BOB)
+    world.approve(view := ask(world), ANN, SPARE)
+    world.later(3 * DAY_MS)
+    assert is_signed(world, view)
+    world.run(ms=5_000)
+    report = audit_of(world)
+    assert not list(report.findings), report.lines
 
 
 def test_a_screen_says_that_a_proof_waits_for_the_other_partner():
