@@ -80,7 +80,7 @@ _PROOF_LIFE_S = 7 * 24 * 3600
 def _asking(bare: bool, again: bool, wait_s: float) -> Asking:
     check_type(bool, bare=bare, again=again)
     check_seconds(wait_s=wait_s)
-    return Asking(max(1, round(wait_s)), _PROOF_LIFE_S, bare, again)
+    return Asking(max(1, round(wait_s)), _PROOF_LIFE_S, bare, again, renews=again)
 
 
 class Wallet(WalletAccess):

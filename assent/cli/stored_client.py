@@ -92,5 +92,6 @@ def _compares_first(command: str, datadir: DataDir) -> bool:
         return not must_follow_claims(datadir)  # a repeat may have to raise a claim's fee
     if command == "prove":
         options = click.get_current_context().params
-        return options["check"] is None and options["signature"] is None and not options["withdraw"]
+        is_check = options["check"] is not None or options["signature"] is not None
+        return not (is_check or options["withdraw"] or options["list"])
     return command in _FOR_THE_WRITER

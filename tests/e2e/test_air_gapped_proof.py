@@ -48,7 +48,9 @@ def test_a_proof_is_postponed_and_then_signed_in_the_inbox_of_the_air_gapped_sig
 def carries_another(safe, address):
     drive, proving = safe.devices.root / "drive", ("prove", address, "--message", "another")
     drive.mkdir()
-    request = re.findall(r"request (\w{16})", at_home(safe, *proving, "--timeout", "2s", exit_code=5))[0]
+    waited = at_home(safe, *proving, "--timeout", "2s", exit_code=5)
+    request = re.findall(r"request (\w{16})", waited)[0]
+    assert f"signer offline sign, run `assent offline export {request} --out FOLDER`" in waited
     carrying = safe.devices.begin("home", "offline", "carry", request, "--out", str(drive))
     carrying.answer("Type yes: ", "yes")
     carrying.answer("Passphrase: ", "the passphrase of home")

@@ -12,6 +12,7 @@ import bip322
 import pytest
 from btclib_wallet.bip322 import to_sign_psbt
 from e2e.cosigner_process import expression
+from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.core_double import CoreDouble
 from worlds.electrumx import ElectrumX, server
@@ -19,7 +20,8 @@ from worlds.provers import Provers, needs_btcd, provers
 from worlds.waiting import eventually
 
 import assent
-from assent.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR, free_port
+from cluster.process.device_connection import now
 from taproot.message_proofs import verify_message
 
 pytestmark = [pytest.mark.slow, needs_btcd]
@@ -125,7 +127,7 @@ def test_a_proof_is_resumed_withdrawn_and_refused(firm, address):
     assert "--withdraw" in firm.cluster.finish(process).talk
     waited = firm.client(*words, *BRIEFLY, code=5)
     assert waited.facts["request_ids"] == [request_id]
-    assert f"assent approve {request_id[:16]}" in waited.talk
+    assert waited.talk.count(f"assent approve {request_id[:16]}") == 1, waited.talk
     assert "verification number" in waited.talk
     assert firm.client(*words, "--withdraw").facts == {"request_ids": [request_id], "is_confirmed": True}
     firm.settle()
@@ -133,7 +135,55 @@ def test_a_proof_is_resumed_withdrawn_and_refused(firm, address):
     process = firm.begin(*words[1:])
     assert firm.waiting() != [request_id]
     firm.answer(yes=False)
-    assert firm.cluster.finish(process).code == 4
+    refused = firm.cluster.finish(process)
+    assert refused.code == 4
+    assert "if that was a mistake" in refused.talk
+    firm.settle()
+
+
+def test_an_open_proof_is_shown_listed_and_cancelled_by_its_id(firm, address):
+    waited = firm.client("prove", address, "--message", "5_000sat \n", *BRIEFLY, code=5)
+    assert "1 | “5_000sat ”" in waited.talk
+    assert "a line break at its end" in waited.talk
+    [request_id] = waited.facts["request_ids"]
+    [listed] = firm.cluster.run(CLIENT, "prove", "--list").need()["proofs"]
+    assert (listed["request_id"], listed["message"]) == (request_id, "5_000sat \n")
+    unknown = firm.cluster.run(CLIENT, "cancel", request_id[:12], "--wallet", "main", passphrase=True)
+    assert unknown.facts["error"]["code"] == "unknown-payment"
+    cancelled = firm.cluster.run(CLIENT, "cancel", request_id[:16], passphrase=True).need()
+    assert cancelled == {"request_ids": [request_id], "is_confirmed": True}
+    assert firm.cluster.run(CLIENT, "prove", "--list").need() == {"proofs": []}
+    firm.settle()
+
+
+@pytest.mark.parametrize("case", ["repeat", "again", "restart"])
+def test_the_first_repeat_after_an_unseen_refusal_asks_anew(firm, address, case):
+    words = (address, "--message", f"mistake, {case}")
+    [refused] = firm.client("prove", *words, *BRIEFLY, code=5).facts["request_ids"]
+    firm.answer(yes=False)
+    firm.settle()
+    if case == "restart":
+        firm.cluster.stop(COORDINATOR)
+        firm.cluster.start(COORDINATOR)
+    proven = firm.prove(*words, "--timeout", "30s", *["--again"] * (case == "again"))
+    assert f"{refused[:16]} was refused" in proven.talk
+    assert "coordinator" not in proven.talk
+    firm.settle()
+
+
+def test_a_repeat_says_that_the_earlier_request_has_expired(firm, address, wallet, monkeypatch):
+    with pytest.raises(assent.Waiting) as waiting:
+        wallet.prove_address(address, "expiring", wait_s=1)
+    events, later = [], replace(now(), wall_ms=now().wall_ms + 8 * 86_400_000)
+    monkeypatch.setattr("assent._client.proofs.asking.now", lambda: later)
+    monkeypatch.setattr("assent._client.proofs.asking._LATE_WAIT_S", 0.0)
+    monkeypatch.setattr(wallet, "_progress", events.append)
+    with pytest.raises(assent.Waiting) as anew:
+        wallet.prove_address(address, "expiring", wait_s=1)
+    [old], [new] = waiting.value.facts["request_ids"], anew.value.facts["request_ids"]
+    assert old != new
+    assert any(f"{old[:16]} has expired" in event.describe() for event in events)
+    firm.client("prove", address, "--message", "expiring", "--withdraw")
     firm.settle()
 
 
@@ -147,6 +197,9 @@ def test_reserves_keep_their_block_while_coins_move_and_hold_up_no_payment(firm,
     eventually(lambda: firm.node("getrawmempool") or payment.poll() is not None)
     firm.node.mine(1)
     firm.cluster.finish(payment).need()
+    resumed = firm.client("prove", *words, *BRIEFLY, code=5).talk
+    assert "resuming the request" in resumed and "spent since: " in resumed
+    assert "sat" not in resumed.partition("left out: ")[2].splitlines()[0]
     assert proving.poll() is None
     firm.answer()
     firm.cluster.finish(proving).need()
@@ -154,7 +207,11 @@ def test_reserves_keep_their_block_while_coins_move_and_hold_up_no_payment(firm,
     late = firm.client("prove", *words)
     assert (late.facts["height"], late.facts["total_sats"], late.facts["addresses"]) == (height, 300_000, 2)
     assert "--again" in late.talk
-    assert firm.client("prove", *words).facts == late.facts
+    repeated = firm.client("prove", *words)
+    assert repeated.facts == late.facts
+    assert "was signed for block" in repeated.talk
+    taken = firm.client("prove", *reserves(firm, "other", "audit"), code=2)
+    assert "already exists" in taken.talk and "proving" not in taken.talk
     checked = firm.audit(firm.root / "audit.json").need()
     assert checked["proven_sats"] == 300_000
     assert checked["unspent_sats"] == 300_000 - 100_000 * len(checked["spent_since"]) <= 100_000
@@ -168,6 +225,25 @@ def test_reserves_keep_their_block_while_coins_move_and_hold_up_no_payment(firm,
     again = firm.prove(*reserves(firm, "audit", "again"), "--again").facts
     assert again["height"] == height + 1
     assert 149_000 < again["total_sats"] < 150_000
+
+
+def test_only_a_signed_proof_of_reserves_is_written_without_the_backend(firm, funded):
+    signed = firm.prove(*reserves(firm, "stored")).facts
+    firm.client("prove", *reserves(firm, "unsigned"), *BRIEFLY, code=5)
+    config = firm.cluster.datadir(CLIENT) / "regtest" / "config.yaml"
+    settings = config.read_text()
+    config.write_text(settings.replace(firm.node.where, f"127.0.0.1:{free_port()}"))
+    try:
+        again = firm.client("prove", *reserves(firm, "stored", "copy"))
+        for words in (reserves(firm, "unsigned"), (*reserves(firm, "stored", "new"), "--again")):
+            assert firm.error("prove", *words, code=9)["code"] == "backend-unreachable"
+    finally:
+        config.write_text(settings)
+    assert "cannot reach the chain backend" in again.talk
+    assert again.facts | {"file": ""} == signed | {"file": ""}
+    assert (firm.root / "copy.json").read_bytes() == (firm.root / "stored.json").read_bytes()
+    firm.client("prove", "--reserves", "--message", "unsigned", "--withdraw")
+    firm.settle()
 
 
 def test_a_reorg_voids_a_waiting_proof_and_the_repeat_makes_a_new_one(firm, funded):
@@ -309,6 +385,16 @@ def test_a_wallet_that_needs_its_cosigner_signs_no_proof(firm):
     assert (
         firm.error("prove", address, "--message", "x", code=2, wallet="cosigned")["code"] == "proof-cosigner"
     )
+
+
+def test_without_a_quorum_the_steps_for_an_air_gapped_signer_are_named(firm, address):
+    firm.cluster.stop("b", "c")
+    words = ("prove", address, "--message", "alone")
+    eventually(lambda: "cannot reach" in firm.cluster.run(CLIENT, *words, *BRIEFLY, passphrase=True).talk)
+    failed = firm.client(*words, *BRIEFLY, code=6)
+    assert f"assent offline export {failed.facts['request_ids'][0][:16]}" in failed.facts["error"]["text"]
+    firm.client(*words, "--withdraw")
+    firm.cluster.start("b", "c")
 
 
 def test_a_freeze_stops_a_proof(firm, address):

@@ -6,7 +6,16 @@ from contextlib import suppress
 
 from msgspec import Struct
 
-from assent._client.proofs.asking import Asking, Withdrawn, claim_of, earlier_requests, sign_text, withdraw
+from assent._client.proofs.asking import (
+    Asking,
+    SignedText,
+    Withdrawn,
+    claim_of,
+    earlier_requests,
+    renewing,
+    sign_text,
+    withdraw,
+)
 from assent._client.proofs.proof_file import AddressProof
 from assent._client.proofs.refusals import check_text, check_wallet
 from assent._client.records import wallet_of, wallets_of_client
@@ -21,7 +30,7 @@ from taproot import CHANGE, RECEIVE, Network, WalletPath
 from taproot.scripts import address_to_script
 from taproot.spend import Claim
 
-__all__ = ["ProvenAddress", "find_address", "prove_address", "withdraw_address"]
+__all__ = ["ProvenAddress", "find_address", "prove_address", "with_used_addresses", "withdraw_address"]
 
 
 class ProvenAddress(Struct, frozen=True):
@@ -45,8 +54,13 @@ def prove_address(
     """Have the nodes sign `text` with an address of the named wallet, or of any. A repeat never asks twice."""
     check_text(text)
     wallet, path = find_address(client.party, wallet_name, address)
-    earlier = asking.usable(_earlier(client, wallet, path, text))
-    signed = sign_text(client, wallet, text, [path], earlier, asking)
+
+    def sign(asking: Asking) -> SignedText:
+        return sign_text(
+            client, wallet, text, [path], asking.usable(_earlier(client, wallet, path, text)), asking
+        )
+
+    signed = renewing(client, sign, asking)
     return ProvenAddress(
         wallet.charter.name,
         wallet.public.address(path),
@@ -84,15 +98,23 @@ def find_address(party: Party, wallet_name: str, address: str) -> tuple[Wallet, 
     )
 
 
-def _locate(party: Party, entry: Proposed, script: bytes) -> tuple[Wallet, WalletPath] | None:
-    """Return the wallet, with all the addresses that this client knows to be used, and the path of `script`."""
+def with_used_addresses(party: Party, entry: Proposed) -> Wallet | None:
+    """Return a finished wallet, with all the addresses that this client knows to be used."""
     if (wallet := entry.wallet) is None:
         return None
     wallet = wallet.with_used(entry.next_address, 0)
-    stored = []
     if party.datadir.coins_file(wallet.wallet_id).exists():
         with suppress(StateError), WalletDb.opened(party.datadir, wallet) as book:
             wallet = wallet.with_used(book.next_index(RECEIVE), book.next_index(CHANGE))
+    return wallet
+
+
+def _locate(party: Party, entry: Proposed, script: bytes) -> tuple[Wallet, WalletPath] | None:
+    if (wallet := with_used_addresses(party, entry)) is None:
+        return None
+    stored = []
+    if party.datadir.coins_file(wallet.wallet_id).exists():
+        with suppress(StateError), WalletDb.opened(party.datadir, wallet) as book:
             stored = book.rows("SELECT branch, place FROM script WHERE script = ?", script)
     path = next((WalletPath(*row) for row in stored), None)
     if path is None or wallet.public.script(path) != script:

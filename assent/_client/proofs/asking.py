@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import TypeVar
 
 from msgspec import Struct
 
 from assent._client.keeping import keep
-from assent._client.proofs.events import KeyPathNotUsed, NodesTooOld, PartSigned
-from assent._client.proofs.refusals import claim_error, gap_error, too_old_error, too_old_nodes
+from assent._client.proofs.events import AskingAnew, KeyPathNotUsed
+from assent._client.proofs.following import Parts
+from assent._client.proofs.refusals import claim_error
 from assent._client.records import reading_records
 from assent._client.session import ClientSession
 from assent._client.signing.closing import close_requests
-from assent._client.signing.errors import RESUME, outcome_error
 from assent._client.signing.events import SignatureReused
 from assent._client.signing.signing import (
     Followed,
@@ -22,12 +23,12 @@ from assent._client.signing.signing import (
     send_stored,
     store_requests,
 )
-from assent._client.signing.verdicts import report_news
 from cluster.devices.asked import ClientRequest, proofs_with
 from cluster.devices.client_views import SigningView
-from cluster.errors import ClusterError, Refused, UsageError
-from cluster.process.device_connection import ClientConnection, now
+from cluster.errors import Refused, UsageError
+from cluster.process.device_connection import now
 from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.proof_requests import MAX_PATHS, witnesses_of, write_claim
 from cluster.protocol.requests.subject import Subject, read_once
@@ -45,6 +46,7 @@ __all__ = [
     "close_open",
     "earlier_requests",
     "is_open",
+    "renewing",
     "sign_text",
     "withdraw",
 ]
@@ -52,13 +54,20 @@ __all__ = [
 _LATE_WAIT_S = 10.0
 """How long the coordinators get to say whether an expired request was signed in time."""
 
+T = TypeVar("T")
+
+
+class _RefusedEarlier(Exception):
+    """A resumed request had been refused before this call. The argument is its id."""
+
 
 @dataclass(frozen=True, slots=True)
 class Asking:
     """How long to wait for the nodes, how long a new request stays open, and whether to leave out the prefix `smp`.
 
     `again` makes a new proof unless an earlier one is still waiting. `before_asking` may raise. It is not
-    called if stored signatures are reused.
+    called if stored signatures are reused. With `renews`, a request that was refused since the last call
+    is replaced. Otherwise that refusal is raised, since a program that polls must learn of it.
     """
 
     timeout_s: int
@@ -66,6 +75,7 @@ class Asking:
     bare: bool = False
     again: bool = False
     before_asking: Callable[[], None] = lambda: None
+    renews: bool = False
 
     def usable(self, earlier: list[ClientRequest]) -> list[ClientRequest]:
         """Return those of a proof's earlier requests that may be reused or resumed."""
@@ -135,6 +145,15 @@ def withdraw(client: ClientSession, requests: Sequence[ClientRequest]) -> Withdr
     return Withdrawn(request_ids, is_confirmed)
 
 
+def renewing(client: ClientSession, prove: Callable[[Asking], T], asking: Asking) -> T:
+    """Call `prove`, and once more if it only found an earlier refusal, which may have been taken back since."""
+    try:
+        return prove(asking)
+    except _RefusedEarlier as refused:
+        client.progress(AskingAnew(refused.args[0], "was refused"))
+    return prove(replace(asking, renews=False))
+
+
 def sign_text(
     client: ClientSession,
     wallet: Wallet,
@@ -154,7 +173,9 @@ def sign_text(
     ]
     if unsigned:
         asking.before_asking()
-        requests += _ask(client, unsigned, len(subjects), asking.timeout_s)
+        if earlier and _has_expired(earlier[-1]):
+            client.progress(AskingAnew(earlier[-1].subject.request_id, "has expired"))
+        requests += _ask(client, unsigned, len(subjects), asking)
     else:
         client.progress(SignatureReused())
     keep(client.party)
@@ -162,6 +183,11 @@ def sign_text(
     if not signed.by_key_path:
         client.progress(KeyPathNotUsed(_key_path_signers(client, wallet)))
     return signed
+
+
+def _has_expired(request: ClientRequest) -> bool:
+    is_late = is_open(request) and request.expires_at_ms <= now().wall_ms
+    return is_late or (request.signed is None and request.closed == StatusState.EXPIRED)
 
 
 def _key_path_signers(client: ClientSession, wallet: Wallet) -> tuple[str, ...]:
@@ -207,16 +233,16 @@ def _signed_text(requests: Sequence[ClientRequest], *, bare: bool) -> SignedText
 
 
 def _ask(
-    client: ClientSession, requests: Sequence[RequestToSend], total: int, timeout_s: int
+    client: ClientSession, requests: Sequence[RequestToSend], total: int, asking: Asking
 ) -> list[ClientRequest]:
     """Store and send the requests together, and return them once signed. `total` includes those signed before."""
     with client.line() as connection:
         stored = store_requests(connection, requests)
         keep(client.party)
         send_stored(client.progress, connection, stored)
-        parts = _Parts(client, [Followed.of(client, request.view) for request in stored], total)
+        parts = Parts(client, [Followed.of(client, request.view) for request in stored], total)
         try:
-            connection.wait(parts.is_done, timeout_s)
+            connection.wait(parts.is_done, asking.timeout_s)
         finally:
             for part in parts.followed:
                 record_if_ended(connection, part.view)
@@ -228,51 +254,9 @@ def _ask(
         # Nobody must be asked any longer for a proof that has failed.
         unsigned = [request.id for request in stored if request.view.signed is None]
         close_requests(client, requests[0].subject.wallet.wallet_id, unsigned)
+    for request in stored if asking.renews else ():
+        is_old_news = request.step is None and request.id not in parts.seen_open
+        if is_old_news and request.view.state == StatusState.REFUSED:
+            raise _RefusedEarlier(request.id)
     error.facts["request_ids"] = [request.id.hex() for request in stored]
     raise error
-
-
-class _Parts:
-    """Follows the requests of one proof, and reports once what is the same for all of them."""
-
-    def __init__(self, client: ClientSession, followed: Sequence[Followed], total: int) -> None:
-        self.followed = followed
-        self._client = client
-        self._total = total
-        self._unsigned = len(followed)
-        self._too_old: set[str] = set()
-
-    def is_done(self) -> bool:
-        """Report the news. Return True once all requests are signed, or one has failed."""
-        for part in self.followed:
-            too_old = too_old_nodes(part.view, self._client.party.need_roster())
-            if new := sorted(too_old - self._too_old):
-                self._too_old |= too_old
-                self._client.progress(NodesTooOld(tuple(new)))
-            for event in part.news():
-                self._client.progress(event)
-        unsigned = [part.view for part in self.followed if part.view.final is None]
-        if len(unsigned) < self._unsigned and self._total > 1:
-            self._client.progress(PartSigned(self._total - len(unsigned), self._total))
-        self._unsigned = len(unsigned)
-        return not unsigned or any(not view.open or view.hopeless for view in unsigned)
-
-    def error(self, connection: ClientConnection) -> ClusterError | None:
-        """Return why the proof is not signed, or None if it is."""
-        unsigned = [part for part in self.followed if part.view.final is None]
-        if not unsigned:
-            return None
-        part = min(unsigned, key=lambda it: it.view.open and not it.view.hopeless)
-        report_news(self._client.progress, part.verdicts, part.view)
-        if (error := too_old_error(connection, part.view, self._too_old)) is not None:
-            return error
-        paths = [path for each in self.followed for path in claim_of(each.view.asked).paths]
-        if (error := gap_error(part.view, paths)) is not None:
-            return error
-        heard = connection.client.cluster.heard
-        resume = RESUME
-        if len(unsigned) > 1:
-            resume = (
-                f"{len(unsigned)} requests of this proof are unsigned, and each needs its approvals; {RESUME}"
-            )
-        return outcome_error(part.view, part.verdicts, connection.silence, heard=heard, resume=resume)

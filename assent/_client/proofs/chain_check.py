@@ -18,7 +18,7 @@ from assent.events import Progress
 from chain.source import ChainFault, Source, Tip
 from cluster.devices.sweep import MATURITY
 from cluster.errors import ChainError, Refused
-from cluster.io.walletdb.backend_config import BackendConfig
+from cluster.io.walletdb.backend_config import BackendConfig, NodeBackend
 from cluster.io.walletdb.backends import connect_backends
 from taproot import Network, OutPoint
 from taproot.scripts import address_to_script
@@ -108,9 +108,18 @@ def _connected(progress: Progress, network: Network, access: ChainAccess) -> Ite
             )
             yield stack.enter_context(closing(source))
         except ChainFault as fault:
-            raise ChainError(
-                _unchecked(f"the chain backend failed: {fault}"), code="backend-unreachable"
-            ) from None
+            reason = f"the chain backend failed: {fault}{_other_form(access.backends)}"
+            raise ChainError(_unchecked(reason), code="backend-unreachable") from None
+
+
+def _other_form(backends: tuple[BackendConfig, ...]) -> str:
+    """`assent chain test` names an Electrum server by HOST:PORT alone, which in an option means a Bitcoin node."""
+    if len(backends) != 1 or not isinstance(backends[0], NodeBackend):
+        return ""
+    where = backends[0].where
+    return (
+        f"; for an Electrum server, such as `assent regtest`, write --chain tcp://{where} (ssl:// with TLS)"
+    )
 
 
 def look_up(progress: Progress, proof: ReservesProof, source: Source) -> CheckedReserves:

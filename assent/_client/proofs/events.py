@@ -32,19 +32,27 @@ class ReservesListed(Event, frozen=True):
 
 
 class ReservesOmit(Event, frozen=True):
-    """What a proof of reserves leaves out: coins that its block does not have yet, and these other wallets."""
+    """What a proof of reserves leaves out: what the balance exceeds it by, and these other wallets.
+
+    `spent_sats` of the proof's coins have been spent since its block.
+    """
 
     later_sats: int
+    spent_sats: int
     wallets: tuple[str, ...]
     channel_wallets: tuple[str, ...]
 
     def describe(self) -> str:
         """Return what is left out, and what the proof reveals."""
-        omitted = [f"{self.later_sats:_}sat that is unconfirmed at that block"] if self.later_sats else []
+        omitted = [f"{self.later_sats:_}sat by which the balance has grown since"] if self.later_sats else []
         omitted += [f"wallet {name} (prove it separately)" for name in self.wallets]
         omitted += [f"the coins and channel balances of wallet {name}" for name in self.channel_wallets]
+        spent = (
+            f"  spent since: {self.spent_sats:_}sat of these coins, change included, as a check will show\n"
+        )
         return (
             f"  left out: {'; '.join(omitted) or 'nothing that this client knows of'}\n"
+            f"{spent if self.spent_sats else ''}"
             "  whoever gets the proof learns these addresses and coins, and can follow them on the chain"
         )
 
@@ -55,12 +63,73 @@ class EarlierBlockKept(Event, frozen=True):
     level: ClassVar[Level] = Level.WARNING
     height: int
     time_s: int
+    is_signed: bool
 
     def describe(self) -> str:
         """Return the block and its date, and how to prove the present coins."""
+        block = f"block {self.height:,} of {local_date(self.time_s * 1000)}"
+        if self.is_signed:
+            return f"this challenge was signed for {block}; --again makes a proof for the newest block"
         return (
-            f"this challenge already has a proof for block {self.height:,} of {local_date(self.time_s * 1000)}, "
-            "which is kept; once it is signed, --again makes one for the newest block"
+            f"resuming the request with this challenge, for {block}; "
+            "for the newest block, use --withdraw now, or --again afterwards"
+        )
+
+
+class BlockNotChecked(Event, frozen=True):
+    """A signed proof of reserves is given again while the chain backend is unreachable."""
+
+    level: ClassVar[Level] = Level.WARNING
+    height: int
+
+    def describe(self) -> str:
+        """Return what could not be checked."""
+        return f"cannot reach the chain backend to see that block {self.height:,} is still in the best chain"
+
+
+class AskingAnew(Event, frozen=True):
+    """An earlier request for the same proof has ended without a signature, so a new one is sent."""
+
+    level: ClassVar[Level] = Level.WARNING
+    request_id: bytes
+    outcome: str
+
+    def describe(self) -> str:
+        """Return what became of the earlier request."""
+        return (
+            f"the earlier request {self.request_id.hex()[:16]} {self.outcome}; a new one needs new approvals"
+        )
+
+
+class ApprovalNeeded(Event, frozen=True):
+    """Owners or approvers are asked to approve a request."""
+
+    level: ClassVar[Level] = Level.WARNING
+    request_id: bytes
+
+    def describe(self) -> str:
+        """Return how they approve."""
+        return (
+            f"to approve, each runs `assent approve {self.request_id.hex()[:16]}` on their own device, "
+            "or opens the app on a phone"
+        )
+
+
+class SignerOffline(Event, frozen=True):
+    """These unconnected nodes could sign by bundles. `is_known` is False if they may only be switched off."""
+
+    level: ClassVar[Level] = Level.WARNING
+    nodes: tuple[str, ...]
+    request_id: bytes
+    is_known: bool
+
+    def describe(self) -> str:
+        """Return the commands of a round trip."""
+        names = " or ".join(self.nodes)
+        lead = f"to have the air-gapped signer {names} sign" if self.is_known else f"if {names} is air-gapped"
+        return (
+            f"{lead}, run `assent offline export {self.request_id.hex()[:16]} --out FOLDER` here, "
+            "`assent offline sign FOLDER` there, `assent offline import FOLDER` here, and then this command again"
         )
 
 

@@ -6,7 +6,10 @@ The stored requests are the only state. Their text names the block, so a repeat 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from contextlib import closing, suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from sqlite3 import DatabaseError
 
 from msgspec import Struct
 
@@ -18,10 +21,17 @@ from assent._client.proofs.asking import (
     close_open,
     earlier_requests,
     is_open,
+    renewing,
     sign_text,
     withdraw,
 )
-from assent._client.proofs.events import EarlierBlockKept, ProofStartedAgain, ReservesListed, ReservesOmit
+from assent._client.proofs.events import (
+    BlockNotChecked,
+    EarlierBlockKept,
+    ProofStartedAgain,
+    ReservesListed,
+    ReservesOmit,
+)
 from assent._client.proofs.proof_file import (
     MAX_ADDRESSES,
     MAX_CHALLENGE_BYTES,
@@ -34,7 +44,8 @@ from assent._client.proofs.proof_file import (
 )
 from assent._client.proofs.refusals import check_text, check_wallet
 from assent._client.session import ClientSession
-from assent._client.state import SyncedWallet
+from assent._client.state import SyncedWallet, backend_unreachable
+from chain.headers import Headers
 from cluster.devices.asked import ClientRequest
 from cluster.errors import ChainError, UsageError
 from cluster.process.device_connection import now
@@ -94,16 +105,28 @@ def prove_reserves(
     check_challenge(challenge)
     check_wallet(wallet.known.wallet)
     wallet.sync()
-    source = wallet.online()
+    return renewing(client, partial(_prove, client, wallet, challenge), asking)
+
+
+def _prove(client: ClientSession, wallet: SyncedWallet, challenge: str, asking: Asking) -> ProvenReserves:
     earlier = asking.usable(_earlier(client, wallet, challenge))
-    listing = _continued(client, wallet, earlier) or _newest(wallet, challenge)
+    if wallet.source is None:
+        listing, block_time_s = _finished(client, wallet, earlier)
+    else:
+        listing = _continued(client, wallet, earlier) or _newest(wallet, challenge)
+        block_time_s = wallet.source.time_at(listing.text.block.height)
     text, block = str(listing.text), listing.text.block
-    block_time_s = source.time_at(block.height)
     close_open(client, [request for request in earlier if claim_of(request).text != text])
     _check_size(wallet, listing)
-    _report(client, wallet, listing)
-    signed = sign_text(client, scanned_wallet(wallet), text, listing.coins, earlier, asking)
-    _check_not_reorganised(wallet, block)
+
+    def before_asking() -> None:
+        asking.before_asking()
+        _report(client, wallet, listing)
+
+    reporting = replace(asking, before_asking=before_asking)
+    signed = sign_text(client, scanned_wallet(wallet), text, listing.coins, earlier, reporting)
+    if wallet.source is not None:
+        _check_not_reorganised(wallet, block)
     public = wallet.known.wallet.public
     addresses = tuple(
         FundedAddress(public.address(path), signed.signatures[path], tuple(coins))
@@ -161,10 +184,34 @@ def _continued(
         reason = "lists other coins than the wallet now finds there"
     else:
         if height != _tip_height(wallet):
-            client.progress(EarlierBlockKept(height, wallet.online().time_at(height)))
+            client.progress(
+                EarlierBlockKept(height, wallet.online().time_at(height), _is_signed(listing, earlier))
+            )
         return listing
     client.progress(ProofStartedAgain(height, reason))
     return None
+
+
+def _finished(
+    client: ClientSession, wallet: SyncedWallet, earlier: Sequence[ClientRequest]
+) -> tuple[_Listing, int]:
+    """Return the listing of a signed proof and its block's time, from what is stored. Raise ChainError without one."""
+    text = ReservesText.parse(claim_of(earlier[-1]).text) if earlier else None
+    file = client.party.datadir.headers_file
+    if text is not None and file.exists() and now().wall_ms <= earlier[-1].expires_at_ms + _KEPT_MS:
+        listing, block = _listing(wallet, text.block, text.challenge), text.block
+        with suppress(DatabaseError), closing(Headers(file, text.network)) as headers:
+            is_known = listing.text == text and headers.hash_at(block.height).hex() == block.hash
+            if is_known and _is_signed(listing, earlier):
+                client.progress(BlockNotChecked(block.height))
+                return listing, headers.time_at(block.height)
+    raise backend_unreachable(wallet.trouble)
+
+
+def _is_signed(listing: _Listing, earlier: Sequence[ClientRequest]) -> bool:
+    claims = (claim_of(request) for request in earlier if request.signed is not None)
+    text = str(listing.text)
+    return listing.coins.keys() == {path for claim in claims if claim.text == text for path in claim.paths}
 
 
 def _tip_height(wallet: SyncedWallet) -> int:
@@ -211,12 +258,14 @@ def _report(client: ClientSession, wallet: SyncedWallet, listing: _Listing) -> N
     client.progress(
         ReservesListed(text.total_sats, listing.coin_count, addresses, text.block.height, requests)
     )
-    later = (utxo for utxo in wallet.book.coins() if not 0 < utxo.height <= text.block.height)
+    held = {utxo.coin.outpoint: utxo.coin.amount_sats for utxo in wallet.book.coins()}
+    spent = (coin for coins in listing.coins.values() for coin in coins if coin.outpoint not in held)
     charters = [entry.charter for entry in client.book.wallets.values()]
     others = [charter for charter in charters if charter.wallet_id != wallet.known.wallet.wallet_id]
     client.progress(
         ReservesOmit(
-            sum(utxo.coin.amount_sats for utxo in later),
+            max(0, sum(held.values()) - text.total_sats),  # the change of a proven coin is not left out
+            sum(coin.sats for coin in spent),
             tuple(charter.name for charter in others if not is_channel_wallet(charter)),
             tuple(charter.name for charter in others if is_channel_wallet(charter)),
         )

@@ -90,7 +90,8 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
             return Refused("the request was withdrawn by another command", code="request-withdrawn")
         case StatusState.REFUSED if not view.is_over(now().wall_ms):
             return Refused(
-                "the coordinator says that the nodes refused, but does not show enough signed refusals",
+                "the coordinator reports that the nodes refused; it shows too few of their signed refusals to confirm "
+                "that, which is normal after a restart",
                 code="refusal-unproven",
             )
         case StatusState.REFUSED:

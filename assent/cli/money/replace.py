@@ -102,7 +102,7 @@ def cancel(
     """Withdraw a payment that waits for approval, or cancel a signed one (RBF).
 
     ID is the payment's id or txid, or their first digits, or its key. The default is the newest unconfirmed payment,
-    apart from batches and tokens' payments.
+    apart from batches and tokens' payments. An id from `assent prove --list` withdraws that proof.
 
     An unsigned payment is withdrawn at once, at no cost. A signed one is replaced by a transaction that sends its coins
     back to this wallet. A miner may still confirm the original first, and the command then exits with code 11.
@@ -119,6 +119,10 @@ def cancel(
 
         wish = DraftCancel(txid, on_chain, wanted_fee.rate_kvb or 0, within)
         cancel_relayed(call, wallet, wish, wait_s=duration_s(wait, "--wait", zero=True), yes=yes)
+        return
+    from assent.cli.open_proofs import withdraw_if_proof
+
+    if withdraw_if_proof(call, txid):
         return
     with (
         paying(

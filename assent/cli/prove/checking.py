@@ -9,16 +9,17 @@ from pathlib import Path
 from msgspec.structs import asdict
 
 from assent._client.proofs.chain_check import ChainAccess, CheckedReserves, check_reserves
-from assent._client.proofs.checking import check_address_proof
+from assent._client.proofs.checking import check_address_proof, invalid
 from assent._client.proofs.events import counted
-from assent._client.proofs.proof_file import AddressProof, read_proof
+from assent._client.proofs.proof_file import AddressProof, ReservesText, read_proof
+from assent._client.proofs.refusals import outer_space, pasted_character
 from assent._device.locating import NETWORKS, find_datadir
 from assent.cli.call import Call
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
 from assent.cli.terminal import btc_and_sat
 from cluster.admin.dates import local_date
 from cluster.admin.proof_shown import text_rows
-from cluster.errors import one_line
+from cluster.errors import Refused, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from taproot import Network
@@ -42,18 +43,38 @@ class Backend:
 
 def check_pasted(call: Call, address: str, text: str, signature: str) -> None:
     """Check a signature, which a mail program may have broken into lines."""
-    _check_address(call, AddressProof(1, address_in(address), text, "".join(signature.split())))
+    try:
+        _check_address(call, AddressProof(1, address_in(address), text, "".join(signature.split())))
+    except Refused as error:
+        if error.code == "proof-signature" and (advice := _typing_advice(text)):
+            raise Refused(f"{error}{advice}", code=error.code) from None
+        raise
 
 
-def check_file(call: Call, file: Path, backend: Backend) -> None:
-    """Check the proof of an address or of reserves in a file."""
+def check_file(call: Call, file: Path, backend: Backend, expected: str | None) -> None:
+    """Check the proof in a file. If `expected` is given, it must be the proof's text, or for reserves its challenge."""
     proof = read_proof(file)
     if isinstance(proof, AddressProof):
+        _compare("text", proof.message, expected)
         _check_address(call, proof)
         return
+    if (text := ReservesText.parse(proof.message)) is not None:  # the check refuses any other text
+        _compare("challenge", text.challenge, expected)
     access = _access(call, proof.network, backend)
     checked = check_reserves(call.output.report, proof, access, _network(call))
-    call.output.give({"kind": "reserves", **asdict(checked)}, "\n".join(_reserves_lines(checked)))
+    lines = _reserves_lines(checked, is_compared=expected is not None)
+    call.output.give({"kind": "reserves", **asdict(checked)}, "\n".join(lines))
+
+
+def _compare(what: str, signed: str, expected: str | None) -> None:
+    if expected is not None and signed != expected:
+        reason = f"its {what} is “{one_line(signed[:200])}”, not that of --message{_typing_advice(expected)}"
+        raise Refused(invalid(reason), code="proof-other-text")
+
+
+def _typing_advice(text: str) -> str:
+    unseen = pasted_character(text) or outer_space(text)
+    return f"; --message has {unseen}, so remove that and check again" if unseen else ""
 
 
 def _network(call: Call) -> Network | None:
@@ -89,7 +110,7 @@ def _access(call: Call, network: Network, backend: Backend) -> ChainAccess:
     return replace(access, socks=proxy_of(backend.socks)) if backend.socks else access
 
 
-def _reserves_lines(checked: CheckedReserves) -> Iterator[str]:
+def _reserves_lines(checked: CheckedReserves, *, is_compared: bool) -> Iterator[str]:
     network = checked.network
     yield f"valid: a proof of reserves on {network.value}" + (
         "" if network is Network.MAINNET else ", a test network whose coins have no value"
@@ -110,7 +131,8 @@ def _reserves_lines(checked: CheckedReserves) -> Iterator[str]:
     )
     if checked.immature_sats:
         yield f"  of that, newly mined and not yet spendable: {btc_and_sat(checked.immature_sats)}"
-    yield f"The chain is as {one_line(checked.backend)} shows it. Compare the challenge with the one that you gave."
+    challenge = "The challenge is" if is_compared else "Compare the challenge with"
+    yield f"The chain is as {one_line(checked.backend)} shows it. {challenge} the one that you gave."
     yield "This shows control of these coins, but not debts, and not that the coins were not borrowed."
 
 

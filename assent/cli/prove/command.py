@@ -23,7 +23,11 @@ _BACKEND = frozenset({"chain", "cookie_file", "password_file", "certificate", "s
 @common
 @passphrase_options
 @click.argument("address", required=False)
-@click.option("--message", metavar="TEXT", help="Text to sign, or with --reserves the auditor's challenge.")
+@click.option(
+    "--message",
+    metavar="TEXT",
+    help="Text to sign, or with --reserves the auditor's challenge. With --check, the one that the proof must have.",
+)
 @click.option("--reserves", is_flag=True, help="Prove all confirmed coins of the wallet. This needs --out.")
 @click.option("--out", type=_FILE, help="File for the proof, which --check reads.")
 @click.option("--bare", is_flag=True, help="Leave out the prefix `smp`, which older verifiers do not accept.")
@@ -39,7 +43,8 @@ _BACKEND = frozenset({"chain", "cookie_file", "password_file", "certificate", "s
     help="How long the request stays open for approval.",
 )
 @click.option("--again", is_flag=True, help="Ask for a new proof, even if this one was signed before.")
-@click.option("--withdraw", is_flag=True, help="Withdraw this proof, which still waits for approvals.")
+@click.option("--withdraw", is_flag=True, help="Withdraw this waiting proof. `assent cancel ID` does so too.")
+@click.option("--list", is_flag=True, help="List this client's open requests for proofs, with their ids.")
 @click.option("--check", type=_FILE, metavar="FILE", help="Check the proof in this file.")
 @click.option("--signature", metavar="BASE64", help="Check this signature of ADDRESS and --message.")
 @click.option(
@@ -72,10 +77,15 @@ def prove(call: Call, **options: Any) -> None:
     Examples:
       assent prove bc1p... --message "Withdrawal 5f1c"
       assent prove --reserves --message "Audit 2027, 9d41" --out proof.json
-      assent prove --check proof.json --chain 127.0.0.1:8333
+      assent prove --check proof.json --message "Audit 2027, 9d41" --chain 127.0.0.1:8333
     """
     if options["check"] is not None or options["signature"] is not None:
         _check(call, options)
+    elif options["list"]:
+        from assent.cli.open_proofs import list_open
+
+        _allow_only(options, {"list"}, "--list")
+        list_open(call)
     else:
         _ask(call, options)
 
@@ -84,10 +94,9 @@ def _check(call: Call, options: dict[str, Any]) -> None:
     from assent.cli.prove import checking
 
     if options["check"] is not None:
-        _allow_only(options, {"check", *_BACKEND}, "--check")
-        checking.check_file(
-            call, options["check"], checking.Backend(**{key: options[key] for key in _BACKEND})
-        )
+        _allow_only(options, {"check", "message", *_BACKEND}, "--check")
+        backend = checking.Backend(**{key: options[key] for key in _BACKEND})
+        checking.check_file(call, options["check"], backend, options["message"])
         return
     _allow_only(options, {"signature", "address", "message"}, "--signature")
     if options["address"] is None or options["message"] is None:
@@ -103,6 +112,11 @@ def _ask(call: Call, options: dict[str, Any]) -> None:
         raise UsageError("give ADDRESS, --reserves or --check FILE", code="missing-option")
     form = "reserves" if options["reserves"] else "address"
     _allow_only(options, {form, "message", "withdraw", *_ASKING}, _spelled(form))
+    if message is None and options["withdraw"]:
+        raise UsageError(
+            "--withdraw needs --message; to withdraw by an id from `assent prove --list`, run `assent cancel ID`",
+            code="missing-option",
+        )
     if message is None:
         raise UsageError("give the text to sign with --message", code="missing-option")
     if options["withdraw"]:

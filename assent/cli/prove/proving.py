@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -15,7 +16,7 @@ from msgspec.structs import asdict
 from assent._client.proofs.address import find_address, prove_address, withdraw_address
 from assent._client.proofs.asking import Asking
 from assent._client.proofs.events import counted
-from assent._client.proofs.refusals import check_text
+from assent._client.proofs.refusals import check_text, outer_space
 from assent._client.proofs.reserves import check_challenge, prove_reserves, withdraw_reserves
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
@@ -23,10 +24,12 @@ from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call
 from assent.cli.client import as_client
+from assent.cli.open_proofs import print_withdrawn
 from assent.cli.psbt_files import need_free
 from assent.events import Level
 from cluster.admin.dates import local_date
-from cluster.errors import UsageError, one_line
+from cluster.admin.proof_shown import text_rows
+from cluster.errors import UsageError, Waiting, one_line
 from cluster.io.storage.files import write_private
 from cluster.process.party import Party
 
@@ -41,7 +44,7 @@ def asking_of(timeout: str, expires: str, out: Path | None, *, bare: bool, again
     if out is not None:
         _check_writable(out)
     # The file may exist if it holds this very proof, which is known only once no node has to be asked.
-    return Asking(timeout_s, life_s, bare, again, before_asking=partial(need_free, out))
+    return Asking(timeout_s, life_s, bare, again, before_asking=partial(need_free, out), renews=True)
 
 
 def address(call: Call, wallet: str, address: str, text: str, out: Path | None, asking: Asking) -> None:
@@ -50,9 +53,9 @@ def address(call: Call, wallet: str, address: str, text: str, out: Path | None, 
 
     def check_address(party: Party) -> None:
         find_address(party, wallet, address)
+        _show(call, "text", text)
 
-    with as_client(call, before_unlock=check_address) as client:
-        call.output.interruption_advice = _INTERRUPTED
+    with as_client(call, before_unlock=check_address) as client, _waiting(call):
         proven = prove_address(client, wallet, address, text, asking)
     if out is not None:
         _write(out, proven.file())
@@ -63,8 +66,11 @@ def address(call: Call, wallet: str, address: str, text: str, out: Path | None, 
 def reserves(call: Call, wallet_name: str, challenge: str, out: Path, asking: Asking) -> None:
     """Prove the reserves, and write the proof to `out`."""
     check_challenge(challenge)
-    with as_client(call) as client, _opened(client, wallet_name) as wallet:
-        call.output.interruption_advice = _INTERRUPTED
+    with (
+        as_client(call, before_unlock=lambda party: _show(call, "challenge", challenge)) as client,
+        _opened(client, wallet_name) as wallet,
+        _waiting(call),
+    ):
         proven = prove_reserves(client, wallet, challenge, asking)
     _write(out, proven.content.encode())
     call.output.talk(
@@ -84,13 +90,30 @@ def withdraw(call: Call, wallet_name: str, address: str | None, text: str) -> No
         else:
             with _opened(client, wallet_name) as wallet:
                 withdrawn = withdraw_reserves(client, wallet, text)
-    if not withdrawn.is_confirmed:
+    print_withdrawn(call, withdrawn)
+
+
+def _show(call: Call, what: str, text: str) -> None:
+    call.output.talk(f"the {what}, exactly as in the quotes:")
+    print(*text_rows(text), sep="\n", file=sys.stderr)  # `talk` would rewrite amounts in the text
+    if space := outer_space(text):
         call.output.talk(
-            "no coordinator has confirmed this, so the nodes may still ask until the request expires; "
-            "have their owners refuse it",
-            Level.WARNING,
+            f"the {what} has {space}, which is signed too; if that is a mistake, press Ctrl-C", Level.WARNING
         )
-    call.output.give(withdrawn, f"withdrawn: {', '.join(name[:16] for name in withdrawn.request_ids)}")
+
+
+@contextmanager
+def _waiting(call: Call) -> Iterator[None]:
+    """End a wait with a short line, since the progress lines above it have said who must act."""
+    call.output.interruption_advice = _INTERRUPTED
+    try:
+        yield
+    except Waiting as waiting:
+        if waiting.code != "awaiting-approval":
+            raise
+        short = Waiting(f"the proof is not signed yet; {_INTERRUPTED}", code=waiting.code)
+        short.facts.update(waiting.facts, waits_for=str(waiting))
+        raise short from None
 
 
 @contextmanager

@@ -26,6 +26,7 @@ from assent._client.proofs.proof_file import (
     ReservesText,
 )
 from assent.cli.commands import run
+from chain.source import ChainFault
 from curve import SecretScalar, ecdsa_sign
 from taproot import Network, OutPoint, WalletPath, address_to_script, script_to_address
 from taproot.message_proofs import encode_signature
@@ -234,6 +235,33 @@ def test_a_malformed_file_gets_one_line(auditor, check, name):
     assert (code, error["code"]) == (2, "proof-malformed")
 
 
+def test_a_check_compares_the_challenge_or_the_text(auditor, check):
+    challenge, address = "Prüfung\nvalid: 5f1c", auditor.addresses[0]
+    of_address = AddressProof(1, address, auditor.text, auditor.signatures[address]).encode()
+    for proof, text in ((auditor.proof(), challenge), (of_address, auditor.text)):
+        assert check(proof, "--message", text)[0] == 0
+        for other in ("", "5f1c", text + " "):
+            code, error = check(proof, "--message", other)
+            assert (code, error["code"]) == (4, "proof-other-text")
+
+
+@pytest.mark.parametrize(("end", "name"), [("\r\n", "Windows line end"), ("\t", "a tab")])
+def test_a_pasted_character_is_named(auditor, command, end, name):
+    address = auditor.addresses[0]
+    for more, expected in (((), 2), (("--signature", auditor.signatures[address]), 4)):
+        code, _, err = command(address, "--message", auditor.text + end, *more)
+        assert code == expected
+        assert name in err and "remove" in err
+
+
+def test_a_failing_node_may_be_an_electrum_server(auditor, check, monkeypatch):
+    def silent(*_):
+        raise ChainFault("no answer in time")
+
+    monkeypatch.setattr("assent._client.proofs.chain_check.connect_backends", silent)
+    assert "--chain tcp://127.0.0.1:1 " in check(auditor.proof())[1]["text"]
+
+
 def test_a_file_past_a_limit_is_refused(auditor, check, command, monkeypatch):
     with Path("large.json").open("wb") as file:
         file.truncate(MAX_FILE_BYTES + 1)
@@ -345,7 +373,8 @@ def test_a_text_with_terminal_escapes_is_shown_as_text(command):
         (("--reserves", "--message", "x"), "missing-option"),
         (("--signature", "x"), "missing-option"),
         ((MINER, "--reserves", "--message", "x"), "conflicting-options"),
-        (("--check", "f", "--message", "x"), "conflicting-options"),
+        (("--check", "f", "--bare"), "conflicting-options"),
+        (("--list", "--message", "x"), "conflicting-options"),
         ((MINER, "--message", "x", "--chain", "127.0.0.1:1"), "conflicting-options"),
         ((MINER, "--message", "x" * 1_001), "proof-text"),
         ((MINER, "--message", "pay \u202e1"), "proof-text"),
