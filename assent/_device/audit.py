@@ -5,6 +5,7 @@ The inputs are the members' databases, and transcripts (recordings of the messag
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from cluster.io.storage.reading import read_chain
 from cluster.io.storage.transcript_file import MAX_TRANSCRIPT_BYTES
 from cluster.process.party import own_identity_beside
 from cluster.protocol.messages.transcripts import TRANSCRIPT_HEAD, read_transcript
+from taproot import Network
 
 __all__ = ["audit_files", "load_record_log", "load_transcript"]
 
@@ -55,8 +57,8 @@ def audit_files(
     file is unreadable, or if the files come from different clusters.
     """
     logs, transcripts = [], []
-    for path in paths:
-        file = _database_in(path) if path.is_dir() else path
+    files = (file for path in paths for file in (_databases_in(path) if path.is_dir() else [path]))
+    for file in {os.path.realpath(file): file for file in files}.values():
         if _is_transcript(file):
             transcripts.append(load_transcript(file))
         else:
@@ -84,17 +86,32 @@ def load_record_log(file: Path) -> ChainFile:
     return ChainFile(str(file), rows, stored.noted, altered, own_identity_beside(file))
 
 
-def _database_in(directory: Path) -> Path:
-    """Return the only database in a data directory or in its network subdirectories."""
-    candidates = (directory / _DATABASE, *sorted(directory.glob(f"*/{_DATABASE}")))
-    databases = [file for file in candidates if file.exists()]
-    if len(databases) != 1:
-        problem = f"several databases ({', '.join(map(str, databases))})" if databases else f"no {_DATABASE}"
+def _databases_in(directory: Path) -> list[Path]:
+    """Return the databases of a device, or else of the devices whose directories lie in this one."""
+    databases = _databases_of(directory) or [
+        file for folder in sorted(directory.glob("*/")) for file in _databases_of(folder)
+    ]
+    if not databases:
         raise StateError(
-            f"{directory} contains {problem}; give the directory of one network, such as {directory}/regtest",
+            f"{directory} contains no {_DATABASE}; give a device's data directory, or a folder of those",
             code="audit-unreadable",
         )
-    return databases[0]
+    return databases
+
+
+def _databases_of(directory: Path) -> list[Path]:
+    """Return a device's own database and its coordinator's, from its data directory or one network's folder."""
+    if (directory / _DATABASE).exists():
+        folder = directory.resolve() if directory.name in {"", ".."} else directory
+        beside = folder.parent / "coordinator" / folder.name / _DATABASE
+        return [directory / _DATABASE, *([beside] if beside.exists() else [])]
+    folders = [directory / it.value for it in Network if (directory / it.value / _DATABASE).exists()]
+    if len(folders) > 1:
+        raise StateError(
+            f"{directory} contains several databases; give the directory of one network, such as {folders[0]}",
+            code="audit-unreadable",
+        )
+    return _databases_of(folders[0]) if folders else []
 
 
 def _is_transcript(file: Path) -> bool:

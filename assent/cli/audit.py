@@ -27,7 +27,8 @@ __all__ = ["audit_command"]
     "absent",
     multiple=True,
     metavar="NAME",
-    help="Accept that this machine's database is missing, such as a phone's. Its part stays not proven.",
+    help="Accept that this machine's database is missing, such as a phone's. Its part stays not proven. "
+    "Fewer nodes than can sign may be missing.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object on stdout.")
 @click.option("--debug", is_flag=True, help="Print a traceback after an internal error.")
@@ -44,9 +45,10 @@ def audit_command(
     """Check a cluster's history for violations of the protocol's safety rules.
 
     FILES are databases and message logs. Give the database of every node and coordinator (`records.sqlite3` or
-    its directory). For a recovered machine, give its old database too. Also give the message logs that
-    `assent node run --transcript` and `assent coordinator run --transcript` wrote, or use `--databases-only`.
-    Stop the processes first, or use copies of the files.
+    its data directory, which includes a coordinator on the same device). For a recovered machine, give its old
+    database too. Also give the message logs that `assent node run --transcript` and
+    `assent coordinator run --transcript` wrote, or use `--databases-only`. Stop the processes first, or use copies
+    of the files.
 
     The exit code is 0 if all rules hold, 8 if a member broke a rule, and 3 if the files are too incomplete to
     tell.
@@ -75,8 +77,13 @@ def _incomplete(report: Report, absent: tuple[str, ...]) -> str:
     text = "the audit could not prove every rule; the report lists what is missing"
     if not report.databases_only and any(result.need_transcripts for result in report.results):
         text += "; without transcripts, use --databases-only"
-    if unnamed := [name for name in report.missing if name not in absent]:
-        text += f"; to accept that a database is not at hand, add --without {shlex.quote(unnamed[0])}"
+    if report.missing_quorum:
+        names = ", ".join(report.missing_quorum)
+        text += one_line(f"; {names} can sign on their own, so --without cannot accept that all are missing")
+    elif unnamed := [name for name in report.missing if name not in absent]:
+        text += one_line(f"; add the data directory of {', '.join(unnamed)}")
+        if not report.gaps_beyond(report.missing):
+            text += f", or accept that it is not at hand with --without {shlex.quote(unnamed[0])}"
     return text
 
 

@@ -105,10 +105,7 @@ def test_a_history_with_losses_and_changes_passes(made, tmp_path, capsys) -> Non
         pay(owners)
     names = ("home", "office", "branch", "old-audit", "new", "spare", "relay")
     given = [str(tmp_path / name / DATA) for name in names]
-    given += [
-        str(tmp_path / "home" / DATA / "coordinator"),
-        *(str(tmp_path / it / DATA / "client") for it in ("home", "branch")),
-    ]
+    given += [str(tmp_path / name / DATA / "client") for name in ("home", "branch")]
     old = str(tmp_path / "old-office" / DATA)
 
     code, outcomes, said = audited(["--databases-only", old, *given], capsys)

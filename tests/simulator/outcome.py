@@ -41,6 +41,8 @@ class Outcome:
     losses: Losses
     by_leaf: int
     """The number of signed spends that used a recovery leaf."""
+    proofs: int
+    """The number of signed proofs."""
 
     @property
     def breaches(self) -> tuple[tuple[str, Finding], ...]:

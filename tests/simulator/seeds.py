@@ -125,6 +125,7 @@ def run_in(seed: int, place: Path, *, lies: bool = True) -> Outcome:
         story.unlike or story.rosters.wrong,
         story.losses,
         sum(view.final is not None and view.subject.route.name != "" for view in world.views),
+        sum(view.final is not None and view.subject.proof is not None for view in world.views),
     )
 
 

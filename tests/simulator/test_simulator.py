@@ -47,7 +47,9 @@ def test_the_audit_finds_nothing_against_the_honest(seed: int) -> None:
 
 @pytest.mark.slow
 def test_proofs_among_payments_and_faults_break_no_rule() -> None:
-    assert run_seed(FIRST_PROOF_SEED + 3).faulty == ""
+    outcome = run_seed(FIRST_PROOF_SEED + 3)
+    assert outcome.faulty == ""
+    assert outcome.proofs
 
 
 @pytest.mark.slow

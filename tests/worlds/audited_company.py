@@ -105,7 +105,7 @@ class AuditedCompany(Proposing, SeededNodeWorld):
         self.reply(self.propose_amounts({"usual": "1btc"}), "ann", "cara")
         self.wait(COOLDOWN_MS)
         assert self.pay("node0", "node1", "node4", to=SUPPLIER, sats=BTC, by=())
-        self._replace_members()
+        self.replace_members()
         assert self.pay("node0", "node3", "new4", by=("ann", "dora"))
         self.recover_from_seed("node3")
         self.old["first-node3"] = self.old.pop("old-node3")
@@ -116,7 +116,7 @@ class AuditedCompany(Proposing, SeededNodeWorld):
         self.wait(8 * DAY_MS)
         assert self.pay("node1", "node3", "new4")
 
-    def _replace_members(self) -> None:
+    def replace_members(self) -> None:
         policy = self.text("node4")
         self.stop("node4")
         edits = self.node_edits("node0", self.new_node("new4", replaces="node4"), node4=Exit.LOST)

@@ -20,7 +20,7 @@ from cluster.features.audit.members import check_members
 from cluster.features.audit.nonces import signed_subject
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.replies import Replies
-from cluster.features.audit.report import Finding, Result
+from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run
 from cluster.features.audit.tiers import ways_to_approve
 from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
@@ -43,7 +43,7 @@ from policy.quorum import Conditions, Seat
 class _State:
     """The requests, policy decisions and active policies found so far while replaying one node's record log."""
 
-    replies: Replies = field(default_factory=Replies)
+    replies: Replies
     requests: set[bytes] = field(default_factory=set)
     judged: dict[bytes, JudgedRecord] = field(default_factory=dict)
     policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
@@ -54,7 +54,7 @@ def every_approval(run: Run) -> Result:
     result = Result("N6", "signatures and approvals")
     unseen = 0
     for chain in run.of_role("node"):
-        state = _State()
+        state = _State(Replies(run, chain.identity))
         for entry in run.paced(f"N6, records of {chain.name}", chain.entries):
             if isinstance(entry.body, SignedRecord):
                 unseen += not _check_signing_record(run, chain, entry, entry.body, state, result)
@@ -71,12 +71,12 @@ def every_approval(run: Run) -> Result:
 
 
 def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result: Result) -> None:
-    state.replies.apply(entry.body, run.roster)
+    state.replies.apply(entry)
     match entry.body:
         case RequestRecord(request=request):
             request_id, fault = _request_fault(run, request)
             if fault and run.lacks_wallet(request_id):
-                result.gaps.append(f"{chain.name}: a request's wallet cannot be verified from these files")
+                result.gaps.append(UNVERIFIED_WALLET)
             elif fault:
                 text = f"stored a request that no client signed: {fault}"
                 result.findings.append(Finding(chain.name, chain.file, text, entry.height, request_id))
@@ -156,7 +156,7 @@ def _check_signing_record(
     elif record.policy_digest != (b"" if policy is None else policy.digest):
         broken("signed under a policy that was not active")
     elif (profile := policy and run.profile(policy)) and not list(
-        ways_to_approve(profile, subject, record, state.replies)
+        ways_to_approve(profile, run.as_judged(subject, record), record, state.replies)
     ):
         what = "a spend" if subject.proof is None else "a proof"
         broken(f"signed {what} without the approvals that its policy asks for")

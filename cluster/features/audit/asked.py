@@ -23,9 +23,9 @@ from policy.profile.profile import Profile
 def false_marks(run: Run, chain: RecordLog) -> Iterator[Finding]:
     """Yield a finding for each booking that is marked as asked without the approvals that some tier asks for."""
     policies: dict[bytes, PolicyRecord] = {}
-    replies = Replies()
+    replies = Replies(run, chain.identity)
     for entry in chain.entries:
-        replies.apply(entry.body, run.roster)
+        replies.apply(entry)
         match body := entry.body:
             case PolicyRecord():
                 policies[entry.wallet_id] = body

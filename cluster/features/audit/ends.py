@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 
 from cluster.features.audit.losses import lost_boots, missing_records
 from cluster.features.audit.record_logs import Entry, RecordLog
+from cluster.features.audit.recoveries import OF_A_RUN
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
 from cluster.protocol.messages.codec import BadMessage, Message, header_of
@@ -69,7 +70,8 @@ class _Requests:
     """When this run of the machine first wrote a record after a request's deadline."""
     neglected: dict[bytes, int] = field(default_factory=dict)
     """The record of each request that stayed open for long after that. Closing it later changes nothing."""
-    _minute: int = 0
+    last_ms: int = 0
+    """When the machine last wrote a record while it ran. Commands also write to a stopped machine's log."""
 
     def apply(self, entry: Entry) -> None:
         """Take the log's next record."""
@@ -95,9 +97,10 @@ class _Requests:
                 self.overdue_ms.clear()
             case _:
                 pass
-        if entry.body.at_ms // GRACE_MS != self._minute:  # once a minute, since many requests can be open
-            self._minute = entry.body.at_ms // GRACE_MS
-            self._see_time(entry.body.at_ms)
+        if isinstance(entry.body, (BootRecord, *OF_A_RUN)):
+            if entry.body.at_ms // GRACE_MS != self.last_ms // GRACE_MS:  # many requests can be open
+                self._see_time(entry.body.at_ms)
+            self.last_ms = entry.body.at_ms
 
     def _judge(self, request_id: bytes, *, is_refused: bool) -> None:
         source, target = (self.owed, self.refused) if is_refused else (self.refused, self.owed)
@@ -119,7 +122,7 @@ def _ends(run: Run, chain: RecordLog, result: Result) -> None:
     result.checked += requests.count
     # Ignore messages that were sent after this log's end, in later runs or in one whose records are lost.
     lives = ((chain.identity, boot_id) for boot_id in chain.boots - run.recoveries(chain.identity).lost_boots)
-    now_ms = max([chain.last_ms, *(run.letters.last_said_ms.get(life, 0) for life in lives)])
+    now_ms = max([requests.last_ms, *(run.letters.last_said_ms.get(life, 0) for life in lives)])
     for request_id, (height, due_ms) in requests.owed.items():
         if request_id in requests.waiting:
             result.notes.append(

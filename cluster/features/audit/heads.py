@@ -77,11 +77,9 @@ def _check_stated_heads(run: Run, result: Result) -> None:
             continue
         if stated.sender not in reported:  # report once: all later heads are off the log too
             reported.add(stated.sender)
-            text = "published a log head that is not in its record log"
+            text = f"published a log head that is not in its record log, that of {stated.height:_} records"
             request_id = stated.letter.header.request_id.strip(b"\0") and stated.letter.header.request_id
-            result.findings.append(
-                Finding(chains[0].name, stated.where, text, stated.height, request_id or b"")
-            )
+            result.findings.append(Finding(chains[0].name, stated.where, text, None, request_id or b""))
 
 
 def _check_boots(run: Run, result: Result) -> None:

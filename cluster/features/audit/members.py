@@ -6,43 +6,38 @@ A node that had not yet learnt of a removal breaks no rule by signing for the re
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from itertools import takewhile
 
 from cluster.features.audit.dealing import Steps, check_dealing, is_loss
+from cluster.features.audit.loosenings import Loosenings
 from cluster.features.audit.payees import AddedPayees
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
-from cluster.features.audit.sharings import fits
-from cluster.protocol.members.board import Board
+from cluster.features.audit.standing import Standing
 from cluster.protocol.members.epoch import Epoch
 from cluster.protocol.members.history import id_of
 from cluster.protocol.members.inherited import inherited_changes
 from cluster.protocol.members.statements import link_id
-from cluster.protocol.messages.codec import BadMessage, encode, header_of
+from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.members import Link
-from cluster.protocol.records.journal import SignedRecord, WalletRecord
+from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.members import (
     LinkRecord,
     LinkSigned,
     NodeJoined,
     ProposalAnswered,
     ProposalSeen,
-    Resumed,
-    StatementRecord,
-    Suspended,
 )
 
 
-@dataclass(slots=True)
-class _Known:
+class _Known(Standing):
     """What one node knew and had decided at a place in its log."""
 
-    board: Board
-    suspended: set[bytes] = field(default_factory=set)
-    approved: set[bytes] = field(default_factory=set)
-    inherited: frozenset[bytes] = frozenset()
+    def __init__(self, run: Run, node: bytes) -> None:
+        super().__init__(run, node)
+        self.approved: set[bytes] = set()
+        self.inherited: frozenset[bytes] = frozenset()
 
 
 def check_members(run: Run, result: Result) -> None:
@@ -63,14 +58,15 @@ def _check_node(run: Run, identity: bytes, result: Result) -> None:
     """Replay each log of a node. What it decided before a recovery may be in any of them."""
     inherited, decided, taken_back = set[bytes](), set[bytes](), set[bytes]()
     for chain in run.chains_of(identity):
-        known = _Known(Board(run.history.first, identity))
-        steps, payees = Steps(), AddedPayees(identity)
+        known = _Known(run, identity)
+        steps, payees, policies = Steps(), AddedPayees(identity), Loosenings(run, known)
         for entry in chain.entries:
-            fault = payees.fault(entry, known.board.roster, known.suspended)
+            fault = policies.fault(entry, payees.applied)
+            fault = payees.fault(entry, known.board.roster, known.suspended) or fault
             if fault := steps.fault(entry, known.board) or _fault(run, entry, known) or fault:
                 request_id = entry.body.request_id if isinstance(entry.body, SignedRecord) else b""
                 result.findings.append(Finding(chain.name, chain.file, fault, entry.height, request_id))
-            _apply(run, entry, known)
+            _apply(entry, known)
         inherited |= known.inherited
         decided |= payees.decided
         taken_back |= payees.taken_back
@@ -83,21 +79,11 @@ def _check_node(run: Run, identity: bytes, result: Result) -> None:
         )
 
 
-def _apply(run: Run, entry: Entry, known: _Known) -> None:
+def _apply(entry: Entry, known: _Known) -> None:
+    known.apply(entry)
     match entry.body:
-        case LinkRecord(link=link) if link not in run.false_links:
-            if fits(known.board.history, link):
-                known.board.apply(entry.body)
-        case StatementRecord(statement=statement) if run.statement(statement) is not None:
-            known.board.apply(entry.body)
-        case WalletRecord() if wallet := run.wallets.get(entry.wallet_id):
-            known.board.apply(WalletRecord(0, encode(wallet.charter), b""))
-        case Suspended(member=member):
-            known.suspended.add(member)
         case NodeJoined():
             known.inherited = inherited_changes(known.board.history, known.board.me, known.approved)
-        case Resumed(member=member):
-            known.suspended.discard(member)
         case ProposalAnswered(proposal_id=proposal_id, yes=True):
             known.approved.add(proposal_id)
         case ProposalAnswered(proposal_id=proposal_id) | ProposalSeen(proposal_id=proposal_id):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from cluster.features.audit.budget_model import Spend, breaches, start_of
@@ -19,7 +20,10 @@ from policy.profile.windows import Velocity
 class NodeBook:
     """The signed spends and active policies, per wallet, found so far while replaying one node's record log."""
 
-    replies: Replies = field(default_factory=Replies)
+    replies: Replies
+    dates: Mapping[int, int] | None = None
+    """The wall time of each spend by its record's height, if that replaces the node's own clock."""
+    joined_ms: int = 0
     policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
     spends: dict[bytes, list[Spend]] = field(default_factory=dict)
     used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
@@ -39,6 +43,8 @@ class NodeBook:
 
     def apply(self, body: Body) -> None:
         """Take the log's next record, for what it says of the clock and of exhausted budgets."""
+        if self.dates is not None:
+            return
         match body:
             case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
                 self.exhausted_ms = at_ms if confirmed else max(self.exhausted_ms or 0, at_ms)
@@ -50,6 +56,10 @@ class NodeBook:
             case _:
                 pass
 
+    def dated(self, spend: Spend, height: int) -> Spend:
+        """Return the spend of the record at `height`, with the time at which this book counts it."""
+        return spend if self.dates is None else replace(spend, at_ms=self.dates[height])
+
     def add(self, wallet_id: bytes, spend: Spend) -> None:
         """Add the wallet's next spend."""
         self.spends.setdefault(wallet_id, []).append(spend)
@@ -58,7 +68,7 @@ class NodeBook:
     def is_exhausted(self, rule: Velocity, spend: Spend) -> bool:
         """Return True if a spend's window reaches back to a time of which the node has no records."""
         ends = [] if self.exhausted_ms is None else [self.exhausted_ms - self.ahead_ms]
-        ends += [self.lost_until_ms] if self.lost_until_ms else []
+        ends += filter(None, (self.lost_until_ms, self.joined_ms))
         start_ms = start_of(rule.window, spend.at_ms - self.ahead_ms)
         return any(start_ms is None or start_ms <= end_ms for end_ms in ends)
 

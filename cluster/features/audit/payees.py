@@ -41,6 +41,8 @@ class AddedPayees:
         self._boot_id, self._was_restored = b"", False
         self.decided: set[bytes] = set()
         """The proposals that this log shows the node applying."""
+        self.applied: Dossier | None = None
+        """The proposal that the node has reported as applied since it last stored a policy."""
         self.taken_back: set[bytes] = set()
         """The additions of which the restored node has only stored its report from an earlier run."""
 
@@ -48,6 +50,7 @@ class AddedPayees:
         """Take the next record, and return what is wrong with it, or ""."""
         if isinstance(entry.body, PolicyRecord):
             self._policies[entry.wallet_id] = entry.body
+            self.applied = None
         if isinstance(entry.body, BootRecord):
             self._boot_id = entry.body.boot_id
         self._was_restored |= isinstance(entry.body, RecoveredRecord)
@@ -72,6 +75,7 @@ class AddedPayees:
                 self.taken_back.add(dossier.id)
             else:
                 self.decided.add(dossier.id)
+                self.applied = dossier
                 fault = self._lacks(dossier, roster, suspended)
         self._book.add(message)
         is_amounts = dossier is not None and dossier.kind is Action.AMOUNTS

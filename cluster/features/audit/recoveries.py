@@ -28,7 +28,7 @@ from cluster.protocol.records.journal import (
 SIGNATURES = (SignedRecord, DrillSigned, PaymentBooked)
 """The records that a node must not write from a log that may be old."""
 
-_OF_A_RUN = (*SIGNATURES, RequestRecord, JudgedRecord, FinalRecord, ClosedRecord, PeerHeads, ClockRecord)
+OF_A_RUN = (*SIGNATURES, RequestRecord, JudgedRecord, FinalRecord, ClosedRecord, PeerHeads, ClockRecord)
 """Records that only a running node writes. Commands add others to a restored log before its next start."""
 
 _NOT_BEGUN = 2**63
@@ -94,7 +94,7 @@ def lineage_of(log: RecordLog) -> int:
 def resumes_at(log: RecordLog, height: int) -> bool:
     """Return True if the records from `height` on begin with a start, as those of a restored log do."""
     for entry in log.after(height):
-        if isinstance(entry.body, (BootRecord, *_OF_A_RUN)):
+        if isinstance(entry.body, (BootRecord, *OF_A_RUN)):
             return isinstance(entry.body, BootRecord)
     return True
 
@@ -185,7 +185,7 @@ def _run_ends(log: RecordLog) -> dict[bytes, int]:
     for entry in log.entries:
         if isinstance(entry.body, BootRecord):
             boot_id = entry.body.boot_id
-        if isinstance(entry.body, (BootRecord, *_OF_A_RUN)):
+        if isinstance(entry.body, (BootRecord, *OF_A_RUN)):
             ends[boot_id] = entry.height + 1
     return ends
 

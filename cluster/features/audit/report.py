@@ -18,11 +18,19 @@ RULES = {
 
 IN_DATABASES = {
     "N1": "each request that a machine stored has ended there, or is not yet overdue",
-    "N2": "each listed signer of a stored transaction or proof has recorded its signature",
+    "N2": "the listed signers of each stored transaction or proof are a quorum, and have recorded signing it",
     "N3": "no node recorded one nonce for two signatures",
-    "N4": "the amounts match the signed requests, and fit each node's part of the limits and budgets",
+    "N4": (
+        "the amounts match the signed requests, and fit each node's part of the limits and of some tier's budgets, "
+        "also at the times that other machines show"
+    ),
     "N5": "the hash chains are whole, and contain each log head that another machine has stored",
-    "N6": "each signature follows a signed request, the node's verdict and the approvals of a tier that can apply",
+    "N6": (
+        "each signature follows a signed request, the node's verdict and the approvals of a tier that the request "
+        "allows, and each looser policy has its consents; not checked are delays, rejections, the expiry of approvals, "
+        "conditions on the time, chain, requester or earlier spends, a channel wallet's tiers, and a node's first "
+        "policy; owners' approvals and grants are the node's own word"
+    ),
     "N7": "every stored entry, acknowledgement and certificate is valid, and no promise was broken",
 }
 """What each rule checks from databases alone."""
@@ -35,6 +43,16 @@ IN_TRANSCRIPTS = {
     "N6": "whether each signing order held the co-signers' valid verdicts, and met the policy's `quorum`",
 }
 """What only transcripts can add to a rule."""
+
+UNVERIFIED_WALLET = (
+    "a wallet cannot be verified from these files, so its signatures are not checked; "
+    "add the database of a coordinator, a client or an approver"
+)
+"""The gap for requests whose wallet is unknown. Nodes store its recovery data encrypted."""
+
+CHECK_COPIES = (
+    "First check that each database is its machine's newest, since an older copy looks like a rollback."
+)
 
 Progress = Callable[[int, int], None]
 """Hears how many records about channels have been replayed, and how many there are."""
@@ -100,6 +118,8 @@ class Report:
     databases_only: bool = False
     missing: tuple[str, ...] = ()
     """The names of the nodes and coordinators of which no database was given."""
+    missing_quorum: tuple[str, ...] = ()
+    """The names of such nodes that can sign on their own."""
 
     @property
     def violated(self) -> bool:
@@ -112,8 +132,12 @@ class Report:
         return all(result.outcome == "holds" for result in self.results)
 
     def gaps_beyond(self, absent: Collection[str]) -> set[str]:
-        """Return what is not proven for another reason than that these machines' databases are missing."""
-        return {gap for result in self.results for gap in result.gaps}.difference(map(no_database, absent))
+        """Return what is not proven for another reason than that these machines' databases are missing.
+
+        Nodes that can sign on their own are never excused, since no other database need show what they signed.
+        """
+        accepted = (name for name in absent if name not in self.missing_quorum)
+        return {gap for result in self.results for gap in result.gaps}.difference(map(no_database, accepted))
 
     @property
     def findings(self) -> tuple[tuple[str, Finding], ...]:
@@ -127,6 +151,8 @@ class Report:
             ["Databases only: each rule is checked as far as they can show."] if self.databases_only else []
         )
         lines += [result.line for result in self.results]
+        if any(rule in {"N2", "N5"} for rule, _ in self.findings):
+            lines.append(CHECK_COPIES)
         for result in self.results:
             lines += [f"{result.rule} violated: {finding.line}" for finding in result.findings]
         for result in self.results:

@@ -11,6 +11,7 @@ from cluster.features.audit.heads import every_head
 from cluster.features.audit.nonces import every_nonce
 from cluster.features.audit.report import Progress, Report, Result
 from cluster.features.audit.run import Run
+from cluster.features.audit.signers import missing_quorum
 from cluster.features.audit.spending import every_budget
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
@@ -32,7 +33,8 @@ def audit(run: Run, progress: Progress = lambda done, total: None, *, databases_
         distinct = {replace(it, file=it.file if it.height is None else ""): it for it in result.findings}
         result.findings = list(distinct.values())
         result.gaps = list(dict.fromkeys(result.gaps + ([] if databases_only else result.need_transcripts)))
-    return Report(results, databases_only, (*run.missing("node"), *run.missing("coordinator")))
+    missing = (*run.missing("node"), *run.missing("coordinator"))
+    return Report(results, databases_only, missing, missing_quorum(run))
 
 
 def _results(run: Run, progress: Progress) -> tuple[Result, ...]:

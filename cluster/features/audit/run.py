@@ -13,7 +13,14 @@ from cluster.features.audit.record_logs import ChainFile, Entry, RecordLog, entr
 from cluster.features.audit.recoveries import Recoveries, lineage_of
 from cluster.features.audit.sharings import Sharings
 from cluster.features.audit.sightings import Sightings
-from cluster.features.audit.sources import evidence_in, first_roster, linked_history, note_boot, owner_of
+from cluster.features.audit.sources import (
+    check_attributed,
+    evidence_in,
+    first_roster,
+    linked_history,
+    note_boot,
+    owner_of,
+)
 from cluster.features.audit.wallets import complete_wallets
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.copies import all_time_roster, verified_history, with_distinct_names
@@ -21,12 +28,11 @@ from cluster.protocol.members.history import History
 from cluster.protocol.members.statements import Body as StatementBody
 from cluster.protocol.members.statements import read_statement
 from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
-from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
+from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.messages.members import Link, Statement
 from cluster.protocol.messages.transcripts import Transcript
 from cluster.protocol.records.journal import (
     FinalRecord,
-    JudgedRecord,
     PolicyListsRecord,
     PolicyRecord,
     RequestRecord,
@@ -169,6 +175,7 @@ class Run:
             identity = owner_of(source, [e.body for e in valid], boots, roster)
             role, name = roster.role_of(identity), roster.name_of(identity)
             owned.append(RecordLog(source, identity, name, role, valid, heads_of(source), invalid))
+        check_attributed(owned, boots)
         owned.sort(key=lambda log: (log.name, lineage_of(log), log.last_ms))
         wallets = complete_wallets(owned, messages)
         run = cls(
@@ -204,11 +211,6 @@ class Run:
             self._recoveries[identity] = Recoveries(logs, heads, boots)
         return self._recoveries[identity]
 
-    def has_approved(self, node: bytes, request_id: bytes) -> bool:
-        """Return True if a log of the node has its approval of a request."""
-        judged = (record for log in self.chains_of(node) for _, record in log.of(JudgedRecord))
-        return any(it.request_id == request_id and it.decision == Decision.APPROVE for it in judged)
-
     def missing(self, role: str) -> tuple[str, ...]:
         """Return the names of the nodes or coordinators whose database was not given."""
         here = {chain.identity for chain in self.chains}
@@ -237,6 +239,13 @@ class Run:
         if key not in self._subjects:
             self._subjects[key] = self._read(signed, indexes)
         return self._subjects[key]
+
+    def as_judged(self, subject: Subject, record: SignedRecord) -> Subject:
+        """Return a request as its signer saw it, which takes a wallet's address beyond its gap limit for a payee's."""
+        if subject.spend.sent_sats + subject.spend.fee_sats == record.leaving_sats:
+            return subject
+        earlier = self.subject(record.request_id, (record.next_receive, record.next_change))
+        return subject if isinstance(earlier, str) else earlier
 
     def lacks_wallet(self, request_id: bytes) -> bool:
         """Return True if a request cannot be checked because its wallet may be in a database that the audit lacks."""

@@ -1,17 +1,27 @@
-"""The part of audit rule N2 that needs no transcript: each signer of a stored transaction has recorded its signature.
+"""The part of audit rule N2 that needs no transcript: a quorum has recorded signing each stored transaction.
 
-No signature covers a transaction's list of signers. So a listed node is blamed only if no other node can have taken its
-place, and never the machines that merely stored the list.
+No signature covers a FROST transaction's list of signers, and honest machines store whatever list they are given. So
+a list that the records contradict is reported against the wallet. A node is named only if no other can have signed in
+its place, or if all who recorded the session stored its log head as that of a co-signer.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import islice
+
 from cluster.features.audit.finals import final_fault
 from cluster.features.audit.record_logs import Entry, RecordLog
-from cluster.features.audit.report import Finding, Result
+from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run, Session
+from cluster.features.audit.sequences import Sequences
+from cluster.protocol.messages.codec import BadMessage, header_of
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.heads import PeerHead, PeerHeads
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.wallet import Wallet
 
 _SAME_STEP = 2
@@ -19,66 +29,18 @@ _SAME_STEP = 2
 
 
 def check_signers(run: Run, result: Result) -> None:
-    """Check each transaction that any log has, once."""
+    """Check each transaction that any log has, once for each list of signers."""
     seen: set[tuple[bytes, tuple[int, ...], bytes]] = set()
+    sequences, here = Sequences(run), frozenset(log.identity for log in run.chains)
     for log in run.chains:
         for entry, record in run.paced(f"N2, transactions of {log.name}", list(log.of(FinalRecord))):
-            key, subject = (
-                (record.request_id, record.signers, record.transaction),
-                run.subject(record.request_id),
-            )
-            if key not in seen and not isinstance(subject, str) and not final_fault(run, record):
+            key = record.request_id, record.signers, record.transaction
+            subject = run.subject(record.request_id)
+            if run.lacks_wallet(record.request_id):
+                result.gaps.append(UNVERIFIED_WALLET)
+            elif key not in seen and not isinstance(subject, str) and not final_fault(run, record):
                 seen.add(key)
-                _check(run, log, entry, record, subject, result)
-
-
-def _check(
-    run: Run, log: RecordLog, entry: Entry, record: FinalRecord, subject: Subject, result: Result
-) -> None:
-    here = {chain.identity for chain in run.chains}
-    sessions = list(run.sessions.get(subject.spend_id, {}).values()) or [{}]
-    # A transaction does not say in which share epoch its signers are numbered.
-    wallets = run.sharings.ever(subject.wallet.wallet_id)
-    fitting = [
-        wallet for wallet in wallets if wallet.routes[subject.route.name].admits(frozenset(record.signers))
-    ]
-    readings = [(wallet, it) for wallet in fitting for it in sessions if _is_of(run, it, wallet)]
-    readings = readings or [(wallet, it) for wallet in fitting or wallets for it in sessions]
-    at_storing = run.sharings.at(log, entry, subject.wallet.wallet_id)
-
-    def distance(reading: tuple[Wallet, Session]) -> tuple[int, int, bool]:
-        listed = _listed(record, reading[0])
-        return (
-            len((listed & here) - reading[1].keys()),
-            len(reading[1].keys() - listed),
-            reading[0] not in at_storing,
-        )
-
-    wallet, session = min(readings, key=distance)
-    listed = _listed(record, wallet)
-    result.checked += len(listed & here)
-    absent = sorted((listed & here) - session.keys())
-    if not absent:
-        return
-    where = f"{log.file} record {entry.height}"
-    if len(session) >= len(listed):
-        text = "a stored transaction lists other signers than those that recorded signing it"
-        party = f"wallet {wallet.charter.name}"
-        result.findings.append(Finding(party, log.file, text, entry.height, record.request_id))
-        return
-    unheard = {member.identity for member in wallet.charter.members} - here - listed
-    for node in absent:
-        name = run.roster.name_of(node)
-        seen = (run.sightings.lineage(node, by, at.height + _SAME_STEP) for by, at in session.values())
-        if run.recoveries(node).may_have_lost(record.request_id, min(seen, default=0)):
-            result.gaps.append(lost_signatures(name))
-        elif len(unheard) >= len(absent) and not run.has_approved(node, record.request_id):
-            result.gaps.append(
-                f"{name}: {where} lists it as a signer, but the signer's database may be missing"
-            )
-        else:
-            text = "is a signer of a stored transaction, but has no record of signing it"
-            result.findings.append(Finding(name, log.file, text, entry.height, record.request_id))
+                _Transaction(run, sequences, here, subject, record).check(log.file, entry.height, result)
 
 
 def lost_signatures(name: str) -> str:
@@ -86,13 +48,137 @@ def lost_signatures(name: str) -> str:
     return f"{name}: some of its signatures are in none of its databases, and a recovery may have lost them"
 
 
-def _listed(record: FinalRecord, wallet: Wallet) -> set[bytes]:
-    members = wallet.charter.members
-    return {members[i].identity for i in record.signers if i < len(members)}
+def missing_quorum(run: Run) -> tuple[str, ...]:
+    """Return the names of nodes without a database that can sign on their own, or () if there are none."""
+    here = {log.identity for log in run.chains}
+    if not any(run.of_role("node")):
+        return run.missing("node")
+    for wallet in (it for wallet_id in run.wallets for it in run.sharings.ever(wallet_id)):
+        route, members = wallet.routes[""], wallet.charter.members
+        absent = {i for i in route.nodes if members[i].identity not in here}
+        quorums = [quorum & route.nodes for quorum in route.quorums or ()]
+        if any(it and it <= absent for it in quorums) if quorums else len(absent) >= route.least:
+            return tuple(run.roster.name_of(members[i].identity) for i in sorted(absent))
+    return ()
 
 
-def _is_of(run: Run, session: Session, wallet: Wallet) -> bool:
-    """Return True if a node that recorded this session was in the wallet's share epoch, or if none recorded it."""
-    return not session or any(
-        wallet in run.sharings.at(*place, wallet.wallet_id) for place in session.values()
-    )
+@dataclass(frozen=True, slots=True)
+class _Transaction:
+    """A valid transaction or proof, with one list of its signers. `here` has the machines whose logs are given."""
+
+    run: Run
+    sequences: Sequences
+    here: frozenset[bytes]
+    subject: Subject
+    record: FinalRecord
+
+    def check(self, file: str, height: int, result: Result) -> None:
+        """Report the nodes that signed without a record, or else a list that the records contradict."""
+
+        def broken(party: str, text: str) -> None:
+            result.findings.append(Finding(party, file, text, height, self.record.request_id))
+
+        run, readings = self.run, list(self._readings())
+        result.checked += max(len(self._listed(wallet) & self.here) for wallet, _ in readings)
+        is_recorded = any(len(session) >= self._route(wallet).approvals for wallet, session in readings)
+        suspects = set() if is_recorded else set.intersection(*(self._suspects(*it) for it in readings))
+        names = sorted(map(run.roster.name_of, suspects))
+        if suspects and all(self._is_certain(*it) for it in readings):
+            for name in names:
+                broken(name, "is a signer of a stored transaction, but has no record of signing it")
+            return
+        for name in names:
+            result.gaps.append(f"{name}: it may have signed without a record; add the missing databases")
+        losses = [lost for it in readings if (lost := self._lost(*it)) is not None]
+        if losses:
+            result.gaps += sorted(lost_signatures(run.roster.name_of(node)) for node in min(losses, key=len))
+        elif not suspects:
+            text = (
+                "a stored transaction lists other signers than those that recorded signing it"
+                if is_recorded
+                else "fewer nodes than can sign have recorded a stored transaction"
+            )
+            broken(f"wallet {self.subject.wallet.charter.name}", f"{text}; the files do not show who lied")
+
+    def _readings(self) -> Iterator[tuple[Wallet, Session]]:
+        """Yield each session that can have made the signature, with the wallet in each share epoch that fits it."""
+        sharings, wallet_id = self.run.sharings, self.subject.wallet.wallet_id
+        sessions = self.run.sessions.get(self.subject.spend_id, {}).values()
+        for wallet in sharings.ever(wallet_id):
+            holders = self._holders(wallet)
+            for session in sessions:
+                if any(wallet in sharings.at(*place, wallet_id) for place in session.values()):
+                    yield wallet, {node: place for node, place in session.items() if node in holders}
+            if not sessions or len(self._unheard(wallet, {})) >= self._route(wallet).approvals:
+                yield wallet, {}
+
+    def _route(self, wallet: Wallet) -> Route:
+        return wallet.routes[self.subject.route.name]
+
+    def _holders(self, wallet: Wallet) -> set[bytes]:
+        return {wallet.charter.members[i].identity for i in self._route(wallet).nodes}
+
+    def _listed(self, wallet: Wallet) -> set[bytes]:
+        members = wallet.charter.members
+        return {members[i].identity for i in self.record.signers if i < len(members)}
+
+    def _unheard(self, wallet: Wallet, session: Session) -> set[bytes]:
+        """Return the nodes whose record of a session can be in a missing or lost database."""
+        others = self._holders(wallet) - session.keys()
+        return {node for node in others if node not in self.here or self._may_have_lost(node, session)}
+
+    def _may_have_lost(self, node: bytes, session: Session) -> bool:
+        recoveries, request_id = self.run.recoveries(node), self.record.request_id
+        if not recoveries.all:
+            return False
+        seen = (self.run.sightings.lineage(node, by, at.height + _SAME_STEP) for by, at in session.values())
+        lineage = min(seen, default=0)
+        return recoveries.may_have_lost(request_id, lineage) and not any(
+            self.sequences.signed_after(node, lineage, request_id, by) for by, _ in session.values()
+        )
+
+    def _lost(self, wallet: Wallet, session: Session) -> set[bytes] | None:
+        """Return whose records a recovery must have lost if the list is true, or None if it cannot be true."""
+        absent = self._listed(wallet) - session.keys()
+        if not self._route(wallet).admits(frozenset(self.record.signers)):
+            return None
+        return absent & self.here if absent <= self._unheard(wallet, session) else None
+
+    def _suspects(self, wallet: Wallet, session: Session) -> set[bytes]:
+        """Return the nodes that signed without a record, if this session made the signature."""
+        route, listed, holders = self._route(wallet), self._listed(wallet), self._holders(wallet)
+        if route.tree:  # each quorum has its own script, so the signatures prove the list
+            signers = listed
+        elif len(holders) == route.approvals:
+            signers = holders
+        else:
+            heads = [_cosigners(*place) for place in session.values()]
+            signers = {
+                node
+                for node in holders
+                if heads
+                and all(node in stored for stored in heads)
+                and (node in listed or any(self._is_verdict(stored[node]) for stored in heads))
+            }
+        return signers - session.keys() - self._unheard(wallet, session)
+
+    def _is_certain(self, wallet: Wallet, session: Session) -> bool:
+        """Return False if the only witness can have signed with nodes whose records are missing."""
+        return len(session) > 1 or len(session) + len(self._unheard(wallet, session)) < (
+            self._route(wallet).approvals
+        )
+
+    def _is_verdict(self, head: PeerHead) -> bool:
+        try:
+            header = header_of(head.letter.letter)
+        except BadMessage:
+            return False
+        return (header.kind, header.request_id) == (Kind.VERDICT, self.record.request_id)
+
+
+def _cosigners(log: RecordLog, signed: Entry) -> dict[bytes, PeerHead]:
+    """Return the heads that a node stored together with a signature, by node."""
+    for entry in islice(log.after(signed.height + 1), _SAME_STEP):
+        if isinstance(entry.body, PeerHeads) and entry.body.at_ms == signed.body.at_ms:
+            return {head.node: head for head in entry.body.heads}
+    return {}

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.features.audit.record_logs import ChainFile
+from cluster.features.audit.record_logs import ChainFile, RecordLog
+from cluster.features.audit.recoveries import SIGNATURES
 from cluster.protocol.members.copies import verified_history
 from cluster.protocol.members.history import History
 from cluster.protocol.messages.codec import BadMessage, decode, header_of, open_inner
@@ -115,3 +116,19 @@ def owner_of(source: ChainFile, bodies: list[Body], boots: dict[bytes, set[bytes
         names = " and ".join(sorted(roster.name_of(identity) for identity in shown))
         raise Unreadable(f"{source.file}: {names} sent messages with this database's boot ids; {hint}")
     raise Unreadable(f"{source.file}: cannot determine whose database this is; {hint}")
+
+
+def check_attributed(logs: list[RecordLog], boots: dict[bytes, set[bytes]]) -> None:
+    """Raise Unreadable for a node's second database if only a public.json, which anyone can copy, says whose it is."""
+    shown = [log for log in logs if any(log.identity in boots.get(boot_id, ()) for boot_id in log.boots)]
+    for log in (log for log in logs if log.role == "node" and log not in shown):
+        own = [other for other in shown if other.identity == log.identity]
+        # Peers may not yet have stored a head of a node that was just recovered.
+        is_unused = log.restored_at is not None and not any(
+            isinstance(it.body, SIGNATURES) for it in log.entries
+        )
+        if own and not is_unused and not any(log.begins(other) for other in own):
+            raise Unreadable(
+                f"{log.file}: no signed message shows that this is a database of {log.name}, as {own[0].file} is; "
+                "leave it out, or add the databases of the nodes that it ran with"
+            )

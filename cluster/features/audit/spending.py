@@ -4,7 +4,7 @@ The spends that a node signed must fit that node's share of every `limits.veloci
 active at signing, including its base profiles. Where all nodes set the same limit, their combined spending must
 fit it too. A spend must also fit the budgets of some tier that can have approved it.
 A rescue (emergency sweep) is exempt from the limits, but uses them up for later spends. A proof spends nothing.
-A spend that a node marks as asked needs approvals.
+A spend that a node marks as asked needs approvals. The limits must also hold at the times that other machines show.
 """
 
 from __future__ import annotations
@@ -18,12 +18,14 @@ from cluster.features.audit.budget_model import (
     layers,
     rules_of,
 )
+from cluster.features.audit.dates import Dates, Witnesses, joined_ms
 from cluster.features.audit.limit_checks import LimitCheck
 from cluster.features.audit.losses import missing_records
 from cluster.features.audit.node_books import NodeBook
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.recoveries import lineage_of
-from cluster.features.audit.report import Finding, Result
+from cluster.features.audit.replies import Replies
+from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run
 from cluster.features.audit.tiers import ways_to_approve
 from cluster.features.audit.wallet_totals import check_wallet_limits
@@ -46,8 +48,11 @@ def every_budget(run: Run, payments: PaymentSpends = lambda chain, result: {}) -
     """Check rule N4: spending stayed within the policies' limits."""
     result = Result("N4", "spends signed")
     books: dict[bytes, list[NodeBook]] = {}
+    witnesses = Witnesses(run)
     for chain in run.of_role("node"):
-        books.setdefault(chain.identity, []).append(_node(run, chain, payments(chain, result), result))
+        paid = payments(chain, result)
+        books.setdefault(chain.identity, []).append(_node(run, chain, paid, result))
+        _check_dates(run, chain, paid, witnesses.dates(chain), result)
         result.findings += false_marks(run, chain)
     for wallet_id in run.wallets:
         check_wallet_limits(run.sharings.ever(wallet_id), books, run, result)
@@ -55,11 +60,38 @@ def every_budget(run: Run, payments: PaymentSpends = lambda chain, result: {}) -
     return result
 
 
-def _node(run: Run, chain: RecordLog, payments: Mapping[int, Spend], result: Result) -> NodeBook:
-    book = NodeBook(is_air_gapped=any(chain.of(OfflineRunRecord)))
+def _check_dates(
+    run: Run, chain: RecordLog, payments: Mapping[int, Spend], dates: Dates, result: Result
+) -> None:
+    """Count a node's spends again at their real times, if it has counted them at others."""
+    if not dates.differ:
+        return
+    again = Result(result.rule, result.unit)
+    _node(run, chain, payments, again, dates.by_height)
+    known = {finding.height for finding in result.findings if finding.file == chain.file}
+    hidden = [finding for finding in again.findings if finding.height not in known]
+    if dates.are_own:
+        result.findings += [replace(it, text=f"by the real times of its spends, {it.text}") for it in hidden]
+    elif hidden:
+        text = (
+            "by other machines' dates of its spends it broke a limit, so a clock was wrong or a date is false"
+        )
+        result.gaps.append(f"{chain.name}: {text} ({chain.file} record {hidden[0].height})")
+
+
+def _node(
+    run: Run,
+    chain: RecordLog,
+    payments: Mapping[int, Spend],
+    result: Result,
+    dates: Mapping[int, int] | None = None,
+) -> NodeBook:
+    book = NodeBook(Replies(run, chain.identity), dates, joined_ms(run, chain.identity))
+    book.is_air_gapped = any(chain.of(OfflineRunRecord))
+    book.exhausted_by = "joining" if book.joined_ms else book.exhausted_by
     for entry in run.paced(f"N4, records of {chain.name}", chain.entries):
         book.apply(entry.body)
-        book.replies.apply(entry.body, run.roster)
+        book.replies.apply(entry)
         match entry.body:
             case PolicyRecord() as kept:
                 book.policies[entry.wallet_id] = kept
@@ -75,7 +107,7 @@ def _node(run: Run, chain: RecordLog, payments: Mapping[int, Spend], result: Res
                 book.heights[request_id] = height
             case UnrequestedSpend() as spent:
                 book.unheard.add(spent.txid)
-                book.add(entry.wallet_id, _from_chain(spent))
+                book.add(entry.wallet_id, book.dated(_from_chain(spent), entry.height))
             case SignedRecord() as kept:
                 _check_signed(run, chain, entry, kept, book, result)
                 _note_used(book, entry.wallet_id, kept)
@@ -118,9 +150,9 @@ def _check_signed(
     if (entry.wallet_id, record.spend_id) in book.booked:
         return  # another session of the same spend, which counts once
     if run.lacks_wallet(record.request_id):
-        result.gaps.append(f"{chain.name}: a spend's wallet cannot be verified from these files")
+        result.gaps.append(UNVERIFIED_WALLET)
         return
-    result.checked += 1
+    result.checked += not record.is_proof
 
     def broken(text: str) -> None:
         result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.request_id))
@@ -140,6 +172,7 @@ def _check_signed(
 def _breaches(run: Run, chain: RecordLog, entry: Entry, spend: Spend, book: NodeBook) -> Iterator[str]:
     """Add a node's next spend to its book, and yield each limit that it breaks."""
     spends, record = book.spends.get(entry.wallet_id), entry.body
+    spend = book.dated(spend, entry.height)
     if spends and spend.at_ms < spends[-1].at_ms:
         yield "a spend is dated before the previous one: the policy clock ran backwards"
     book.add(entry.wallet_id, spend)
@@ -165,7 +198,8 @@ def _breaches(run: Run, chain: RecordLog, entry: Entry, spend: Spend, book: Node
     for layer, rule in rules_of(profile):
         yield from check.breaches(layer, rule)
     if isinstance(record, SignedRecord) and not isinstance(subject := run.subject(record.request_id), str):
-        excesses = list(map(check.tier_breach, ways_to_approve(profile, subject, record, book.replies)))
+        ways = ways_to_approve(profile, run.as_judged(subject, record), record, book.replies)
+        excesses = list(map(check.tier_breach, ways))
         if excesses and all(excesses):  # N6 reports a spend that nothing can have approved
             yield excesses[0]
 

@@ -1,26 +1,48 @@
 """Finds the tiers of a policy that can have approved a signature, for rules N4 and N6.
 
-No record names the deciding tier, and many conditions depend on facts that no log has. So a tier is ruled out only by
-`pays_only`, by `sent_up_to`, or by an approval or a grant that it needs and that the node's log lacks.
+No record names the deciding tier, and conditions on the time, the chain or the requester depend on facts that no log
+has. So a tier is ruled out by what the signed request decides: its own conditions, an earlier tier that surely matches,
+a deny rule, or a limit on the amount or the fee. It is also ruled out by an approval or a grant that the log lacks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 
 from cluster.features.audit.budget_model import layers
 from cluster.features.audit.replies import Replies
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from policy.judging import amounts
+from policy.judging.conditions import said_of
+from policy.judging.facts import Facts, WalletFacts
 from policy.judging.rescuing import is_rescue, rescue_way
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.proof_rule import proof_tiers
 from policy.profile.values import Destinations
-from taproot import Spend
+from taproot import Network
 
 Way = list[tuple[Profile, list[Tier]]]
 """Each policy file that must approve a spend, with those of its tiers that can have done so."""
+
+_MEASURES = ("sent", "total", "each", "fee", "fee_rate", "fee_share", "inputs", "recipients")
+_OF_THE_SPEND = frozenset(
+    {f"{measure}_{side}" for measure in _MEASURES for side in ("up_to", "above")}
+    | {"pays_only", "pays_any", "script_types", "carries_data", "round_trip", "consolidation"}
+    | {"coins_only", "coins_any", "recovery", "by_leaf", "leaf_timed"}
+)
+"""The conditions that read nothing but the spend."""
+
+_MAXIMUMS = (
+    amounts.amount_sent,
+    amounts.amount_total,
+    amounts.amount_output,
+    amounts.fee_max,
+    amounts.fee_rate_max,
+    amounts.fee_share,
+)
 
 
 def ways_to_approve(
@@ -40,30 +62,76 @@ def ways_to_approve(
         yield []
     rescue = rescue_way(profile) if is_rescue(profile, spend) else None
     for rules in filter(None, (profile, rescue)):
+        files = [_File(layer, _facts(subject)) for layer in layers(rules)]
         way = [
-            (layer, [tier for tier in layer.tiers if _can_approve(tier, subject, record, replies)])
-            for layer in layers(rules)
-            if layer.tiers or layer.base is None
+            (file.profile, [tier for tier in file.tiers() if _is_approved(tier, subject, record, replies)])
+            for file in files
+            if file.profile.tiers or file.profile.base is None
         ]
-        if all(tiers for _, tiers in way):
+        if all(tiers for _, tiers in way) and not any(file.refuses() for file in files):
             yield way
 
 
-def _can_approve(tier: Tier, subject: Subject, record: SignedRecord, replies: Replies) -> bool:
+def _is_approved(tier: Tier, subject: Subject, record: SignedRecord, replies: Replies) -> bool:
     action, has_grant = tier.then, bool(record.grant)
     if action.refuse or action.freeze or (action.grant and not has_grant):
         return False
     by_owner = subject.spend_id in replies.by_owner or (has_grant and not action.grant)
-    if action.ask is not None and not replies.meet(action.ask, subject.spend_id, by_owner=by_owner):
-        return False
-    return all(_may_hold(clause, subject.spend) for clause in (*tier.clauses, *tier.limits))
+    return action.ask is None or replies.meet(action.ask, subject.spend_id, by_owner=by_owner)
 
 
-def _may_hold(clause: Clause, spend: Spend) -> bool:
-    match clause.key, clause.value:
-        case "pays_only", Destinations() as payees if not payees.missing:
-            return all(map(payees.holds, spend.outputs_to_others))
-        case "sent_up_to", int(most_sats):
-            return spend.sent_sats <= most_sats
-        case _:
-            return True
+def _facts(subject: Subject) -> Facts:
+    charter, wallet = subject.wallet.charter, subject.wallet
+    return Facts(
+        subject.spend,
+        subject.spend_id,
+        WalletFacts(
+            known=True,
+            name=charter.name,
+            network=Network(charter.network),
+            n=charter.n,
+            t=subject.route.approvals,
+            gap_limit=wallet.public.gap_limit,
+        ),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _File:
+    """What one policy file says of a spend, as far as the signed request decides it."""
+
+    profile: Profile
+    facts: Facts
+
+    def refuses(self) -> bool:
+        """Return True if the spend surely meets a deny rule, or exceeds a limit on its amount or fee."""
+        return any(any(True for _ in check(self.profile, self.facts)) for check in _MAXIMUMS) or any(
+            self._matches(rule.clauses, rule.unless) for rule in self.profile.deny
+        )
+
+    def tiers(self) -> Iterator[Tier]:
+        """Yield the tiers that can have decided, and whose `limits` the spend can have met."""
+        for tier in self.profile.tiers:
+            matches = self._matches(tier.clauses, tier.unless)
+            if matches is not False and self._all(tier.limits) is not False:
+                yield tier
+            if matches:
+                return
+
+    def _matches(self, clauses: Iterable[Clause], unless: tuple[Clause, ...]) -> bool | None:
+        holds, is_exempt = self._all(clauses), self._all(unless) if unless else False
+        if holds is False or is_exempt:
+            return False
+        return None if is_exempt is None else holds
+
+    def _all(self, clauses: Iterable[Clause]) -> bool | None:
+        results = set(map(self._holds, clauses))
+        if False in results:
+            return False
+        return None if None in results else True
+
+    def _holds(self, clause: Clause) -> bool | None:
+        lacks_payees = isinstance(clause.value, Destinations) and clause.value.missing
+        if clause.key not in _OF_THE_SPEND or lacks_payees:
+            return None
+        return said_of(clause, self.profile, self.facts).holds

@@ -265,6 +265,29 @@ def test_a_data_directory_stands_for_its_one_network(
     assert "one network" in capsys.readouterr().err
 
 
+def test_a_first_devices_directory_includes_its_coordinator(
+    place: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    folders = datadirs(place)
+    for name, target in (("node0", "home/regtest"), ("coord", "home/coordinator/regtest")):
+        folders.remove(str(place / name))
+        (place / target).parent.mkdir(exist_ok=True)
+        (place / name).rename(place / target)
+    for given in (["home"], ["home/regtest"], ["."], ["home", "home/coordinator", "home/../home/regtest"]):
+        code, _, said = audited(["--databases-only", *folders, *(str(place / it) for it in given)], capsys)
+        assert code == 0 and "older copy" not in said, said
+
+
+def test_without_accepts_only_fewer_nodes_than_can_sign(
+    place: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    folders = datadirs(place)
+    absent = [Path(folder).name for folder in folders if Path(folder).name.startswith("node")]
+    given = [folder for folder in folders if Path(folder).name not in absent]
+    code, _, said = audited(["--databases-only", *given, *(f"--without={name}" for name in absent)], capsys)
+    assert code == 3 and "can sign on their own" in said
+
+
 def test_reading_changes_nothing(good: Path, capsys: pytest.CaptureFixture[str]) -> None:
     before = {file: file.read_bytes() for file in good.iterdir()}
     audited(files(good), capsys)

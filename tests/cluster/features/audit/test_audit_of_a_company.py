@@ -227,7 +227,7 @@ def test_a_false_list_of_signers_blames_no_node(world: AuditedCompany) -> None:
     with storing(world, FinalRecord, lambda body: replace(body, signers=(2, 3, 4)), "relay"):
         assert world.pay(*QUORUM)
     assert blamed(world.audited()) == {("N2", "wallet vault")}
-    assert not world.audited("node0", "node1").violated
+    assert blamed(world.audited("node0", "node1")) == {("N2", "wallet vault")}
 
 
 # Proofs (BIP 322).
@@ -249,8 +249,8 @@ def test_a_proof_is_audited_and_needs_no_budget(world: AuditedCompany) -> None:
     report = world.audited()
     assert report.proven, report.lines
     assert [new.checked - old.checked for old, new in zip(before.results, report.results, strict=True)][
-        1:3
-    ] == [3, 6]
+        1:4
+    ] == [3, 6, 0]
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,7 @@ def without_totals():
 
 
 def node_findings(rule, steps):
-    book, findings = node_books.NodeBook(), []
+    book, findings = node_books.NodeBook(replies=None), []
     for spend, is_checked in steps:
         book.add(WALLET, spend)
         findings.append(book.breaches(WALLET, rule, limits(rule)) if is_checked else [])
@@ -70,7 +70,7 @@ def amounts(findings):
 def test_the_findings_about_a_node_are_the_same_without_the_totals(spends, aheads_ms):
     """Each limit is tried at exactly what the model counts, and at one less."""
     every_rule = [Velocity(window, recipients=0, per=per) for window in WINDOWS for per in (None, *Per)]
-    book = node_books.NodeBook()
+    book = node_books.NodeBook(replies=None)
     for spend, ahead_ms in zip(spends, aheads_ms, strict=False):
         book.ahead_ms = ahead_ms
         book.add(WALLET, spend)

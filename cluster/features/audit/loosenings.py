@@ -1,0 +1,119 @@
+"""The part of audit rule N6 that concerns a node's own policy: a looser one needs the consents that the old one names.
+
+Others sign those consents. The cooldown is not checked, since only the node itself times it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from cluster.features.audit.record_logs import Entry
+from cluster.features.audit.recoveries import OF_A_RUN
+from cluster.features.audit.run import Run
+from cluster.features.audit.standing import Standing
+from cluster.io.settings.amount_edits import with_parts
+from cluster.io.settings.files import profile_of_texts
+from cluster.io.settings.payees import with_payee
+from cluster.protocol.inputs.proposed_payees import list_item
+from cluster.protocol.messages.codec import BadMessage, open_inner
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.payees import AmountsProposal, PayeeProposal
+from cluster.protocol.records.changes import ChangeProposed, ConsentRecord
+from cluster.protocol.records.journal import PolicyListsRecord, PolicyRecord
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.policy_changes import Terms, consent_in, missing_consents, rule_of
+from policy.comparing.diff import Direction, compare
+from policy.profile.later_nodes import with_later_roles
+from policy.profile.profile import Profile
+
+
+class Loosenings:
+    """Follows the policies in one node's log, with its proposed changes and their consents."""
+
+    def __init__(self, run: Run, standing: Standing) -> None:
+        self._run, self._standing, self._me = run, standing, standing.board.me
+        self._policies: dict[bytes, PolicyRecord] = {}
+        self._proposed: dict[bytes, Terms] = {}
+        self._agreed: dict[bytes, set[bytes]] = {}
+        self._used: set[bytes] = set()
+        self._has_run = False
+
+    def fault(self, entry: Entry, applied: Dossier | None) -> str:
+        """Take the next record, and return what is wrong with it, or "".
+
+        `applied` is the proposal to all nodes that the node has just reported as applied, if any.
+        """
+        match body := entry.body:
+            case ChangeProposed():
+                terms = body.base_digest, body.digest, body.version, body.since_ms, body.nonce
+                self._proposed[entry.wallet_id] = Terms(entry.wallet_id, self._me, *terms)
+            case ConsentRecord():
+                self._add_consent(body)
+            case PolicyRecord():
+                old = self._policies.get(entry.wallet_id) or self._policies.get(NO_WALLET)
+                self._policies[entry.wallet_id] = body
+                # Joining and recovering store a node's first policies, of which a wallet's may be the looser one.
+                if old is not None and self._has_run:
+                    return self._change_fault(old, body, entry.wallet_id, applied)
+            case _:
+                self._has_run |= isinstance(body, OF_A_RUN)
+        return ""
+
+    def _add_consent(self, record: ConsentRecord) -> None:
+        with suppress(BadMessage):  # it then counts for nothing
+            consent = consent_in(open_inner(record.letter, Kind.POLICY_CONSENT), self._run.roster, self._me)
+            if consent.yes:
+                self._agreed.setdefault(consent.change_id, set()).add(consent.who)
+
+    def _change_fault(
+        self, before: PolicyRecord, after: PolicyRecord, wallet_id: bytes, applied: Dossier | None
+    ) -> str:
+        old, new = self._run.profile(before), self._run.profile(after)
+        if old is None or new is None:
+            return ""  # N4 reports it
+        agreed = {self._me} | self._consents(old, new, wallet_id)
+        lacking = next(missing_consents(rule_of(old), self._standing.board.roster, agreed), "")
+        if not lacking or not self._is_looser(_with_proposal(before, old, applied), new):
+            return ""
+        return f"loosened its policy without the consents that the old one asks for: {lacking}"
+
+    def _consents(self, old: Profile, new: Profile, wallet_id: bytes) -> set[bytes]:
+        """Return who has consented to exactly this change. Each change can be used once."""
+        terms = self._proposed.get(wallet_id)
+        if terms is None or (terms.base_digest, terms.digest) != (old.digest, new.digest):
+            return set()
+        agreed = () if terms.id in self._used else self._agreed.get(terms.id, ())
+        self._used.add(terms.id)
+        return {who for who in agreed if self._standing.counts(who, wallet_id)}
+
+    def _is_looser(self, old: Profile, new: Profile) -> bool:
+        roles = self._standing.board.roster.later_roles
+        return old.digest != new.digest and compare(
+            with_later_roles(old, roles), with_later_roles(new, roles)
+        ).direction in {Direction.LOOSER, Direction.BOTH}
+
+
+def _with_proposal(record: PolicyRecord, profile: Profile, applied: Dossier | None) -> Profile:
+    """Return a policy with a proposal's payee or amounts, or unchanged if they do not fit it."""
+    text, base = record.text, record.base
+    try:
+        match None if applied is None else applied.proposal:
+            case AmountsProposal(parts=parts):
+                text, base = with_parts(text, base, parts)
+            case PayeeProposal(addresses=addresses):
+                text = _with_payees(text, profile, addresses)
+                base = base if profile.base is None else _with_payees(base, profile.base, addresses)
+            case _:
+                return profile
+        return profile_of_texts(text, base, record.payees if isinstance(record, PolicyListsRecord) else ())
+    except ValueError:
+        return profile
+
+
+def _with_payees(text: str, profile: Profile, addresses: Iterable[str]) -> str:
+    name = profile.change.payees
+    for address in addresses if name in profile.lists else ():
+        text = with_payee(text, name, list_item(address))
+    return text
