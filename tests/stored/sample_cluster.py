@@ -20,6 +20,7 @@ from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 FRIEND = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
+PROVEN_TEXT = "Prüfung 5f1c\nsecond line"
 WALLETS = {"savings": (), "tree": ("--scheme", "musig2")}
 
 PROFILE = """\
@@ -64,6 +65,7 @@ def make_cluster(root: Path, port: int) -> dict[str, Any]:
         facts = {
             "endpoint": endpoint,
             "wallets": {name: _wallet(cluster, name) for name in WALLETS},
+            "proof": _proof(cluster),
             "requests": _requests(cluster),
             **_decisions(cluster),
         }
@@ -105,6 +107,21 @@ def _wallet(cluster: WarmCluster, name: str) -> dict[str, Any]:
         "descriptor": cluster.run(CLIENT, "descriptor", "--wallet", name).need()["descriptor"],
         "addresses": [answer.need()["address"] for answer in addresses],
     }
+
+
+def _proof(cluster: WarmCluster) -> dict[str, Any]:
+    """A text that two owners approved, and the wallet signed."""
+    address = cluster.run(CLIENT, "address", "--wallet", "savings", "--index", "0").need()["address"]
+    words = ("prove", address, "--message", PROVEN_TEXT)
+    asked = cluster.run(CLIENT, *words, "--timeout", "2s", passphrase=True)
+    assert asked.code == Waiting.exit_code, asked
+    for node in ("home", "phone"):
+        until(f"{node} asks its owner", lambda node=node: cluster.pending(node))
+        [request] = cluster.pending(node)
+        cluster.run(node, "approve", request["id"], "--message", PROVEN_TEXT, passphrase=True).need()
+    proof = cluster.run(CLIENT, *words, passphrase=True).need()
+    until("no owner is asked any more", lambda: not any(map(cluster.pending, cluster.nodes)))
+    return proof
 
 
 def _requests(cluster: WarmCluster) -> dict[str, Any]:

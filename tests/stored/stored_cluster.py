@@ -79,7 +79,11 @@ def unpacked(archive: Path, root: Path) -> StoredCluster:
         people=dict.fromkeys(people, ()),
         facts=facts,
         book=book,
-        asked=tuple(requests_spending(of_client, book.by_id, b"").values()),
+        asked=tuple(
+            asked
+            for asked in requests_spending(of_client, book.by_id, b"").values()
+            if asked.subject.proof is None
+        ),
     )
     left_at_ms = max(read(record).at_ms for party in parties for record in records_of(folder, party))
     cluster.shift_ns = left_at_ms * 1_000_000 - time.time_ns()

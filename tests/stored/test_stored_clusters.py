@@ -28,6 +28,7 @@ def test_what_was_stored_opens(archive, tmp_path):
         for check in checks:
             check.result()
         the_news_of_old_logs_are_read(cluster)
+        the_old_proof_is_given_again(cluster)
         the_old_request_is_signed(cluster)
         new_requests_are_signed(cluster)
 
@@ -63,6 +64,15 @@ def the_news_of_old_logs_are_read(cluster: StoredCluster) -> None:
     """One record that cannot be read would end all later notifications."""
     for node in cluster.nodes:
         assert cluster.ask(node, GetNews(0, "").to_json())["first"]
+
+
+def the_old_proof_is_given_again(cluster: StoredCluster) -> None:
+    """A new request would wait for the owners, and get another signature."""
+    if proof := cluster.facts.get("proof"):
+        again = cluster.told(
+            CLIENT, "prove", proof["address"], "--message", proof["message"], passphrase=True
+        )
+        assert again["signature"] == proof["signature"]
 
 
 def the_old_request_is_signed(cluster: StoredCluster) -> None:

@@ -25,7 +25,10 @@ def files_below(root):
 def test_a_stored_cluster_lists_its_payments(archive, tmp_path, capsys):
     root = unpack(archive, tmp_path)
     before = files_below(root)
-    requests = [entry for entry in listed(root / "home", capsys) if entry["type"] == "request"]
+    entries = listed(root / "home", capsys)
+    requests = [entry for entry in entries if entry["kind"] == "payment"]
+    proofs = [entry["outcome"] for entry in entries if entry["kind"] == "proof"]
+    assert proofs == (["signed"] if "proof" in json.loads((root / "facts.json").read_text()) else [])
     assert [entry["outcome"] for entry in requests if entry["outcome"] != "open"] == [
         "signed",
         "signed",
