@@ -20,8 +20,11 @@ _CHECKSIG = "(?:ac|ad|ba)"
 _CHECKMULTISIG = "(?:ae|af)"
 _KEY = r"(?:\[3[23]\]|\[65\])"
 _KEY_BY_HASH = r"76 a9 \[20\] 88"
-_KEY_COUNTS = "|".join(f"(?:{_KEY} ){{{count}}}{0x50 + count:02x}" for count in range(1, 17))
-_NAMED_CHECK = re.compile(rf"(?:{_KEY}|{_KEY_BY_HASH}) {_CHECKSIG}|(?:{_KEY_COUNTS}) {_CHECKMULTISIG}")
+_ONE_KEY = f"(?:{_KEY}|{_KEY_BY_HASH})"
+_EITHER_KEY = f"63 {_ONE_KEY} 67 {_ONE_KEY} 68"
+_COUNTS = {count: f"{0x50 + count:02x}" if count <= 16 else rf"\[={count}\]" for count in range(1, 21)}
+_KEY_COUNTS = "|".join(f"(?:{_KEY} ){{{count}}}{step}" for count, step in _COUNTS.items())
+_NAMED_CHECK = re.compile(rf"(?:{_ONE_KEY}|{_EITHER_KEY}) {_CHECKSIG}|(?:{_KEY_COUNTS}) {_CHECKMULTISIG}")
 """A signature check against keys that the script itself names, in the notation of `_steps`."""
 
 _ANY_CHECK = re.compile(f"{_CHECKSIG}|{_CHECKMULTISIG}")
@@ -45,7 +48,7 @@ def is_keyless(address: str, script_pubkey: bytes, text: str, signature: str) ->
 
 
 def _steps(script: bytes) -> Iterator[str]:
-    """Yield each opcode in hex, and each push as its length in brackets."""
+    """Yield each opcode in hex, and each push as its length in brackets, or as `[=N]` if it is the one byte N."""
     cursor = Cursor(script, "script")
     while cursor.left:
         opcode = cursor.number(1)
@@ -53,5 +56,5 @@ def _steps(script: bytes) -> Iterator[str]:
             yield f"{opcode:02x}"
             continue
         size = cursor.number(_LENGTH_BYTES[opcode]) if opcode in _LENGTH_BYTES else opcode
-        cursor.take(size)
-        yield f"[{size}]"
+        data = cursor.take(size)
+        yield f"[={data[0]}]" if size == 1 else f"[{size}]"

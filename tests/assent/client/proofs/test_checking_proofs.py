@@ -317,6 +317,14 @@ KEYLESS = {
     "branch without a key": (b"\x63" + KEY + CHECKSIG + b"\x67\x51\x68", lambda _: [b""]),
     "0 of 1": (b"\x00" + KEY + b"\x51\xae", lambda _: [b""]),
     "key from the witness": (CHECKSIG, lambda signature: [signature, PUBLIC]),
+    "branch with a key from the witness": (
+        b"\x63\x67" + KEY + b"\x68" + CHECKSIG,
+        lambda signature: [signature, PUBLIC, b"\x01"],
+    ),
+    "17th key from the witness": (
+        KEY * 16 + b"\x01\x11\xae",
+        lambda signature: [b"", signature, b"\x01", PUBLIC],
+    ),
     "keys from the witness": (KEY + b"\x52\xae", lambda signature: [b"", signature, b"\x01", PUBLIC]),
 }
 
@@ -332,6 +340,23 @@ def test_a_signature_that_anybody_can_make_proves_no_address_and_no_reserves(aud
     for proof in (AddressProof(1, address, auditor.text, signature).encode(), reserves):
         code, error = check(proof)
         assert (code, error["code"]) == (4, "proof-keyless")
+
+
+OTHER_KEYS = [b"\x21" + SecretScalar.derive(f"test/proof-key/{n}").point().to_bytes() for n in range(19)]
+KEYED = {
+    "1 of 3": (b"\x51" + b"".join(OTHER_KEYS[:2]) + KEY + b"\x53\xae", lambda signature: [b"", signature]),
+    "1 of 20": (b"\x51" + b"".join(OTHER_KEYS) + KEY + b"\x01\x14\xae", lambda signature: [b"", signature]),
+    "either key": (
+        b"\x63" + KEY + b"\x67" + OTHER_KEYS[0] + b"\x68" + CHECKSIG,
+        lambda signature: [signature, b"\x01"],
+    ),
+}
+
+
+@pytest.mark.parametrize("name", KEYED)
+def test_a_script_that_names_its_keys_proves_its_address(check, name):
+    address, signature = signed_by_script(KEYED[name][0], "text", KEYED[name][1])
+    assert check(AddressProof(1, address, "text", signature).encode())[0] == 0
 
 
 def test_the_simple_signatures_of_the_official_vectors_are_accepted(check):
