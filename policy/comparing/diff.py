@@ -14,7 +14,8 @@ from enum import Enum
 from policy.comparing.edits import edits
 from policy.comparing.effort import Effort, TooHard
 from policy.comparing.layers import Layers, layers_of
-from policy.comparing.strictness import at_least_as_strict
+from policy.comparing.proofs import at_least_as_strict_on_proofs
+from policy.comparing.strictness import at_least_as_strict, at_least_as_strict_but_for_proofs
 from policy.profile.profile import Profile
 
 MAX_STEPS = 3_000_000
@@ -70,11 +71,26 @@ def compare(old: Profile | None, new: Profile) -> Diff:
         Change(_direction(before, edit.layers, effort), edit.path, edit.line, edit.text)
         for edit in edits(old, new)
     )
+    if _eases_only_proofs(before, after):
+        changes = (*changes, Change(Direction.LOOSER, "proofs", 0, _EASIER_PROOFS))
     if _joined(change.direction for change in changes) is not whole:
         text = f"taken together, the changes are {_WORDS[whole]}"
         changes = (*changes, Change(whole, "", 0, text))
     return Diff(whole, changes)
 
+
+def _eases_only_proofs(old: Layers, new: Layers) -> bool:
+    """Return True if a change leaves the key `proofs` alone, and is a loosening only by its effect on proofs."""
+    is_key_kept = [it.proofs for it in old if it.proofs] == [it.proofs for it in new if it.proofs]
+    if not is_key_kept or at_least_as_strict_on_proofs(new, old):
+        return False
+    try:
+        return at_least_as_strict_but_for_proofs(new, old, Effort(MAX_EDIT_STEPS))
+    except TooHard:
+        return False
+
+
+_EASIER_PROOFS = "a text would be easier to sign; to stop a tier at once, keep it and write `then: refuse`"
 
 _WORDS = {
     Direction.SAME: "equivalent to the old policy",

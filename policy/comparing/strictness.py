@@ -25,6 +25,11 @@ from policy.quorum import MAX_TOLD_SETS
 
 def at_least_as_strict(new: Layers, old: Layers, effort: Effort) -> bool:
     """Return True if `new` is provably at least as strict as `old`. Raise TooHard if the proof exceeds `effort`."""
+    return at_least_as_strict_on_proofs(new, old) and at_least_as_strict_but_for_proofs(new, old, effort)
+
+
+def at_least_as_strict_but_for_proofs(new: Layers, old: Layers, effort: Effort) -> bool:
+    """Like `at_least_as_strict`, but ignore what is demanded before a text is signed."""
     return all(part(new, old) for part in PARTS) and all(part(new, old, effort) for part in COSTLY)
 
 
@@ -410,7 +415,7 @@ class _Pair:
 
 PARTS: tuple[Callable[[Layers, Layers], bool], ...] = (
     _network, _evil, _settings, _receive_only, _leaves, _frozen, _intents, _change, _verdict_overflow, _alarms, _swaps,
-    _channels, at_least_as_strict_on_proofs,
+    _channels,
 )  # fmt: skip
 """The cheap comparisons, which run first. Each returns True if the new layers are at least as strict."""
 

@@ -69,7 +69,7 @@ def rule_for_proofs(files: Sequence[ProofSource]) -> ProofRule:
     if own.tiers is not None and not signing:
         return ProofRule(Tier(PROOFS, (), (), Action(refuse=True), own.line))
     ask = own.written or (None if has_key else Ask(people=own.people))
-    awaited = _awaited_roles(signing, ordinary)
+    awaited = _awaited_roles(signing, own.tiers or ())
     lasting = Conditions(0, tuple(role for role, delay_ms in awaited.items() if delay_ms == inf))
     quorum = _common_quorum(signing).with_these(lasting)
     waits = (_wait(awaited, int(delay_ms), own.line) for delay_ms in sorted(set(awaited.values()) - {inf}))
@@ -81,10 +81,14 @@ def _signing(tiers: Sequence[Tier]) -> list[Tier]:
 
 
 def _is_for_rescue(tier: Tier, rescue_scripts: frozenset[bytes]) -> bool:
-    """Return True if a tier pays a rescue address, and nobody else but the wallet itself."""
+    """Return True if a tier pays a rescue address, and nobody else but the wallet itself.
+
+    The tier `rescue` of the ready policies also counts without the key `rescue`, so that removing that key tightens.
+    """
     values = (clause.value for clause in (*tier.clauses, *tier.limits) if clause.key == "pays_only")
     named = (value for value in values if isinstance(value, Destinations) and value.scripts)
-    return any(payees.within(Destinations(rescue_scripts, own=True)) for payees in named)
+    is_named = tier.name == "rescue"
+    return any(it.within(Destinations(it.scripts if is_named else rescue_scripts, own=True)) for it in named)
 
 
 def role_delays(tier: Tier) -> dict[str, float]:
@@ -93,7 +97,7 @@ def role_delays(tier: Tier) -> dict[str, float]:
     return dict.fromkeys(roles, inf if tier.or_after_ms is None else tier.or_after_ms)
 
 
-def _awaited_roles(signing: Sequence[Tier], ordinary: Sequence[Tier]) -> dict[str, float]:
+def _awaited_roles(signing: Sequence[Tier], tiers: Sequence[Tier]) -> dict[str, float]:
     """Return the roles that must sign a proof, and for how long.
 
     A tier that names several roles gives them joint control, which a laxer tier for small sums must not end. A single
@@ -101,7 +105,7 @@ def _awaited_roles(signing: Sequence[Tier], ordinary: Sequence[Tier]) -> dict[st
     """
     each = [role_delays(tier) for tier in signing]
     common = {role: min(delays.get(role, 0) for delays in each) for delays in each[:1] for role in delays}
-    demands = [common, *(delays for delays in map(role_delays, ordinary) if len(delays) > 1)]
+    demands = [common, *(delays for delays in map(role_delays, tiers) if len(delays) > 1)]
     roles = sorted({role for delays in demands for role in delays})
     longest = {role: max(delays.get(role, 0) for delays in demands) for role in roles}
     return {role: delay_ms for role, delay_ms in longest.items() if delay_ms}

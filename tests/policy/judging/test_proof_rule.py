@@ -1,5 +1,6 @@
 """The key `proofs`: whom a policy asks about a signed text, and which edits of that are delayed."""
 
+import dataclasses
 from itertools import combinations, product
 from pathlib import Path
 from types import SimpleNamespace
@@ -162,6 +163,33 @@ def test_a_tier_for_the_rescue_address_neither_frees_nor_allows_a_proof():
     assert outcome(read(RESCUING + "proofs: owner\n", text=REFUSING)) is Outcome.APPROVE
 
 
+@pytest.mark.parametrize("name", ["phone", "offline", "enterprise/base"])
+def test_removing_the_rescue_of_a_shipped_policy_stays_a_tightening(name):
+    old = shipped(name)
+    assert compare(old, dataclasses.replace(old, rescue=None)).direction is Direction.TIGHTER
+
+
+def test_confining_a_tier_of_joint_roles_to_the_rescue_address_stays_a_tightening():
+    joint = RESCUING.replace("then: ask}", "then: ask, quorum: {roles: [a, b]}}")
+    old, new = read(joint.replace("own]", 'own, "script:0014' + "11" * 20 + '"]')), read(joint)
+    assert compare(old, new).direction is Direction.TIGHTER
+    assert demanded_roles(new) == "ab"
+
+
+def test_the_diff_says_why_removing_a_couples_joint_tier_is_delayed():
+    old = shipped("couple-spare")
+    small, joint = old.tiers
+    removed = compare(old, dataclasses.replace(old, tiers=(small,)))
+    assert removed.direction is Direction.BOTH
+    assert ["then: refuse" in it.text for it in removed.changes if it.path == "proofs"] == [True]
+    refusing = dataclasses.replace(joint, then=dataclasses.replace(small.then, ask=None, refuse=True))
+    assert compare(old, dataclasses.replace(old, tiers=(small, refusing))).direction is Direction.TIGHTER
+    looser = dataclasses.replace(joint, quorum=None, or_after_ms=None)
+    assert "proofs" not in [
+        it.path for it in compare(old, dataclasses.replace(old, tiers=(small, looser))).changes
+    ]
+
+
 def demanded_roles(profile, hours=0, **age):
     facts = replace(FACTS, age=AgeFacts(hours * 3_600_000, **age))
     return "".join(sorted(judge(profile, facts).conditions.roles))
@@ -222,7 +250,7 @@ def test_an_enterprise_proves_with_its_board_and_one_of_its_controls():
 
 def shipped(name):
     folder = Path(__file__).parents[3] / "configs"
-    base = (folder / "enterprise/base.yaml").read_text() if "/" in name else ""
+    base = (folder / "enterprise/base.yaml").read_text() if "/" in name and "base" not in name else ""
     return profile_of_texts((folder / f"{name}.yaml").read_text(), base)
 
 
