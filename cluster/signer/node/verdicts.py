@@ -293,13 +293,15 @@ class Verdicts:
     def _ticket_for(self, answer: Answer) -> Ticket:
         """Return the request that a reply applies to. A rejection of a closed one goes to an open one for its spend.
 
-        Otherwise a client could evade every rejection by replacing its request while a delay runs on.
+        Otherwise a client could evade every rejection by replacing its request while a delay runs on. For a proof,
+        any open request with its text will do.
         """
         ticket = self._tickets.whole[answer.subject]
         if answer.yes or ticket.state is not State.CLOSED:
             return ticket
         others = (other for other in self._tickets.live() if other.state is State.OPEN)
-        return next((other for other in others if other.subject.spend_id == ticket.subject.spend_id), ticket)
+        covered = ticket.subject.rejection_id
+        return next((other for other in others if other.subject.rejection_id == covered), ticket)
 
     def tick(self, turn: Turn) -> int | None:
         """Renew approvals, wipe expired nonces and close expired requests. Return the next deadline in wall time."""

@@ -234,3 +234,18 @@ def test_a_partners_refusal_keeps_the_spare_from_standing_in_for_that_text():
     assert not is_signed(world, again)
     world.approve(again, BOB)
     assert is_signed(world, again)
+
+
+def test_withdrawing_the_request_that_a_partner_is_reading_does_not_evade_the_refusal():
+    world = CoupleWorld()
+    shown, other, unrelated = ask(world), ask(world, 2), ask(world, text="another")
+    ids = [shown.subject.request_id]
+    world.perform(
+        "client", world.client.close_requests(world.wallet.wallet_id, ids, world.now, world.entropy())
+    )
+    assert world.run(lambda: world.node(BOB).ticket(ids[0]).closed)
+    for view in (other, unrelated):
+        world.approve(view, ANN, SPARE)
+    world.reject(shown, BOB)
+    world.later(4 * DAY_MS)
+    assert is_signed(world, unrelated) and not is_signed(world, other)
