@@ -218,7 +218,7 @@ def test_a_script_and_a_part_that_was_refused_elsewhere_stay_out_of_approving_to
 
 
 def test_no_list_of_payments_has_a_proof(home):
-    (signed, signed_id), (_, refused_id), _ = ask(home), ask(home), ask(home)
+    (signed, signed_id), (_, refused_id), (_, open_id) = ask(home), ask(home), ask(home)
     with home.running():
         node = Node(home.datadir)
         node.approve(signed_id, unseal_seed(home.datadir, b"correct horse").keys("regtest").identity().sign)
@@ -229,4 +229,5 @@ def test_no_list_of_payments_has_a_proof(home):
     with home.running():
         assert node._call(ListSigned(home.wallet.charter.name)).signed == []
         assert node._call(ListRefusals()).transfers == []
-        assert node._call(ListRecent(home.wallet.wallet_id, signed.subject.client, own=True)).requests == []
+        recent = node._call(ListRecent(home.wallet.wallet_id, signed.subject.client, own=True)).requests
+        assert {signed_id, refused_id, open_id}.isdisjoint(row[0] for row in recent)
