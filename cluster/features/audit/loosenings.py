@@ -24,7 +24,10 @@ from cluster.protocol.records.journal import PolicyListsRecord, PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.requests.policy_changes import Terms, consent_in, missing_consents, rule_of
-from policy.comparing.diff import Direction, compare
+from policy.comparing.diff import MAX_STEPS, Direction, compare
+from policy.comparing.effort import Effort, TooHard
+from policy.comparing.layers import layers_of
+from policy.comparing.strictness import at_least_as_strict_but_for_proofs
 from policy.profile.later_nodes import with_later_roles
 from policy.profile.profile import Profile
 
@@ -90,9 +93,23 @@ class Loosenings:
 
     def _is_looser(self, old: Profile, new: Profile) -> bool:
         roles = self._standing.board.roster.later_roles
-        return old.digest != new.digest and compare(
-            with_later_roles(old, roles), with_later_roles(new, roles)
-        ).direction in {Direction.LOOSER, Direction.BOTH}
+        old, new = with_later_roles(old, roles), with_later_roles(new, roles)
+        return (
+            old.digest != new.digest
+            and compare(old, new).direction in {Direction.LOOSER, Direction.BOTH}
+            and not _is_tighter_in_release_14(old, new)
+        )
+
+
+def _is_tighter_in_release_14(old: Profile, new: Profile) -> bool:
+    """Return True if a change only eases proofs, and can be from before they existed. No log names its release."""
+    before, after = layers_of(old), layers_of(new)
+    if any(layer.proofs is not None for layer in (*before, *after)):
+        return False
+    try:
+        return at_least_as_strict_but_for_proofs(after, before, Effort(MAX_STEPS))
+    except TooHard:
+        return False
 
 
 def _with_proposal(record: PolicyRecord, profile: Profile, applied: Dossier | None) -> Profile:

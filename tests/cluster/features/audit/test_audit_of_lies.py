@@ -18,6 +18,7 @@ from worlds.suppliers import COOLDOWN_MS, OTHER, PEOPLE
 
 from cluster.features.audit import Report, Unreadable
 from cluster.features.audit.report import CHECK_COPIES, UNVERIFIED_WALLET
+from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.messages.codec import header_of, open_inner, seal_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.changes import ConsentRecord
@@ -36,6 +37,7 @@ from cluster.protocol.records.table import note, read
 from cluster.signer.judge import policy_judge
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.judge.profiles import Texts
+from policy.comparing.diff import Direction, compare
 from taproot import Coin, build_psbt
 
 pytestmark = pytest.mark.slow
@@ -268,6 +270,21 @@ def test_consents_count_for_one_change_and_only_if_they_are_signed(world: Audite
     disk[at] = note(replace(consent, letter=replace(consent.letter, signature=bytes(64))), disk[at].wallet_id)
     world.seats[CULPRIT].disk = disk
     assert any("loosened" in finding.text for _, finding in world.audited().findings)
+
+
+def test_a_tightening_of_release_14_that_eases_proofs_needs_no_consents(world: AuditedCompany) -> None:
+    plain = rules_of(world)
+    joint = "  - {name: joint, when: {pays_only: anyone}, then: refuse, quorum: {roles: [a, b]}}\n"
+    strict = plain.replace("    notify: true\n", f"    notify: true\n{joint}")
+    assert compare(profile_of_texts(strict, ""), profile_of_texts(plain, "")).direction is Direction.LOOSER
+    world.adopt(CULPRIT, strict)
+    world.adopt(CULPRIT, plain)
+    assert world.audited().proven
+    key = "\nproofs: {owner: true, people: {treasurer: 2}}\n"  # which that release cannot read
+    world.adopt(CULPRIT, strict + key)
+    assert world.audited().proven
+    world.adopt(CULPRIT, plain + key)
+    assert blamed(world.audited()) == {("N6", CULPRIT)}
 
 
 def test_an_agreed_payee_covers_no_other_change(world: AuditedCompany) -> None:
