@@ -56,7 +56,7 @@ class RescueWorld(PolicedWorld):
         super().restart(name)
         if name in self.node_names and self.gatherer:
             seat = self.seats[name]
-            boot_id = bytes([seat.boots]) * 16
+            boot_id = bytes([seat.boots]) + seat.identity.public[:15]
             vault, judge = seat.vault, self.watch.judges[name]
             assert vault is not None
             seat.machine = Node(
