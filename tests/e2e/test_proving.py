@@ -20,6 +20,7 @@ from worlds.provers import Provers, needs_btcd, provers
 from worlds.waiting import eventually
 
 import assent
+from assent.cli.prove.proving import asking_of
 from assent.demo.local_cluster import CLIENT, COORDINATOR, free_port
 from cluster.process.device_connection import now
 from taproot.message_proofs import verify_message
@@ -156,7 +157,17 @@ def test_an_open_proof_is_shown_listed_and_cancelled_by_its_id(firm, address):
     firm.settle()
 
 
-@pytest.mark.parametrize("case", ["repeat", "again", "restart"])
+def test_a_script_that_polls_learns_of_a_refusal_and_asks_nobody_again(firm, address, monkeypatch):
+    words = (address, "--message", "polled")
+    refused = firm.client("prove", *words, *BRIEFLY, code=5).facts["request_ids"]
+    firm.answer(yes=False)
+    firm.settle()
+    assert firm.client("prove", *words, "--timeout", "10s", code=4).facts["request_ids"] == refused
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    assert asking_of("1s", "1d", None, bare=False, again=False).renews
+
+
+@pytest.mark.parametrize("case", ["again", "restart"])
 def test_the_first_repeat_after_an_unseen_refusal_asks_anew(firm, address, case):
     words = (address, "--message", f"mistake, {case}")
     [refused] = firm.client("prove", *words, *BRIEFLY, code=5).facts["request_ids"]
@@ -165,7 +176,7 @@ def test_the_first_repeat_after_an_unseen_refusal_asks_anew(firm, address, case)
     if case == "restart":
         firm.cluster.stop(COORDINATOR)
         firm.cluster.start(COORDINATOR)
-    proven = firm.prove(*words, "--timeout", "30s", *["--again"] * (case == "again"))
+    proven = firm.prove(*words, "--timeout", "30s", "--again")
     assert f"{refused[:16]} was refused" in proven.talk
     assert "coordinator" not in proven.talk
     firm.settle()

@@ -43,8 +43,10 @@ def asking_of(timeout: str, expires: str, out: Path | None, *, bare: bool, again
     timeout_s, life_s = duration_s(timeout, "--timeout"), duration_s(expires, "--expires")
     if out is not None:
         _check_writable(out)
+    # A script that polls must see a refusal, or it would have people asked again after each one.
+    renews = again or (sys.stdin is not None and sys.stdin.isatty())
     # The file may exist if it holds this very proof, which is known only once no node has to be asked.
-    return Asking(timeout_s, life_s, bare, again, before_asking=partial(need_free, out), renews=True)
+    return Asking(timeout_s, life_s, bare, again, before_asking=partial(need_free, out), renews=renews)
 
 
 def address(call: Call, wallet: str, address: str, text: str, out: Path | None, asking: Asking) -> None:
