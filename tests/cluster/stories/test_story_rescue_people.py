@@ -121,7 +121,8 @@ def test_whoever_gathers_carries_no_word_about_an_everyday_spend() -> None:
 
 def test_a_nodes_rescue_is_refused_once_the_policy_knows_no_rescue() -> None:
     """The request would pass as an ordinary spend, but a node may not request one."""
-    everyday = POLICY.replace(STRANGER.hex(), RESCUE.hex()).replace("50_000sat", "unlimited")
+    friends = f'{STRANGER.hex()}", "script:{RESCUE.hex()}'
+    everyday = POLICY.replace(STRANGER.hex(), friends).replace("50_000sat", "unlimited")
     policy = everyday.replace("60_000sat", "900_000sat")
     world, wallet = lost(policy=policy)
     rescue = gathered(world, wallet)
