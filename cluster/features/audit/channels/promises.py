@@ -103,12 +103,13 @@ class Promised:
             return "opening its exit lock"
         if channel.id in self._closing:
             return "signing its close"
-        return "losing records of its commitment" if self._identity in self._doubted(channel) else ""
+        return "losing records of its commitment" if self._is_in_doubt(channel) else ""
 
-    def _doubted(self, channel: Channel) -> set[bytes]:
-        """Return the members that came back too recently to know what they promised about the newest commitment."""
-        lasts = ((it.identity, dict(it.doubts).get(channel.proposal.index, -1)) for it in self.state.returns)
-        return {identity for identity, last in lasts if channel.ours and channel.ours[-1].number <= last}
+    def _is_in_doubt(self, channel: Channel) -> bool:
+        """Return True if the member came back too recently to know what it promised about the newest commitment."""
+        own = (it for it in self.state.returns if it.identity == self._identity)
+        lasts = (dict(it.doubts).get(channel.proposal.index, -1) for it in own)
+        return bool(channel.ours) and any(channel.ours[-1].number <= last for last in lasts)
 
     def _acknowledged(self, event: Acknowledged) -> Iterator[str]:
         height = event.entry.height
@@ -128,11 +129,6 @@ class Promised:
             yield f"opened an exit lock of {name} before its first commitment was certified"
         elif lock < (current := _lock(self._current(certified))):
             yield f"opened exit lock {lock} of {name}, whose current lock was {current}"
-        elif (
-            self._identity in (doubted := self._doubted(event.channel))
-            and len(doubted) <= self.group.n - self.group.t
-        ):
-            yield f"opened exit lock {lock} of {name}, which it had to leave to the others after its loss of records"
         elif event.entry is None and event.channel.ours[-1:] != certified.ours[-1:]:
             yield f"opened exit lock {lock} of {name} for a commitment that is in no entry"
 

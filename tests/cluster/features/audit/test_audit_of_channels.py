@@ -303,9 +303,9 @@ def test_a_member_that_came_back_is_not_blamed_unless_it_did_so_by_itself(t, n):
     for records, text in (
         (again, "without a certified `back` step"),
         ([again[0], opened], "although it may have lost records"),
-        ([opened], "had to leave to the others"),
     ):
         check_blames(audit_of(cluster, node0=[*seat.disk, *records]), "node0", text)
+    assert not blamed(audit_of(cluster, node0=[*seat.disk, opened]), "N7"), "an exit may need its help"
 
 
 @pytest.mark.skipif(not repeats.ALL, reason="set ASSENT_STORIES=all")
