@@ -32,9 +32,8 @@ from cluster.protocol.messages.kinds import (
 )
 from cluster.protocol.records.journal import ClosedRecord, ComplaintRecord, CosigningRecord, FinalRecord
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.cosigned_parts import ended
 from cluster.protocol.requests.request_store import max_sessions
-from cluster.protocol.requests.subject import Signed, Subject
+from cluster.protocol.requests.subject import Signed, Subject, ended
 from cluster.protocol.wallets.scheme import Blame, Signer
 
 MAX_HELD_SESSIONS = 4

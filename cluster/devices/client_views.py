@@ -32,9 +32,8 @@ from cluster.protocol.messages.states import StatusState
 from cluster.protocol.messages.tails import STATUS_AIR_GAP
 from cluster.protocol.requests.approvals import read_verdict
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.cosigned_parts import check_parts
 from cluster.protocol.requests.drills import proven
-from cluster.protocol.requests.subject import Signed, Subject
+from cluster.protocol.requests.subject import Signed, Subject, check_parts
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.scheme import Blame, KeygenError, Known

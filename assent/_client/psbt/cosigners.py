@@ -30,8 +30,7 @@ from cluster.protocol.messages.kinds import Cosigned
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.cosign_psbt import answer_in, joined_in, prepared, script_parts
-from cluster.protocol.requests.cosigned_parts import ended
-from cluster.protocol.requests.subject import Signed
+from cluster.protocol.requests.subject import Signed, ended
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter_summary import participant_names
 from cluster.protocol.wallets.routes import Route

@@ -35,7 +35,7 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
     SignerPart,
 )
-from cluster.protocol.requests.cosigned_parts import check_parts
+from cluster.protocol.requests.subject import check_parts
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.charter import Charter, CharterMember
 from cluster.protocol.wallets.musig2 import main_key

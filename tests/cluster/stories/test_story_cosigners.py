@@ -29,7 +29,7 @@ from cluster.protocol.records.journal import ComplaintRecord, CosigningRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.cosign_psbt import answer_in, parts_from, with_parts
-from cluster.protocol.requests.cosigned_parts import check_parts, ended, joined
+from cluster.protocol.requests.subject import check_parts, ended, joined
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.protocol.wallets.scheme import Blame
 from cluster.protocol.wallets.wallet import Wallet

@@ -20,8 +20,7 @@ from cluster.protocol.requests import request_store as requests
 from cluster.protocol.requests import subject as subjects
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.cosign_psbt import with_parts
-from cluster.protocol.requests.cosigned_parts import check_parts
-from cluster.protocol.requests.subject import describe
+from cluster.protocol.requests.subject import check_parts, describe
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import (
