@@ -60,6 +60,8 @@ class Operator(Machines):
             "--wallet": [self.kind.wallet], "--yes": [], "--words-file": [str(self.file(f"{at}.words"))],
             "--kdf-memory": ["19"], "--timeout": ["60s"], "--forget-keys": [],
         }  # fmt: skip
+        if "who-can" in words:
+            del answers["--wallet"]  # policy files belong to no wallet
         for option, said in answers.items():
             if option in known and option not in words:
                 words += [option, *said]
