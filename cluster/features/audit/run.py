@@ -79,8 +79,8 @@ class Run:
     read_texts: ReadTexts
     false_links: dict[Link, str] = field(default_factory=dict)
     _history: History | None = None
-    steps: Steps = unwatched
-    final_faults: dict[tuple[object, ...], str] = field(default_factory=dict)
+    steps: Steps = field(default=unwatched, kw_only=True)
+    final_faults: dict[tuple[object, ...], str] = field(default_factory=dict, kw_only=True)
     _recoveries: dict[bytes, Recoveries] = field(default_factory=dict)
     _messages_of: dict[bytes, list[SignedMessage]] = field(default_factory=dict)
     _subjects: dict[tuple[bytes, int, int], Subject | str] = field(default_factory=dict)
@@ -179,7 +179,15 @@ class Run:
         owned.sort(key=lambda log: (log.name, lineage_of(log), log.last_ms))
         wallets = complete_wallets(owned, messages)
         run = cls(
-            roster, tuple(owned), messages, wallets, len(spoken), read_texts, false_links, history, steps
+            roster,
+            tuple(owned),
+            messages,
+            wallets,
+            len(spoken),
+            read_texts,
+            false_links,
+            history,
+            steps=steps,
         )
         run._note_requests()
         return run

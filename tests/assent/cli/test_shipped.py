@@ -84,7 +84,7 @@ def test_no_new_page_takes_the_name_of_a_policy():
         ("How do I cancel a payment?", "guides/pay"),
         ("daily limit", "guides/write-a-policy"),
         ("four eyes", "guides/write-a-policy"),
-        ("proof of reserves", "security/limits"),
+        ("proof of reserves", "guides/audit-a-cluster"),
         ("firewall ports", "guides/run-a-node"),
         ("policy-hours", "reference/policy"),
         ("--search config.yaml", "reference/config"),
