@@ -65,7 +65,10 @@ def rule_for_proofs(files: Sequence[ProofSource]) -> ProofRule:
     has_key = any(file.written is not None for file in files)
     rescue = frozenset[bytes]().union(*(file.rescue.to.scripts for file in files if file.rescue))
     ordinary = [tier for tier in own.tiers or () if not _is_for_rescue(tier, rescue)]
-    signing = _signing(ordinary) or (_signing(own.tiers or ()) if has_key else [])
+    signing = _signing(ordinary)
+    if not signing and has_key and (rescuing := _signing(own.tiers or ())):
+        # Tiers that were set to refuse keep their quorum, or stopping them would ease proofs and have to wait.
+        signing = [tier for tier in ordinary if tier.quorum] or rescuing
     if own.tiers is not None and not signing:
         return ProofRule(Tier(PROOFS, (), (), Action(refuse=True), own.line))
     ask = own.written or (None if has_key else Ask(people=own.people))

@@ -169,6 +169,13 @@ def test_removing_the_rescue_of_a_shipped_policy_stays_a_tightening(name):
     assert compare(old, dataclasses.replace(old, rescue=None)).direction is Direction.TIGHTER
 
 
+@pytest.mark.parametrize("key", ["", "proofs: owner\n"])
+@pytest.mark.parametrize("last_tier", ["", "  - {name: rest, when: {pays_only: anyone}, then: refuse}\n"])
+def test_refusing_everything_but_the_rescue_stays_a_tightening(key, last_tier):
+    rest = NOT_ALONE + RESCUING.replace("rescue: {", last_tier + "rescue: {") + key
+    assert compare(read(rest), read(rest, text=REFUSING)).direction is Direction.TIGHTER
+
+
 def test_confining_a_tier_of_joint_roles_to_the_rescue_address_stays_a_tightening():
     joint = RESCUING.replace("then: ask}", "then: ask, quorum: {roles: [a, b]}}")
     old, new = read(joint.replace("own]", 'own, "script:0014' + "11" * 20 + '"]')), read(joint)
