@@ -163,7 +163,9 @@ def test_a_script_that_polls_learns_of_a_refusal_and_asks_nobody_again(firm, add
     firm.answer(yes=False)
     firm.settle()
     assert firm.client("prove", *words, "--timeout", "10s", code=4).facts["request_ids"] == refused
-    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)  # a script inherits the terminal that started it
+    assert not asking_of("1s", "1d", None, bare=False, again=False).renews
+    monkeypatch.setattr("assent.cli.prove.proving.is_started_by_hand", lambda: True)
     assert asking_of("1s", "1d", None, bare=False, again=False).renews
 
 

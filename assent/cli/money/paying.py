@@ -177,7 +177,7 @@ def approving_here(call: Call, is_own: Callable[[RequestShown], bool] | None) ->
 def is_started_by_hand() -> bool:
     """Return True if an interactive shell runs this command in the foreground, so that no script meets a prompt."""
     with suppress(OSError, ValueError):
-        return os.tcgetpgrp(sys.stdin.fileno()) == os.getpid() != os.getsid(0)
+        return sys.stdin is not None and os.tcgetpgrp(sys.stdin.fileno()) == os.getpid() != os.getsid(0)
     return False
 
 

@@ -24,6 +24,7 @@ from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call
 from assent.cli.client import as_client
+from assent.cli.money.paying import is_started_by_hand
 from assent.cli.open_proofs import print_withdrawn
 from assent.cli.psbt_files import need_free
 from assent.events import Level
@@ -44,7 +45,7 @@ def asking_of(timeout: str, expires: str, out: Path | None, *, bare: bool, again
     if out is not None:
         _check_writable(out)
     # A script that polls must see a refusal, or it would have people asked again after each one.
-    renews = again or (sys.stdin is not None and sys.stdin.isatty())
+    renews = again or is_started_by_hand()
     # The file may exist if it holds this very proof, which is known only once no node has to be asked.
     return Asking(timeout_s, life_s, bare, again, before_asking=partial(need_free, out), renews=renews)
 
