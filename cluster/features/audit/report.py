@@ -28,8 +28,9 @@ IN_DATABASES = {
     "N6": (
         "each signature follows a signed request, the node's verdict and the approvals of a tier that the request "
         "allows, and each looser policy has its consents; not checked are delays, rejections, the expiry of approvals, "
-        "conditions on the time, chain, requester or earlier spends, a channel wallet's tiers, and a node's first "
-        "policy; owners' approvals and grants are the node's own word"
+        "conditions on the time, chain, requester or earlier spends, a channel wallet's tiers, a node's first "
+        "policy, and a change that eases only proofs in a policy without `proofs`; owners' approvals and grants are "
+        "the node's own word"
     ),
     "N7": "every stored entry, acknowledgement and certificate is valid, and no promise was broken",
 }
