@@ -324,7 +324,8 @@ Asking fewer people loosens the policy.
 - Tiers, deny rules, limits, grants, intents and `assent unlock` play no part, and no budget is charged.
 - A proof needs the signers that every signing tier's `quorum` demands.
   Tiers that pay only `rescue.to`, or are named `rescue` and pay only lists, are left out,
-  and a file with no other signs proofs only if it has the key. The `quorum` of its refusing tiers then counts.
+  and a file with no other signs proofs only if it has the key.
+  A proof then needs the rescue's signers, and those that every refusing tier with a `quorum` demands.
 - If any tier names several `roles`, a proof needs them too, with that tier's `or_after` and their veto.
 - A rejection covers the text in that wallet, with any addresses.
   It ends the rejecter's earlier approvals of the text, and for 7 days the text needs a new one.

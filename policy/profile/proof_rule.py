@@ -65,16 +65,15 @@ def rule_for_proofs(files: Sequence[ProofSource]) -> ProofRule:
     has_key = any(file.written is not None for file in files)
     rescue = frozenset[bytes]().union(*(file.rescue.to.scripts for file in files if file.rescue))
     ordinary = [tier for tier in own.tiers or () if not _is_for_rescue(tier, rescue)]
-    signing = _signing(ordinary)
-    if not signing and has_key and (rescuing := _signing(own.tiers or ())):
-        # Tiers that were set to refuse keep their quorum, or stopping them would ease proofs and have to wait.
-        signing = [tier for tier in ordinary if tier.quorum] or rescuing
+    signing = _signing(ordinary) or (_signing(own.tiers or ()) if has_key else [])
     if own.tiers is not None and not signing:
         return ProofRule(Tier(PROOFS, (), (), Action(refuse=True), own.line))
     ask = own.written or (None if has_key else Ask(people=own.people))
-    awaited = _awaited_roles(signing, own.tiers or ())
+    # If only a rescue is left, the other tiers keep their quorum, or stopping them would ease proofs and wait.
+    stopped = [] if _signing(ordinary) else [tier for tier in ordinary if tier.quorum]
+    awaited = _awaited_roles((signing, stopped), own.tiers or ())
     lasting = Conditions(0, tuple(role for role, delay_ms in awaited.items() if delay_ms == inf))
-    quorum = _common_quorum(signing).with_these(lasting)
+    quorum = _common_quorum(signing).with_these(_common_quorum(stopped)).with_these(lasting)
     waits = (_wait(awaited, int(delay_ms), own.line) for delay_ms in sorted(set(awaited.values()) - {inf}))
     return ProofRule(Tier(PROOFS, (), (), Action(ask=ask), own.line, quorum=quorum), tuple(waits))
 
@@ -100,18 +99,24 @@ def role_delays(tier: Tier) -> dict[str, float]:
     return dict.fromkeys(roles, inf if tier.or_after_ms is None else tier.or_after_ms)
 
 
-def _awaited_roles(signing: Sequence[Tier], tiers: Sequence[Tier]) -> dict[str, float]:
+def _awaited_roles(groups: Sequence[Sequence[Tier]], tiers: Sequence[Tier]) -> dict[str, float]:
     """Return the roles that must sign a proof, and for how long.
 
     A tier that names several roles gives them joint control, which a laxer tier for small sums must not end. A single
-    role, such as an air-gapped signer for the largest sums, counts only if every tier names it.
+    role, such as an air-gapped signer for the largest sums, counts only if every tier of a group names it.
     """
-    each = [role_delays(tier) for tier in signing]
-    common = {role: min(delays.get(role, 0) for delays in each) for delays in each[:1] for role in delays}
-    demands = [common, *(delays for delays in map(role_delays, tiers) if len(delays) > 1)]
+    demands = [
+        *map(_common_roles, groups),
+        *(delays for delays in map(role_delays, tiers) if len(delays) > 1),
+    ]
     roles = sorted({role for delays in demands for role in delays})
     longest = {role: max(delays.get(role, 0) for delays in demands) for role in roles}
     return {role: delay_ms for role, delay_ms in longest.items() if delay_ms}
+
+
+def _common_roles(tiers: Sequence[Tier]) -> dict[str, float]:
+    each = [role_delays(tier) for tier in tiers]
+    return {role: min(delays.get(role, 0) for delays in each) for delays in each[:1] for role in delays}
 
 
 def _wait(awaited: dict[str, float], delay_ms: int, line: int) -> Tier:

@@ -176,6 +176,15 @@ def test_refusing_everything_but_the_rescue_stays_a_tightening(key, last_tier):
     assert compare(read(rest), read(rest, text=REFUSING)).direction is Direction.TIGHTER
 
 
+@pytest.mark.parametrize("demand", ["nodes: 3", "roles: [c]"])
+def test_a_refusing_tier_with_a_laxer_quorum_does_not_delay_stopping_the_last_other(demand):
+    strict = f"quorum: {{{demand}}}"
+    big = f"  - {{name: big, when: {{pays_only: anyone}}, then: %s, {strict}}}\n"
+    rescue = RESCUING.replace("then: ask}", f"then: ask, {strict}}}") + "proofs: owner\n"
+    old, new = (read(NOT_ALONE + big % action + rescue, text=REFUSING) for action in ("ask", "refuse"))
+    assert compare(old, new).direction is Direction.TIGHTER
+
+
 def test_confining_a_tier_of_joint_roles_to_the_rescue_address_stays_a_tightening():
     joint = RESCUING.replace("then: ask}", "then: ask, quorum: {roles: [a, b]}}")
     old, new = read(joint.replace("own]", 'own, "script:0014' + "11" * 20 + '"]')), read(joint)
