@@ -35,9 +35,9 @@ MSAT, LIFE_BLOCKS = 90_000_000, 147
 def make(tmp_path):
     made = []
 
-    def make(**options):
-        made.append(OracleCluster(tmp_path, **options).accept())
-        return made[0]
+    def make(*, has_channel=True, **options):
+        made.append(OracleCluster(tmp_path, **options))
+        return made[0].accept() if has_channel else made[0]
 
     yield make
     made[0].end()
@@ -127,6 +127,20 @@ def test_a_frozen_view_is_not_fresh_once_two_fellows_have_been_ahead_for_ten_min
         world.advance(5 * 60_000 - 6_000)
     world.run(ms=6_000)
     assert (world.sight() is None) == has_rule == bool(list(world.small.chain.concerns()))
+
+
+@pytest.mark.parametrize("has_channel", [True, False])
+def test_a_member_of_an_unfinished_wallet_says_that_it_is_behind_only_if_it_has_a_channel(make, has_channel):
+    world = make(has_channel=has_channel)
+    wallets, wallet = world.node(SMALL).keygen.wallets, world.small.membership.wallet
+    wallets[wallet.wallet_id] = changed(wallet, acked=frozenset())
+    world.mine(3)
+    for _ in range(3):
+        world.run(ms=6_000)
+        world.advance(5 * 60_000 - 6_000)
+    world.run(ms=6_000)
+    assert world.small.claiming.is_behind
+    assert any("blocks ahead" in line for line in world.small.chain.concerns()) == has_channel
 
 
 def test_a_fellow_that_keeps_starting_again_makes_a_member_send_nothing_to_the_others(make):

@@ -221,7 +221,8 @@ class SharedChain:
             known = rule, roster, membership.wallet.charter, me, self.claimed(), membership.named_host
             if fault := blinding_fault(*known) or silencing_fault(*known):
                 yield fault
-        if self._claiming.is_behind:
+        # A node follows a wallet by oracles only once its owner has confirmed the backup.
+        if self._claiming.is_behind and (membership.wallet.may_sign or membership.state.channels):
             yield "other members have been 3 or more blocks ahead for 10 minutes; check this node's view of the chain"
 
 
