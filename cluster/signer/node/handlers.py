@@ -178,6 +178,8 @@ class Handlers:
         """Give handlers what they need of those that are built after them."""
         self.members.check, self.freezes.peers = self._check_change, self.beats.peers
         self.members.may_ripen = self.signing.tickets.may_ripen = self.catch_up.may_ripen
+        self.freezes.is_caught_up = self.catch_up.may_ripen
+        self.dealing.is_frozen = self.freezes.stops_dealing
         self.catch_up.is_level = self._is_level
         self.heads.lacks_code = self.chain.lacks_code = self.parts.lacks
         self.signing.intake.load_proofs = lambda: self.parts.load_now(PROOFS_FEATURE)

@@ -9,7 +9,7 @@ freeze early.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from cluster.protocol.machine.step import Notice
@@ -23,7 +23,6 @@ from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_relayed
 from cluster.protocol.requests.passed_freezes import PassedFreeze
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.frozen import ONCE_IN_MS, Hold
 from cluster.signer.judge.judgement import Judge
@@ -68,7 +67,9 @@ class FreezeHandler:
         self._wallets = wallets
         self.issued: dict[bytes, Issued] = {}
         self._words: dict[tuple[bytes, bytes], FreezeReceived] = {}
+        self._outlasted: set[bytes] = set()
         self.peers: Mapping[bytes, Peer] = {}
+        self.is_caught_up: Callable[[], bool] = lambda: False
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Note, from a log record, that this node asked the other nodes to freeze a wallet, or was asked to."""
@@ -258,9 +259,11 @@ class FreezeHandler:
     # Timers.
 
     def tick(self, turn: Turn) -> None:
-        """End a removed node's expired freezes, and resend each own one that some peer has not acknowledged."""
-        if self._words and any(entry.identity == self._me for entry in self._roster.former):
-            self._end_by_wall_clock(turn)
+        """Note where a removed node may deal again, and resend each own freeze that a peer has not acknowledged."""
+        is_removed = any(entry.identity == self._me for entry in self._roster.former)
+        # A node that was off may not have heard of a later freeze yet.
+        frozen = {wallet_id for wallet_id, _ in self._words} if is_removed and self.is_caught_up() else ()
+        self._outlasted = {wallet_id for wallet_id in frozen if self._has_outlasted(wallet_id, turn)}
         for issued in self.issued.values():
             if not self._needs_resend(issued, turn):
                 continue
@@ -273,24 +276,26 @@ class FreezeHandler:
                     Kind.FREEZE, coordinator, freeze, wallet_id=issued.wallet_id, life_ms=FREEZE_LIFE_MS
                 )
 
-    def _end_by_wall_clock(self, turn: Turn) -> None:
-        """End a removed node's freezes at their signed time, in the wallets for which it no longer signs.
+    def stops_dealing(self, wallet_id: bytes) -> bool:
+        """Return True if a freeze keeps this node from dealing its share of the wallet."""
+        return bool(self._judge.frozen(wallet_id)) and wallet_id not in self._outlasted
+
+    def _has_outlasted(self, wallet_id: bytes, turn: Turn) -> bool:
+        """Return True if this node has left the wallet, and its wall clock is past the signed end of each freeze.
 
         Peers no longer confirm its clock, so a device that seldom runs would hold up a resharing for ever.
-        A thief who sets that clock gains only a dealing that the owner has approved.
+        The wallet stays frozen for signing, so a thief who sets that clock gains only an approved dealing.
         """
-        policy_ms, wall_ms = self._judge.budget_time(turn.now), turn.now.wall_ms
-        for (wallet_id, issuer), entry in self._words.items():
-            hold = self._judge.holds.find(wallet_id, issuer, entry.freeze_id)
-            if hold is None or not hold.left_ms(policy_ms) or self._roster.counts_in(self._me, wallet_id):
-                continue
-            if is_channel_wallet(self._wallets[wallet_id].charter):
-                continue  # a removed member acts in the channels until it has seen the handover
-            word = stored_message(entry.word)
+        holds, policy_ms = self._judge.holds, self._judge.budget_time(turn.now)
+        if holds.own(wallet_id) or self._roster.counts_in(self._me, wallet_id):
+            return False
+        for hold in (hold for hold in holds.of(wallet_id) if hold.left_ms(policy_ms)):
+            word = stored_message(self._words[wallet_id, hold.issuer].word)
             assert isinstance(word.body, FreezeRequest)
-            if wall_ms >= word.header.expires_at_ms + min(word.body.wanted_ms, self.most_ms(wallet_id)):
-                ended = FreezeMoved(wall_ms, hold.freeze_id, issuer, hold.heard_ms, policy_ms, sure=True)
-                turn.store(ended, wallet_id)
+            length_ms = min(word.body.wanted_ms, self.most_ms(wallet_id))
+            if turn.now.wall_ms < word.header.expires_at_ms + length_ms:
+                return False
+        return True
 
     def due(self, turn: Turn) -> int | None:
         """Return when an unacknowledged wallet freeze is next resent, on the monotonic clock, or None."""

@@ -6,7 +6,7 @@ Receiving gives nothing away, and needs no approval. Each step is stored togethe
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING
@@ -107,6 +107,8 @@ class DealingHandler:
         self._has_copy: dict[bytes, tuple[int, bool]] = {}
         self._for_channels: dict[bytes, bool] = {}
         self._unusable: set[bytes] = set()
+        self.is_frozen: Callable[[bytes], bool] = lambda wallet_id: True
+        """The node's `FreezeHandler.stops_dealing`."""
         self.channels: ChannelDealing | None = None
         """The further rules of channel wallets, once this node is a member of one."""
 
@@ -183,7 +185,7 @@ class DealingHandler:
             return Hold.NO_WALLET
         # Reporting a theft freezes the wallet, and must not keep the thief's share in use.
         is_theft = target.gone(Exit.STOLEN) - attempt.parent.target.gone(Exit.STOLEN)
-        if self._judge.frozen(wallet.wallet_id) and not is_theft:
+        if self.is_frozen(wallet.wallet_id) and not is_theft:
             return Hold.FROZEN
         return self._last_hold()
 

@@ -48,14 +48,43 @@ def is_frozen_at_node0(world):
     return bool(world.node("node0").judge.frozen(world.wallet.wallet_id))
 
 
-def test_a_freeze_holds_at_a_leaving_node_for_its_time_although_the_node_is_off(world):
+def may_node0_deal(world):
+    return not world.node("node0").freezes.stops_dealing(world.wallet.wallet_id)
+
+
+def test_the_wall_clock_of_a_leaving_node_ends_a_freeze_for_dealing_but_not_for_signing(world):
     world.answer("node2", Freeze(world.wallet.wallet_id, everywhere_ms=3 * DAY_MS))
     assert world.run(lambda: is_frozen_at_node0(world), ms=1_000)
-    for is_frozen in (True, False):
+    for may_deal in (False, True):
         world.stop("node0")
         world.wait(2 * DAY_MS)
         come_back(world, "node0")
-        assert is_frozen_at_node0(world) is is_frozen
+        assert bool(world.run(lambda: may_node0_deal(world), ms=40_000)) is may_deal
+        assert is_frozen_at_node0(world)
+    world.answer("node0", Freeze(world.wallet.wallet_id))
+    world.run(ms=1_000)
+    assert not may_node0_deal(world)
+
+
+@pytest.mark.parametrize("is_restarted", [True, False])
+def test_a_leaving_node_that_was_off_hears_of_a_later_freeze_before_it_outlasts_an_earlier_one(
+    world, is_restarted
+):
+    world.answer("node2", Freeze(world.wallet.wallet_id, everywhere_ms=DAY_MS))
+    assert world.run(lambda: is_frozen_at_node0(world), ms=1_000)
+    seat = world.seats["node0"]
+    machine = seat.machine
+    world.stop("node0")
+    world.wait(12 * HOUR_MS)
+    world.answer("node1", Freeze(world.wallet.wallet_id, everywhere_ms=3 * DAY_MS))
+    world.wait(DAY_MS)
+    if is_restarted:
+        world.restart("node0")
+    else:
+        seat.machine = machine
+        world.perform("node0", machine.tick(replace(world.now, asleep_ms=36 * HOUR_MS), world.entropy()))
+    assert not may_node0_deal(world)
+    assert not world.run(lambda: may_node0_deal(world), ms=40_000)
 
 
 def test_a_leaving_node_that_slept_deals_only_after_a_freeze():
@@ -96,7 +125,7 @@ def test_a_retiring_node_that_still_signs_ends_no_freeze_by_its_own_clock():
         world.stop(name)
     world.wait(2 * DAY_MS)
     come_back(world, "node0")
-    assert is_frozen_at_node0(world)
+    assert not world.run(lambda: may_node0_deal(world), ms=40_000)
 
 
 def test_a_removed_member_of_a_channel_wallet_ends_no_freeze_by_its_own_clock():
