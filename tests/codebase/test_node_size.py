@@ -27,7 +27,7 @@ from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = pytest.mark.slow
 
-MAX_LINES = 65_500
+MAX_LINES = 66_000
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"

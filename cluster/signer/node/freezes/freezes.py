@@ -225,10 +225,18 @@ class FreezeHandler:
         # The 30 days count between signatures, or a relayer could start a refused freeze later and use up the next.
         age_ms = max(0, turn.now.wall_ms - freeze.header.expires_at_ms + FREEZE_LIFE_MS)
         signed_ms = max(0, self._judge.budget_time(turn.now) - age_ms)
-        if not left_ms or (last is not None and signed_ms < last.heard_ms + ONCE_IN_MS):
+        is_early = last is not None and signed_ms < last.heard_ms + ONCE_IN_MS
+        if not left_ms or (is_early and not self._is_due_by_signed_times(freeze)):
             return False
         self._store_freeze(freeze, freeze.body, signed_ms, left_ms, turn)
         return True
+
+    def _is_due_by_signed_times(self, freeze: PassedFreeze) -> bool:
+        """Count the 30 days as the issuer dated them if this node has left the wallet, since its policy clock lags."""
+        header = freeze.header
+        last = stored_message(self._words[header.wallet_id, header.sender].word).header
+        has_left = not self._roster.counts_in(self._me, header.wallet_id)
+        return has_left and header.expires_at_ms >= last.expires_at_ms + ONCE_IN_MS
 
     def running(self, turn: Turn) -> Iterator[SignedMessage]:
         """Yield the signed freezes that still run here, and this node's own."""

@@ -87,6 +87,19 @@ def test_a_leaving_node_that_was_off_hears_of_a_later_freeze_before_it_outlasts_
     assert not world.run(lambda: may_node0_deal(world), ms=40_000)
 
 
+def test_a_leaving_node_that_was_off_for_a_month_takes_the_next_freeze_of_the_same_issuer(world):
+    freeze = Freeze(world.wallet.wallet_id, everywhere_ms=DAY_MS)
+    world.answer("node2", freeze)
+    assert world.run(lambda: is_frozen_at_node0(world), ms=1_000)
+    world.stop("node0")
+    world.wait(32 * DAY_MS)
+    world.answer("node2", freeze)
+    come_back(world, "node0")
+    assert not world.run(lambda: may_node0_deal(world), ms=40_000)
+    world.wait(2 * DAY_MS)
+    assert world.run(lambda: may_node0_deal(world), ms=40_000)
+
+
 def test_a_leaving_node_that_slept_deals_only_after_a_freeze():
     world = started()
     node, seat = world.node("node0"), world.seats["node0"]
