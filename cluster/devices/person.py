@@ -287,7 +287,11 @@ class Person(Device):
         self.book.follow(self.roster)
         self.wallets.update({key: as_in(self.roster, wallet) for key, wallet in self.wallets.items()})
         for view in self.views.values():
+            members = view.subject.wallet.charter.members
             view.subject = view.subject.as_in(self.roster)
+            if view.subject.wallet.charter.members != members:
+                self.listed = None  # so that it asks again for the verdicts of nodes that it did not know
+                self._fetches.clear()
         for freeze in self.freezes.views.values():
             freeze.wallet = as_in(self.roster, freeze.wallet)
 

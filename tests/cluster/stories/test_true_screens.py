@@ -176,7 +176,7 @@ class Story:
             # Another node may turn out to need less than those that have answered.
             if act.kind in UNKNOWN or not still.names(*UNKNOWN):
                 self.check(not signs_without(omitted), f"{omitted} is needed, says {where}", still)
-        if still.delay_ends_ms:
+        if still.delay_ends_ms and not still.names(*UNKNOWN):
             self.check(not signs_without("", None), f"the delay is needed, says {where}", still)
 
     def check_screens(self, view):
@@ -246,6 +246,27 @@ def test_the_screens_are_true_in_one_story(set_up):
 @pytest.mark.parametrize("seed", more_seeds())
 def test_the_screens_are_true_in_more_stories(set_up, seed):
     tell(set_up, seed)
+
+
+def test_an_approver_who_missed_two_changes_of_nodes_sees_the_newcomer_s_verdict_at_once():
+    story = Story("company", 1)
+    world = story.world
+    world.replace("office")
+    world.replace("office")
+    world.switch_off("audit")
+    view = world.send_draft(world.draft(45_000_000))
+    assert not world.approver_screen(view, "tara").still.names(*UNKNOWN)
+
+
+def test_the_end_of_a_wait_allows_for_the_date_which_the_approval_confirms():
+    story = Story("tiers", 1)
+    world = story.world
+    world.restore("home")
+    world.pass_time(25 * HOUR_MS, asleep=["home", "phone"])
+    world.suspend_everywhere("spare")
+    view = world.send_draft(world.draft(120_000))
+    world.pass_time(25 * HOUR_MS)
+    assert story.check_screens(view).delay_ends_ms
 
 
 @pytest.mark.parametrize("is_planted", [False, True])
