@@ -98,6 +98,7 @@ class Person(Device):
         self.has_listed = False
         self._listed_wallets: tuple[bytes, ...] = ()
         self.views: dict[bytes, RequestView] = {}
+        self._outdated: list[bytes] = []
         self.unread: dict[bytes, str] = {}
         self.wanted: set[bytes] | None = None
         self._ahead_ms: dict[bytes, int] = {}
@@ -286,12 +287,11 @@ class Person(Device):
     def _follow_shares(self) -> None:
         self.book.follow(self.roster)
         self.wallets.update({key: as_in(self.roster, wallet) for key, wallet in self.wallets.items()})
-        for view in self.views.values():
+        for request_id, view in self.views.items():
             members = view.subject.wallet.charter.members
             view.subject = view.subject.as_in(self.roster)
-            if view.subject.wallet.charter.members != members:
-                self.listed = None  # so that it asks again for the verdicts of nodes that it did not know
-                self._fetches.clear()
+            if view.subject.wallet.charter.members != members and view.state not in ENDED:
+                self._outdated.append(request_id)
         for freeze in self.freezes.views.values():
             freeze.wallet = as_in(self.roster, freeze.wallet)
 
@@ -337,6 +337,14 @@ class Person(Device):
                 if view.said is not None and not view.acknowledged_nodes():
                     again.append(Outgoing(coordinator, view.said.letter, view.said.signature))
         return again
+
+    def _resend(self, turn: Turn) -> tuple[Outgoing, ...]:
+        """Ask again about the requests whose nodes have changed, since unknown nodes' verdicts were dropped."""
+        outdated, self._outdated = self._outdated[-MAX_REFRESHED:], []
+        for request_id in dict.fromkeys(key for key in outdated if key in self.views):
+            wallet_id = self.views[request_id].subject.wallet.wallet_id
+            self._query("state", turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)
+        return ()
 
     def _ask_for_policies(self, turn: Turn) -> None:
         if self.policy_search is not None:

@@ -167,8 +167,6 @@ class LivedInWorld(StartedWorld, NodeWorld):
         person = self.person(name)
         self.perform(name, person.look(None, self.now, self.entropy()))
         self.settle()
-        assert self.run(lambda: person.is_loaded, ms=10_000)
-        self.settle()
         return approvals_at_approver(person, person.views[view.subject.request_id])
 
     def pay_screen(self, view):
