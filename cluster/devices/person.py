@@ -290,7 +290,8 @@ class Person(Device):
         for request_id, view in self.views.items():
             members = view.subject.wallet.charter.members
             view.subject = view.subject.as_in(self.roster)
-            if view.subject.wallet.charter.members != members and view.state not in ENDED:
+            is_unanswered = view.said is None and view.state not in ENDED  # `_repeat` polls the others
+            if is_unanswered and view.subject.wallet.charter.members != members:
                 self._outdated.append(request_id)
         for freeze in self.freezes.views.values():
             freeze.wallet = as_in(self.roster, freeze.wallet)
