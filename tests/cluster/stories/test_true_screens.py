@@ -12,6 +12,7 @@ from worlds.lived_in import LISTED, UNLISTED, LivedInWorld, in_copy
 from worlds.members import DAY_MS, HOUR_MS
 
 from assent._client.signing.events import NumberNeeded
+from cluster.coordinator.job import NONCE_MARGIN_MS
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.deciding.verdicts import Verdicts
 
@@ -100,8 +101,11 @@ class Story:
 
     # The payment.
 
-    def signs(self, view, approving, *, on=(), off=(), wait_until_ms=None):
-        """Return True if the request is signed once these have acted. The world stays as it is."""
+    def signs(self, view, approving, *, on=(), off=(), wait_until_ms=None, is_promised=False):
+        """Return True if the request is signed once these have acted. The world stays as it is.
+
+        A promised signature may take longer, since the coordinator waits for new nonces if the old ones end soon.
+        """
         world = self.world
 
         def story():
@@ -115,6 +119,8 @@ class Story:
             for name in approving:
                 if name in world.people or name in world.running:
                     world.approve(request, name)
+            if is_promised:
+                world.run(lambda: request.final is not None, ms=NONCE_MARGIN_MS)
             return world.is_signed(request)
 
         return in_copy(story)
@@ -154,7 +160,8 @@ class Story:
             return bool(is_unannounced or world.suspended_at(other) - world.suspended_at(name))
 
         if not in_copy(lambda: any(map(demands_more, chosen[1:]))):
-            is_signed = self.signs(send, [*people, *chosen], on=chosen, off=world.seat_of.keys() - chosen)
+            off = world.seat_of.keys() - chosen
+            is_signed = self.signs(send, [*people, *chosen], on=chosen, off=off, is_promised=True)
             self.check(is_signed, f"{people} and {chosen} suffice for the draft on {name}", needs)
 
     def check_acts(self, view, still, where):
@@ -167,7 +174,8 @@ class Story:
         def signs_without(omitted, wait_until_ms=still.delay_ends_ms):
             acting = [name for _, names in chosen for name in names if name != omitted]
             on = [name for name in acting if name in still.names(*UNKNOWN)]
-            return self.signs(view, acting, on=on, wait_until_ms=wait_until_ms)
+            is_promised = not omitted and wait_until_ms == still.delay_ends_ms
+            return self.signs(view, acting, on=on, wait_until_ms=wait_until_ms, is_promised=is_promised)
 
         if not still.names(*UNKNOWN):
             self.check(signs_without(""), f"{chosen} suffice, says {where}", still)
