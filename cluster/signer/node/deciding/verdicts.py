@@ -164,14 +164,13 @@ class Verdicts:
         codes = [*self._tickets.precedents.codes(ticket.subject, turn.now.wall_ms), *self.suspended_codes()]
         is_dated = self.expects_date(turn.now)
         used_up = judgement.used_up
-        later = self.foreseen(ticket, turn.now, is_dated=is_dated) if is_dated or used_up else None
-        if later:
+        if (is_dated or used_up) and (later := self.foreseen(ticket, turn.now, is_dated=is_dated)):
             if (remaining := _remaining(judgement, later)) != _remaining(judgement, judgement):
                 codes.append(remaining_code(remaining))
             used_up = later.used_up
         if used_up is not None:
             codes.append(used_up_code(used_up))
-        return ticket.verdict(turn, tuple(codes), later if is_dated else None)
+        return ticket.verdict(turn, tuple(codes))
 
     def suspended_codes(self) -> list[str]:
         """Return the verdict codes that name the nodes and approvers who are suspended here."""

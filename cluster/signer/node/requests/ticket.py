@@ -144,18 +144,13 @@ class Ticket:
         never_expires = self.state is State.MAY_BE_SIGNED and self.subject.proof is None
         return until_ms if never_expires else min(until_ms, self.expires_at_ms)
 
-    def verdict(self, turn: Turn, warnings: tuple[str, ...] = (), dated: Judgement | None = None) -> Verdict:
-        """Return the current judgement as a Verdict message. `warnings` are codes about earlier requests.
-
-        `dated` is the judgement once the owner's approval has confirmed the date, which sets a wait back a little.
-        """
+    def verdict(self, turn: Turn, warnings: tuple[str, ...] = ()) -> Verdict:
+        """Return the current judgement as a Verdict message. `warnings` are codes about earlier requests."""
         judgement = self.judgement
         if self.state is State.CLOSED:
             judgement = Judgement.refusal((self.closed,), judgement.policy_digest)
-        demands, wait = judgement.conditions, judgement.role_wait
-        if wait is not None and dated is not None and dated.role_wait is not None:
-            wait = replace(wait, age_ms=min(wait.age_ms, dated.role_wait.age_ms))
-        report: tuple[str, ...] = () if wait is None else (age_code(wait),)
+        demands = judgement.conditions
+        report: tuple[str, ...] = () if judgement.role_wait is None else (age_code(judgement.role_wait),)
         report += (*judgement.reports[: MAX_CODES // 2], *warnings)
         return Verdict(
             decision=judgement.decision,
