@@ -11,6 +11,9 @@ from e2e.joined import FRIEND, QUICK, Devices
 from losses.page import section, steps
 from worlds.ports import free_port
 
+from assent.node import Node
+from cluster.io.storage.datadir import DataDir
+
 pytestmark = pytest.mark.slow
 
 PASSPHRASE = "another passphrase of home"
@@ -57,8 +60,10 @@ def test_the_first_device_keeps_its_test_coins(tmp_path: Path) -> None:
         assert at.end() == 0, at.screen
         at = owner.gives(*run.split())
         at.answer("Passphrase: ", PASSPHRASE)
-        at.answer(r"Is it \w+day, .*\? \[y/N\]: ", "y")
+        if at.see_or_end(r"Is it \w+day, .*\? \[y/N\]: "):  # unless the two peers have confirmed it first
+            at.type("y")
         assert at.end() == 0, at.screen
+        assert not Node(DataDir(owner.home / ".local/share/assent", "regtest")).status().budgets_await_date
         assert prints("home", roster) == prints("phone", roster)
         policy.write_text(prints("phone", show.removesuffix(" > mine.yaml")))
         unlocks(set_policy.replace("mine.yaml", str(policy)))
