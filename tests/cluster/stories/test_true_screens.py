@@ -12,10 +12,8 @@ from worlds.lived_in import LISTED, UNLISTED, LivedInWorld, in_copy
 from worlds.members import DAY_MS, HOUR_MS
 
 from assent._client.signing.events import NumberNeeded
-from cluster.coordinator.job import NONCE_MARGIN_MS
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.deciding.verdicts import Verdicts
-from policy.budget.clock import SPREAD_MS
 
 SET_UPS = ("tiers", "solo", "couple", "company")
 AMOUNTS = {
@@ -102,11 +100,8 @@ class Story:
 
     # The payment.
 
-    def signs(self, view, approving, *, on=(), off=(), wait_until_ms=None, is_promised=False):
-        """Return True if the request is signed once these have acted. The world stays as it is.
-
-        A promised signature may take longer, since the coordinator waits for new nonces if the old ones end soon.
-        """
+    def signs(self, view, approving, *, on=(), off=(), wait_until_ms=None):
+        """Return True if the request is signed once these have acted. The world stays as it is."""
         world = self.world
 
         def story():
@@ -115,13 +110,11 @@ class Story:
             if on:
                 world.switch_on(*on)
             request = view() if callable(view) else view
-            if wait_until_ms:  # a confirmed date sets a wait back, which only that node's screen foresees
-                world.wait(wait_until_ms - world.now.wall_ms + 120_000 + SPREAD_MS)
+            if wait_until_ms:
+                world.wait(wait_until_ms - world.now.wall_ms + 120_000)
             for name in approving:
                 if name in world.people or name in world.running:
                     world.approve(request, name)
-            if is_promised:
-                world.run(lambda: request.final is not None, ms=NONCE_MARGIN_MS)
             return world.is_signed(request)
 
         return in_copy(story)
@@ -161,8 +154,7 @@ class Story:
             return bool(is_unannounced or world.suspended_at(other) - world.suspended_at(name))
 
         if not in_copy(lambda: any(map(demands_more, chosen[1:]))):
-            off = world.seat_of.keys() - chosen
-            is_signed = self.signs(send, [*people, *chosen], on=chosen, off=off, is_promised=True)
+            is_signed = self.signs(send, [*people, *chosen], on=chosen, off=world.seat_of.keys() - chosen)
             self.check(is_signed, f"{people} and {chosen} suffice for the draft on {name}", needs)
 
     def check_acts(self, view, still, where):
@@ -175,8 +167,7 @@ class Story:
         def signs_without(omitted, wait_until_ms=still.delay_ends_ms):
             acting = [name for _, names in chosen for name in names if name != omitted]
             on = [name for name in acting if name in still.names(*UNKNOWN)]
-            is_promised = not omitted and wait_until_ms == still.delay_ends_ms
-            return self.signs(view, acting, on=on, wait_until_ms=wait_until_ms, is_promised=is_promised)
+            return self.signs(view, acting, on=on, wait_until_ms=wait_until_ms)
 
         if not still.names(*UNKNOWN):
             self.check(signs_without(""), f"{chosen} suffice, says {where}", still)
