@@ -55,7 +55,7 @@ _NODE_ACTS: tuple[_NodeAct, ...] = ("carry", "connect", "answer", "unknown", "ow
 class Stance:
     """The parts of a node's verdict that say what it waits for, and with whom it would sign.
 
-    `at_ms` is the wall time of the verdict.
+    `at_ms` is the wall time of the verdict. `least_wait_ms` is what its owner's approval will leave of a wait.
     """
 
     decision: Decision
@@ -63,6 +63,7 @@ class Stance:
     conditions: Conditions
     policy_digest: bytes
     at_ms: int = 0
+    least_wait_ms: int = 0
 
     @classmethod
     def of(cls, verdict: Verdict) -> Stance:
@@ -73,13 +74,15 @@ class Stance:
             roles = tuple(role for index, role in enumerate(verdict.roles) if index in remaining.roles)
             conditions = structs.replace(conditions, need_nodes=remaining.need_nodes, roles=roles)
         at_ms = verdict.expires_at_ms - VERDICT_LIFE_MS
-        return cls(verdict.decision, codes, conditions, verdict.policy_digest, at_ms)
+        least_wait_ms = 0 if remaining is None else remaining.wait_left_s * 1000
+        return cls(verdict.decision, codes, conditions, verdict.policy_digest, at_ms, least_wait_ms)
 
     @property
     def wait_ends_ms(self) -> int:
         """The time from which the node signs without the roles that it awaits (`quorum.or_after`), or 0."""
         wait = wait_in(self.codes)
-        return self.at_ms + wait.left_ms if wait is not None and wait.left_ms else 0
+        left_ms = 0 if wait is None else max(wait.left_ms, self.least_wait_ms)
+        return self.at_ms + left_ms if left_ms else 0
 
     def suspended(self, roster: Roster) -> frozenset[str]:
         """Return the names of the nodes and approvers that are suspended at the node."""

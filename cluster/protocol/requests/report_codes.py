@@ -46,7 +46,7 @@ _REMOVED = re.compile(r"payee-removed-([0-9]{1,4})-([0-9]{1,4})-([0-9]{1,10})-([
 _OUTPUT = re.compile(r"output-([0-9]{1,4})")
 _SUSPENDED = re.compile(r"suspended-((?:[0-9a-f]{8}){1,6})")
 _USED_UP = re.compile(r"used-up-([01])-([0-9]{1,10})-([0-9]{1,10})")
-_REMAINING = re.compile(r"once-approved-([0-9]{1,4})-([0-9a-f]{1,4})-([01])-([01])")
+_REMAINING = re.compile(r"once-approved-([0-9]{1,4})-([0-9a-f]{1,4})-([01])-([01])(?:-([0-9]{1,10})s)?")
 _KEYS_IN_CODE = 6
 _MAX_SUSPENDED_TOLD = 18
 _REPORTS = (
@@ -67,12 +67,16 @@ _REPORTS = (
 
 
 class Remaining(Struct, frozen=True):
-    """Which of a verdict's demands will remain once the owner approves. `roles` has indexes into its roles."""
+    """Which of a verdict's demands will remain once the owner approves. `roles` has indexes into its roles.
+
+    `wait_left_s` is what will be left of the wait for those roles, if that is more than the verdict reports, or 0.
+    """
 
     need_nodes: int
     roles: frozenset[int]
     asks_people: bool
     has_delay: bool
+    wait_left_s: int = 0
 
 
 def reason_codes(codes: Iterable[str]) -> tuple[str, ...]:
@@ -210,7 +214,8 @@ def remaining_code(remaining: Remaining) -> str:
     """Return the verdict code that says which demands will remain once the owner approves."""
     roles = sum(1 << index for index in remaining.roles)
     flags = f"{int(remaining.asks_people)}-{int(remaining.has_delay)}"
-    return f"once-approved-{remaining.need_nodes}-{roles:x}-{flags}"
+    wait = f"-{remaining.wait_left_s}s" if remaining.wait_left_s else ""
+    return f"once-approved-{remaining.need_nodes}-{roles:x}-{flags}{wait}"
 
 
 def remaining_in(codes: Iterable[str]) -> Remaining | None:
@@ -219,7 +224,7 @@ def remaining_in(codes: Iterable[str]) -> Remaining | None:
     if match is None:
         return None
     roles = frozenset(index for index in range(16) if int(match[2], 16) >> index & 1)
-    return Remaining(int(match[1]), roles, match[3] == "1", match[4] == "1")
+    return Remaining(int(match[1]), roles, match[3] == "1", match[4] == "1", int(match[5] or 0))
 
 
 def codes_once_approved(codes: Iterable[str], remaining: Remaining) -> tuple[str, ...]:

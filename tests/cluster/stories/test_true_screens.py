@@ -258,6 +258,17 @@ def test_an_approver_who_missed_two_changes_of_nodes_sees_the_newcomer_s_verdict
     assert not world.approver_screen(view, "tara").still.names(*UNKNOWN)
 
 
+def test_the_end_of_a_wait_allows_for_the_date_which_the_approval_confirms():
+    story = Story("tiers", 1)
+    world = story.world
+    world.restore("home")
+    world.pass_time(25 * HOUR_MS, asleep=["home", "phone"])
+    world.suspend_everywhere("spare")
+    view = world.send_draft(world.draft(120_000))
+    world.pass_time(25 * HOUR_MS)
+    assert story.check_screens(view).delay_ends_ms
+
+
 @pytest.mark.parametrize("is_planted", [False, True])
 def test_a_screen_that_ignores_the_date_which_the_tap_confirms_is_found(is_planted, monkeypatch):
     story = Story("tiers", 1)

@@ -69,11 +69,13 @@ def refuse_payment(subject: Subject) -> None:
 
 def _remaining(judgement: Judgement, later: Judgement) -> Remaining:
     roles = judgement.conditions.roles
+    left_s, later_s = (it.role_wait.left_ms // 1000 if it.role_wait else 0 for it in (judgement, later))
     return Remaining(
         later.conditions.need_nodes,
         frozenset(index for index, role in enumerate(roles) if role in later.conditions.roles),
         asks_people=bool(tallies_in(later.reports) or people_in(later.reports)),
         has_delay=later.decision is Decision.WAIT,
+        wait_left_s=later_s if later_s > left_s else 0,  # confirming the date sets a wait back a little
     )
 
 
