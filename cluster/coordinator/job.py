@@ -22,14 +22,12 @@ from cluster.protocol.messages.kinds import (
     SignerPart,
     Verdict,
 )
+from cluster.protocol.requests.approvals import NONCE_MARGIN_MS
 from cluster.protocol.requests.report_codes import wait_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.scheme import Signer
 from cluster.protocol.wallets.wallet import Wallet
-
-NONCE_MARGIN_MS = 15_000
-"""Nonces and verdicts that expire within this time are not used for a new signing session."""
 
 RETRY_MS = 2_000
 """The backoff before a node is retried after its second failed session. It doubles with each further failure."""

@@ -33,6 +33,9 @@ VERDICT_LIFE_MS = 15 * 60_000
 NONCE_LIFE_MS = 60_000
 """The lifetime of nonces."""
 
+NONCE_MARGIN_MS = 15_000
+"""Nonces and verdicts that expire within this time are not used for a new signing session."""
+
 PERSON_LIFE_MS = 7 * 24 * 3_600_000
 """The longest lifetime of an approver's reply."""
 

@@ -29,7 +29,7 @@ from cluster.protocol.records.journal import (
     UnsureWaitRecord,
     WaitRecord,
 )
-from cluster.protocol.requests.approvals import NONCE_LIFE_MS
+from cluster.protocol.requests.approvals import NONCE_LIFE_MS, NONCE_MARGIN_MS
 from cluster.protocol.requests.offers import NONCES_USED
 from cluster.protocol.requests.older_texts import FROZEN_BY_RULE
 from cluster.protocol.requests.precedents import Precedent
@@ -244,6 +244,9 @@ class Verdicts:
         if not ticket.judgement.approves:
             self.send_verdict(ticket, message.header.sender, turn)
             return
+        batch = ticket.batches.get(message.header.sender)
+        if batch is not None and batch.expires_at_ms <= turn.now.wall_ms + NONCE_MARGIN_MS:
+            self.drop_nonces(ticket, message.header.sender)  # the coordinator would not use them
         if ticket.verdict_until_ms < turn.now.wall_ms + NONCE_LIFE_MS:
             self.send_verdict(ticket, message.header.sender, turn)
             return

@@ -58,7 +58,7 @@ from cluster.protocol.messages.payees import Payees
 from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.messages.policy_queries import PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.statements import read_beat, read_statement
-from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, NONCE_LIFE_MS, VERDICT_LIFE_MS
+from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, NONCE_LIFE_MS, NONCE_MARGIN_MS, VERDICT_LIFE_MS
 from cluster.protocol.requests.bad_request import NOT_A_MEMBER, BadRequest
 from cluster.protocol.requests.drills import DRILL_LIFE_MS, copy_digest, drill_id
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
@@ -206,6 +206,25 @@ def test_a_node_goes_by_its_own_expiry_of_its_nonces_even_if_its_identity_key_is
     [reply] = [it for it in scene.evil.order("node0", renewed, **scene.ids) if it.header.kind is Kind.GONE]
     assert reply.body.code == "nonces-expired"
     assert not signed_by(world, "node0")
+
+
+def test_nonces_that_are_too_old_for_a_session_are_replaced_on_request_and_never_sign():
+    scene = staged()
+
+    def asked_for():
+        [reply] = scene.evil.tell("node0", Kind.NONCE_REQUEST, NonceRequest(0), **scene.ids)
+        return reply.body
+
+    first = asked_for()
+    scene.world.advance(first.expires_at_ms - NONCE_MARGIN_MS - scene.world.now.wall_ms - 1_000)
+    assert asked_for() == first
+    scene.world.advance(1_000)
+    second = asked_for()
+    assert second.pubnonces != first.pubnonces
+    assert second.expires_at_ms == scene.world.now.wall_ms + NONCE_LIFE_MS
+    [reply] = order(scene)
+    assert reply.header.kind is Kind.GONE
+    assert not signed_by(scene.world, "node0")
 
 
 def assert_gives_no_nonces(scene):
