@@ -15,6 +15,7 @@ from cluster.protocol.requests.report_codes import (
     CATCHING_UP,
     delay_end_in,
     people_in,
+    remaining_in,
     tallies_in,
     wait_in,
 )
@@ -62,7 +63,9 @@ def wait_left(codes: Collection[str]) -> str:
     wait = wait_in(codes)
     if wait is None or not wait.left_ms:
         return ""
-    return f"signs without the nodes that its policy names in {remaining(wait.left_ms)}, unless one of them rejects it"
+    once_approved = remaining_in(codes)
+    left_ms = max(wait.left_ms, once_approved.wait_left_s * 1000 if once_approved else 0)
+    return f"signs without the nodes that its policy names in {remaining(left_ms)}, unless one of them rejects it"
 
 
 def waits_for(

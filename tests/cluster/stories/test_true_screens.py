@@ -8,12 +8,17 @@ import os
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 from worlds.lived_in import LISTED, UNLISTED, LivedInWorld, in_copy
 from worlds.members import DAY_MS, HOUR_MS
 
 from assent._client.signing.events import NumberNeeded
+from assent._client.signing.verdict_words import wait_left
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.signer.judge.judgement import Judgement
 from cluster.signer.judge.policy_judge import PolicyJudge
-from cluster.signer.node.deciding.verdicts import Verdicts
+from cluster.signer.node.deciding.verdicts import Verdicts, _remaining
+from policy.quorum import RoleWait
 
 SET_UPS = ("tiers", "solo", "couple", "company")
 AMOUNTS = {
@@ -267,6 +272,20 @@ def test_the_end_of_a_wait_allows_for_the_date_which_the_approval_confirms():
     view = world.send_draft(world.draft(120_000))
     world.pass_time(25 * HOUR_MS)
     assert story.check_screens(view).delay_ends_ms
+
+
+def test_a_verdict_in_words_has_the_wait_that_the_approval_will_leave():
+    assert " in about 3 minutes," in wait_left(["waited-420s-of-600s"])
+    assert " in about 9 minutes," in wait_left(["waited-420s-of-600s", "once-approved-2-1-0-0-540s"])
+
+
+@pytest.mark.parametrize(("age_s", "wait_left_s"), [(3_000, 1_080), (3_600, 0)])
+def test_only_a_wait_that_still_runs_is_reported_as_longer(age_s, wait_left_s):
+    def judged(age_s):
+        wait = RoleWait(("server",), HOUR_MS, age_s * 1000)
+        return replace(Judgement.refusal((), NO_ID), role_wait=wait)
+
+    assert _remaining(judged(age_s), judged(age_s - 480)).wait_left_s == wait_left_s
 
 
 @pytest.mark.parametrize("is_planted", [False, True])

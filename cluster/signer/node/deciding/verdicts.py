@@ -75,7 +75,7 @@ def _remaining(judgement: Judgement, later: Judgement) -> Remaining:
         frozenset(index for index, role in enumerate(roles) if role in later.conditions.roles),
         asks_people=bool(tallies_in(later.reports) or people_in(later.reports)),
         has_delay=later.decision is Decision.WAIT,
-        wait_left_s=later_s if later_s > left_s else 0,  # confirming the date sets a wait back a little
+        wait_left_s=later_s if 0 < left_s < later_s else 0,  # confirming the date sets a wait back a little
     )
 
 
