@@ -8,8 +8,14 @@ import pytest
 from tiers import costly
 from tiers.costly import Tier
 
-SPREAD = {"test_losses.py", "test_ready_set_ups.py", "test_rules_after_a_loss.py", "test_simulator.py"}
-"""In the soak these files take hours, and their cases are independent. So each part runs some of the cases."""
+SPREAD = {
+    "test_losses.py",
+    "test_ready_set_ups.py",
+    "test_rules_after_a_loss.py",
+    "test_simulator.py",
+    "test_true_screens.py",
+}
+"""In the soak these files take longest, and their cases are independent. So each part runs some of the cases."""
 
 
 @cache
