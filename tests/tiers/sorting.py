@@ -8,7 +8,7 @@ from tiers import costly, journeys
 from tiers.costly import Tier
 from tiers.measured import FOLDER, Run, reached_by
 
-LIMITS_S = {Tier.quick: 0.08, Tier.ci: 0.5}
+LIMITS_S = {Tier.quick: 0.04, Tier.ci: 0.5}
 """What a test may cost, with its share of its fixtures, to be in a tier for its price alone."""
 
 _ON_EVERY_MACHINE = re.compile(r"python[\d.]*|assent|lint-imports|sh|bash|git|make|run|tar|mktemp")
