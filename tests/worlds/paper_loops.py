@@ -17,6 +17,7 @@ from assent._client.channels.loop_out.driver import LoopDriver
 from assent._client.channels.loop_out.results import list_loop_outs
 from chain.source import ChainTx
 from cluster.errors import Waiting
+from cluster.features.channels.host.context import SETTLE_MS
 from cluster.signer.judge.profiles import Texts
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.invoices import InvoiceTerms, write_invoice
@@ -140,6 +141,7 @@ def lending(tmp_path_factory):
     policy = re.sub("node:[0-9a-f]{66}", f"node:{cluster.peer.node_id.hex()}", text)
     for name in cluster.node_names:
         _adopt(cluster, name, policy)
+    cluster.run(ms=SETTLE_MS)  # so that the first test meets the same host as the later ones
     return cluster, root
 
 
