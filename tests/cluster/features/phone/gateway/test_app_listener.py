@@ -90,6 +90,7 @@ def test_the_apps_listener_never_serves_the_page(tmp_path) -> None:
 @pytest.mark.parametrize(
     ("origin", "status"),
     [("https://localhost", 101), ("capacitor://localhost", 101), ("https://wallet.example", 403)],
+    ids=["android", "ios", "another site"],
 )
 def test_only_an_apps_origin_may_connect(both: Both, origin: str, status: int) -> None:
     with AppSocket(both.app, "/letters", origin) as line:
