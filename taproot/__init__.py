@@ -56,7 +56,7 @@ from taproot.spend import (
     node_of,
     offer_of,
 )
-from taproot.wallet import CHANGE, RECEIVE, Child, PublicWallet, wallet_chain_code
+from taproot.wallet import CHANGE, OWN_INDEXES, RECEIVE, Child, PublicWallet, wallet_chain_code
 from taproot.wallet_policy import WalletPolicy, wallet_policy
 from taproot.weights import most_input_weight
 
@@ -114,6 +114,7 @@ __all__ = [
     "without_previous",
     "read_spend",
     "FURTHER",
+    "OWN_INDEXES",
     "signing_tasks",
     "Contribution",
     "fill",

@@ -26,6 +26,13 @@ BRANCHES = (RECEIVE, CHANGE)
 DEFAULT_GAP_LIMIT = 1000
 """The number of addresses searched beyond the next unused one. Matches Bitcoin Core's default descriptor range."""
 
+OWN_INDEXES = DEFAULT_GAP_LIMIT
+"""A signer counts an output as the wallet's own only below this index, on either branch.
+
+Every scan covers these addresses, even one that starts from the seed phrases. The bound is fixed, because a requester
+can move any range that follows the indexes in use, by having spends of invented coins signed.
+"""
+
 MOST_SEARCHED = 5_000
 """The maximum number of addresses per branch searched for a script without derivation fields, newest first.
 
