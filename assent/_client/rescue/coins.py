@@ -10,7 +10,8 @@ from msgspec import Struct
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payment_state.refused_coins import refusal_codes
-from assent._client.payments.drafting.coins import MAX_ANCESTORS, classify
+from assent._client.payments.drafting.chain_limits import has_room
+from assent._client.payments.drafting.coins import classify
 from assent._client.payments.drafting.drafting import read_payment
 from assent._client.payments.drafting.selection import ancestors_of, fee_shortfall
 from assent._client.payments.driving.broadcasting import FirstBroadcasts
@@ -98,7 +99,7 @@ class RescueCoins:
             if len(chosen) >= most:
                 break
             family = ancestors | self._state.graph.pending(coin.outpoint.txid)
-            if len(family) <= MAX_ANCESTORS:
+            if has_room(self._state, family):
                 chosen.append(coin)
                 ancestors = family
         return chosen
@@ -215,7 +216,7 @@ class RescueCoins:
 
     def _obstacle(self, held: Utxo) -> str:
         ancestors = () if held.height else self._state.graph.pending(held.coin.outpoint.txid)
-        if len(ancestors) > MAX_ANCESTORS:
+        if not has_room(self._state, ancestors):
             return f"follows {len(ancestors)} unconfirmed transactions; repeat the rescue once one is mined"
         if not all(attempt.was_offered for attempt in filter(None, map(self._state.attempt, ancestors))):
             return "is the change of a transaction that was not sent yet; repeat the rescue once it is"

@@ -11,6 +11,7 @@ from assent._client.payment_state.loop_outs import kept_coins
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.refused_coins import Objection
+from assent._client.payments.drafting.chain_limits import has_room
 from assent._client.payments.repeats.other_clients import taken_coins
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
@@ -18,10 +19,7 @@ from cluster.io.walletdb.database import Utxo
 from policy.profile.wording import sats
 from taproot import OutPoint
 
-__all__ = ["MAX_ANCESTORS", "CoinSet", "Use", "classify", "unfrozen_sats"]
-
-MAX_ANCESTORS = 24
-"""The most unconfirmed ancestors of a new transaction. Bitcoin Core relays chains of up to 25 transactions."""
+__all__ = ["CoinSet", "Use", "classify", "unfrozen_sats"]
 
 _MAX_NAMED = 3
 
@@ -142,9 +140,9 @@ class CoinSet:
         for held in self.by_use[Use.UNCONFIRMED]:
             txid = held.coin.outpoint.txid
             if not held.height and self.state.owner(txid) is not None:
-                chain = len(self.state.graph.pending(txid))
-                if chain > MAX_ANCESTORS:
-                    return f" (the change of {shown_txid(txid)}, the last of {chain} unconfirmed transactions in a row)"
+                chain = self.state.graph.pending(txid)
+                if not has_room(self.state, chain):
+                    return f" (the change of {shown_txid(txid)}, the last of a full chain of {len(chain)} transactions)"
                 return f" (the change of {shown_txid(txid)}, which may not stay on the network)"
         return ""
 
@@ -243,6 +241,6 @@ def _is_ready(state: PaymentState, held: Utxo) -> bool:
         return held.ripe
     txid = held.coin.outpoint.txid
     ancestors = state.graph.pending(txid)
-    if not state.will_exist(txid) or len(ancestors) > MAX_ANCESTORS:
+    if not state.will_exist(txid) or not has_room(state, ancestors):
         return False
     return all(attempt.has_evidence for attempt in filter(None, map(state.attempt, ancestors)))

@@ -9,7 +9,8 @@ from dataclasses import dataclass, replace
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, Attempt, Payment
 from assent._client.payment_state.refused_coins import Objection, may_be_about_coins
-from assent._client.payments.drafting.coins import MAX_ANCESTORS, CoinSet, Use
+from assent._client.payments.drafting.chain_limits import has_room
+from assent._client.payments.drafting.coins import CoinSet, Use
 from assent._client.payments.wording import shown_txid
 from cluster.errors import ChainError
 from cluster.io.walletdb.database import Utxo
@@ -115,11 +116,14 @@ class Selector:
         inputs, taken = list(required), {coin.outpoint for coin in required}
         confirmed = [coin for coin in self._confirmed() if coin.outpoint not in taken]
         change = [] if confirmed_only else self._change(taken, sum(output.amount_sats for output in outputs))
-        with self._explaining_shortfall([*inputs, *confirmed, *change]):
+        scripts = [*(output.script for output in outputs), self.terms.wallet.script(self.terms.change)]
+        waiting = [coin for coin in change if not self._fits([*inputs, coin], scripts)]
+        change = [coin for coin in change if coin not in waiting]
+        with self._explaining_shortfall([*inputs, *confirmed, *change], waiting):
             for coin in change:
                 with suppress(NotEnough):
                     return self._pay(inputs, confirmed, outputs)
-                if self._fits([*inputs, coin]):
+                if self._fits([*inputs, coin], scripts):
                     inputs.append(coin)
             return self._pay(inputs, confirmed, outputs)
 
@@ -127,7 +131,7 @@ class Selector:
         """Send `required`, and those of `spare` that are worth their fee, to `script`."""
         inputs = list(required)
         for coin in self.terms.worth(spare):
-            if self.candidates[coin.outpoint].height or self._fits([*inputs, coin]):
+            if self.candidates[coin.outpoint].height or self._fits([*inputs, coin], [script]):
                 inputs.append(coin)
         with self._explaining_shortfall(inputs):
             return send_all(self._terms_for(inputs), inputs, script)
@@ -142,8 +146,9 @@ class Selector:
         ancestors = ancestors_of(self.coins.state, [coin.outpoint for coin in inputs])
         return replace(self.terms, extra_sats=fee_shortfall(self.coins.state, ancestors, self.terms.rate_kvb))
 
-    def _fits(self, inputs: Sequence[Coin]) -> bool:
-        return len(ancestors_of(self.coins.state, [coin.outpoint for coin in inputs])) <= MAX_ANCESTORS
+    def _fits(self, inputs: Sequence[Coin], scripts: Sequence[bytes]) -> bool:
+        ancestors = ancestors_of(self.coins.state, [coin.outpoint for coin in inputs])
+        return has_room(self.coins.state, ancestors, self.terms.vsize(len(inputs), scripts))
 
     def _confirmed(self) -> list[Coin]:
         return [held.coin for held in self.candidates.values() if held.height]
@@ -166,7 +171,7 @@ class Selector:
         return -self.coins.reluctance(outpoint), bool(held.height), held.coin.amount_sats, outpoint
 
     @contextmanager
-    def _explaining_shortfall(self, coins: Sequence[Coin]) -> Iterator[None]:
+    def _explaining_shortfall(self, coins: Sequence[Coin], waiting: Sequence[Coin] = ()) -> Iterator[None]:
         try:
             yield
         except NotEnough as shortfall:
@@ -178,6 +183,9 @@ class Selector:
                 )
             if kept := self.coins.promised - {coin.outpoint for coin in coins}:
                 parts.append(f"coin {min(kept)} is kept for an unused intent, until that expires")
+            if waiting:
+                waiting_sats = sats(sum(coin.amount_sats for coin in waiting))
+                parts.append(f"{waiting_sats} of change needs a block, since its unconfirmed chain is full")
             parts.append(self.coins.explain_unavailable())
             raise ChainError("; ".join(filter(None, parts)), code="insufficient-funds") from None
 
