@@ -24,8 +24,8 @@ An error with no specific code has the default code of its class, and a later re
 An internal error has the kind and code `bug`, and exit code 1.
 """
 
-_RESERVED = {"Refused": {"already-broadcast"}}
-"""Released codes that no source raises. This one was only for phones up to release 3, which got its text alone."""
+_RESERVED = {"Refused": {"already-broadcast", "proof-beyond-gap"}}
+"""Released codes that no source raises any more. They stay listed, since programs may test for them."""
 
 
 def page() -> str:

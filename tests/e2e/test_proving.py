@@ -361,12 +361,10 @@ def test_an_auditor_checks_with_bitcoin_cores_rpc_and_with_an_electrum_server(fi
     assert firm.audit(file, *rpc).facts["error"]["code"] == "backend-unreachable"
 
 
-def test_an_address_beyond_the_nodes_gap_limit_names_the_cure(firm):
+def test_an_address_beyond_the_nodes_gap_limit_is_proven(firm):
     firm.client("address", "--used", "1500")
     far = firm.client("address", "--index", "1600").facts["address"]
-    error = firm.error("prove", far, "--message", "far", code=4)
-    assert error["code"] == "proof-beyond-gap"
-    assert "`assent address --used 1601 --wallet main`" in error["text"]
+    assert firm.prove(far, "--message", "far").facts["address"] == far
 
 
 def test_a_restored_client_and_a_second_one_take_no_proof_for_a_payment(firm, address):

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from assent._client.proofs.events import ApprovalNeeded, NodesTooOld, PartSigned, SignerOffline
-from assent._client.proofs.refusals import gap_error, too_old_error, too_old_nodes, with_way_back
+from assent._client.proofs.refusals import too_old_error, too_old_nodes, with_way_back
 from assent._client.session import ClientSession
 from assent._client.signing.errors import RESUME, outcome_error
 from assent._client.signing.events import ActsAwaited, ApprovalAwaited, RoundTripNeeded
@@ -57,10 +57,6 @@ class Parts:
         for each in unsigned if part.view.open else [part]:
             self._report(each, each.verdicts.events(each.view))
         if (error := too_old_error(connection, part.view, self._too_old)) is not None:
-            return error
-        claims = (each.view.subject.proof for each in self.followed)
-        paths = [path for claim in claims if claim is not None for path in claim.paths]
-        if (error := gap_error(part.view, paths)) is not None:
             return error
         heard = connection.client.cluster.heard
         resume = RESUME

@@ -14,14 +14,12 @@ from cluster.protocol.requests.votes import is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
-from taproot import CHANGE, RECEIVE, WalletPath
 from taproot.message_text import text_fault
 
 __all__ = [
     "check_text",
     "check_wallet",
     "claim_error",
-    "gap_error",
     "outer_space",
     "pasted_character",
     "too_old_error",
@@ -70,25 +68,6 @@ def claim_error(bad: BadRequest) -> UsageError:
     if bad.code == "proof-cosigner":
         return UsageError(f"{bad}; use a wallet that the nodes can sign for alone", code="proof-cosigner")
     return UsageError(str(bad), code=bad.code)
-
-
-def gap_error(view: SigningView, paths: Collection[WalletPath]) -> ClusterError | None:
-    """Return the error for a request that failed at the gap limit, with the command that covers all of `paths`."""
-    codes = {code for node in view.nodes.values() if node.verdict for code in node.verdict.codes}
-    if view.open or "proof-beyond-gap" not in {*view.codes, *codes}:
-        return None
-    wallet, options = view.subject.wallet, []
-    for branch, option in ((RECEIVE, "--used"), (CHANGE, "--used-change")):
-        used = max((path.index + 1 for path in paths if path.branch == branch), default=0)
-        if used > wallet.public.gap_limit:
-            options.append(f"{option} {used}")
-    return Refused(
-        "an address is beyond the gap limit of the nodes, which know only of those in their own signatures; run "
-        f"`assent address {' '.join(options) or '--used N'} --wallet {wallet.charter.name}` on each node that is a "
-        "computer, and a minute later this command again; a phone learns of the address from a payment that "
-        "spends its coin",
-        code="proof-beyond-gap",
-    )
 
 
 def with_way_back(error: ClusterError, view: SigningView) -> ClusterError:

@@ -16,7 +16,6 @@ _GAP_COMMANDS = {
     "foreign-input": "assent address --used N",
     "input-beyond-gap": "assent address --used N",
     "change-beyond-gap": "assent address --used-change N",
-    "proof-beyond-gap": "assent address --used N",
 }
 """The command that extends the address search, by the code of an input or change output beyond the gap limit."""
 

@@ -72,7 +72,10 @@ def read_claim(content: bytes) -> Claim:
 
 
 def read_claimed(body: Request, wallet: Wallet) -> Spend:
-    """Return the empty spend that stands for a claim. Raise BadRequest if the wallet may not sign."""
+    """Return the empty spend that stands for a claim. Raise BadRequest if the wallet may not sign.
+
+    Any index may be proven. The spend has no inputs or outputs, so it moves no range that a machine watches.
+    """
     if channel_spec(wallet.charter) is not None:
         raise BadRequest("proof-channel-wallet", "a channel wallet signs no proofs")
     if body.leaf:
@@ -81,16 +84,9 @@ def read_claimed(body: Request, wallet: Wallet) -> Spend:
         raise BadRequest("proof-intent", "a proof pays nobody, so it takes no intent")
     claim = read_claim(body.psbt)
     for path in claim.paths:
-        _check_path(path, wallet)
+        if path.branch not in (RECEIVE, CHANGE):
+            raise BadRequest("proof-paths", f"{path} is neither a receive nor a change address")
     return spend_of_claim(claim, wallet.public.network)
-
-
-def _check_path(path: WalletPath, wallet: Wallet) -> None:
-    if path.branch not in (RECEIVE, CHANGE):
-        raise BadRequest("proof-paths", f"{path} is neither a receive nor a change address")
-    end = wallet.public.gap_end(path.branch, next_receive=wallet.next_receive, next_change=wallet.next_change)
-    if path.index >= end:
-        raise BadRequest("proof-beyond-gap", f"{path} is beyond the gap limit, which ends at index {end - 1}")
 
 
 def proof_spend_id(wallet_id: bytes, client: bytes, client_nonce: bytes, content: bytes) -> bytes:

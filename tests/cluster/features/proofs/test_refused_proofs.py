@@ -63,8 +63,6 @@ BAD_CLAIMS = {
     "no path": (raw(TEXT, []), "proof-paths"),
     "251 paths": (raw(TEXT, [(0, i) for i in range(251)]), "proof-paths"),
     "refund branch": (raw(TEXT, [(2, 0)]), "proof-paths"),
-    "receive gap": (raw(TEXT, [(0, 1_000)]), "proof-beyond-gap"),
-    "change gap": (raw(TEXT, [(1, 1_000)]), "proof-beyond-gap"),
     "hardened": (raw(TEXT, [(0, 2**31)]), "proof-malformed"),
     "twice": (raw(TEXT, [(0, 1), (0, 1)]), "proof-malformed"),
     "unsorted": (raw(TEXT, [(0, 2), (0, 1)]), "proof-malformed"),
