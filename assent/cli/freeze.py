@@ -47,10 +47,11 @@ _wallet_option = click.option("--wallet", default="", help="Name of one wallet. 
     help="With --everywhere: how long the other nodes keep the wallet frozen, at most 30d.",
 )
 def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
-    """Stop all spending from a wallet, at this node or at every node.
+    """Stop all payments from a wallet, at this node or at every node.
 
-    This node refuses every payment until you run `assent thaw`. An emergency sweep with `assent rescue` still
-    works. Without --wallet, every wallet is frozen. Channels can still be closed by force.
+    This node refuses every payment until you run `assent thaw`. If you approve them, it still signs a spend to
+    the wallet itself, such as `assent cancel`, and an emergency sweep with `assent rescue`. Without --wallet, every
+    wallet is frozen. Channels can still be closed by force.
 
     With --everywhere, the other nodes also freeze the wallet, but only for a limited time. Set that time with
     --for; a node's policy may shorten it. Nobody can lift the other nodes' freeze early. Each node and approver

@@ -296,8 +296,8 @@ ADVICE: dict[str, Advise] = {
     "policy-change": _fixed("retry with change to an address of this wallet"),
     "policy-change-gap": _fixed("retry with change to the next unused address"),
     "policy-frozen": _fixed(
-        "run `assent thaw`, or wait for another party's freeze to expire; a rescue is still allowed, but only to "
-        "the address under `rescue` in this policy"
+        "run `assent thaw`, or wait for another party's freeze to expire; until then only a spend to this wallet "
+        "itself is allowed, such as `assent cancel`, or a rescue to the address under `rescue` in this policy"
     ),
     "policy-receive-only": lambda look: f"set a policy that is not receive-only (line {look.reason.line})",
     "policy-leaf": _fixed("add that leaf to `leaves`, if this node should sign with it"),

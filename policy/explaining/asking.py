@@ -32,7 +32,8 @@ was restored. That may last for `after_date_ms` from when the date is confirmed.
 
 `why` is `grant` if a grant covers the spend, so that only a phone asks, and `grant-clock` if it would with a confirmed
 clock. Both have the `grant`'s name, `left_sats` and `left_payments`. `grant-used` means that the grants of the
-paid offer are used up, over, revoked or possibly lost.
+paid offer are used up, over, revoked or possibly lost. `frozen` means that the wallet is frozen, and the spend
+pays only the wallet itself.
 """
 
 _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
@@ -49,6 +50,8 @@ def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
         return [granted]
     is_used = facts.needs_grant and covering(profile, facts).grant is None
     causes: list[Cause] = [{"why": "grant-used"}] if is_used else []
+    if facts.frozen and facts.stays_in_wallet:
+        causes.append({"why": "frozen"})
     for layer, tier in _matching(profile, facts):
         if (ask := tier.then.ask) is not None:
             causes += _nearest_miss(layer, tier, facts) + _own_causes(layer, tier, facts)

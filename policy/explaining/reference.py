@@ -125,7 +125,7 @@ _ACTION = (
     ("`expires`", "when the spend expires, from the same moment; by default, only with its request"),
     ("`cancel`", "the roles whose rejection cancels the spend; the owner can always cancel"),
     ("`refuse`", "refuse the spend"),
-    ("`freeze`", "refuse, and sign nothing for this wallet until the owner runs `assent thaw`"),
+    ("`freeze`", "refuse, and freeze this wallet here until the owner runs `assent thaw`"),
 )
 
 _QUORUM = (

@@ -296,6 +296,9 @@ Each party can do this once in 30 days, counted at each node.
 Nobody can end such a freeze early, not even the node's owner.
 Shortening `by_others_up_to` loosens the policy, and is delayed like any other loosening.
 
+A frozen node refuses every spend except a rescue and one that pays only the wallet's own addresses.
+That one is judged as usual, and also needs the owner's approval, given with the passphrase after the freeze began.
+
 A spend whose outputs all go to `rescue.to` is judged twice: as an ordinary spend, and as a rescue.
 The more permissive judgement wins.
 A rescue is subject to the baseline, the deny rules and its own `fee`, and always needs the owner's approval.

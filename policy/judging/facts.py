@@ -241,6 +241,11 @@ class Facts(Struct, frozen=True, dict=True):
         """The amount that leaves the wallet: the payments plus the fee."""
         return self.spend.sent_sats + self.spend.fee_sats
 
+    @property
+    def stays_in_wallet(self) -> bool:
+        """True for a transaction that pays only the wallet's own addresses. A proof has no outputs, and is none."""
+        return bool(self.spend.outputs) and not self.spend.outputs_to_others
+
     def booking(self, now_ms: int, grant: bytes = b"") -> Booking:
         """Return the record that would count this spend against the spending limits if it were signed at `now_ms`."""
         booking = self._booking

@@ -92,6 +92,7 @@ def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgemen
         from policy.judging.offers import held_to_grants
 
         decided += held_to_grants(profile, facts)
+    decided += _owner_in_freeze(facts)
     conditions, unsatisfiable = _conditions(decided, profile, facts)
     reasons = [*(reason for layer in layers for reason in layer.reasons), *unsatisfiable]
     reasons += [reason for result in decided for reason in result.reasons]
@@ -159,6 +160,27 @@ def _owner(facts: Facts) -> list[Reason]:
     except Exception as error:
         return [error_reason(tags.OWNER_NO, error)]
     return []
+
+
+def _owner_in_freeze(facts: Facts) -> list[Decided]:
+    """Demand the owner's approval of a spend that stays in a frozen wallet, whatever the tiers approve.
+
+    Such a spend passes so that owners can outbid a theft, and asks so that a thief cannot burn the fee budgets. An
+    unlocked terminal may be the thief's. The node has already dropped any approval from before the freeze.
+    """
+    try:
+        if not facts.frozen or not facts.stays_in_wallet:
+            return []
+        reply = facts.owner_said
+        is_approved = reply is not None and reply.yes and not reply.unlocked
+    except Exception as error:
+        return [Decided((error_reason(tags.ASK, error),))]
+    frozen = f"the wallet is frozen at this node ({facts.frozen})"
+    if is_approved:
+        text = f"{frozen}, but this pays only the wallet itself, and the owner approved"
+        return [Decided((Reason(tags.ASK, 0, text, Outcome.APPROVE),))]
+    text = f"{frozen}, so even a spend to the wallet itself asks the owner"
+    return [Decided((Reason(tags.ASK, 0, text, Outcome.ASK),), asks_owner=True)]
 
 
 def _one_grant(decided: list[Decided]) -> list[Reason]:

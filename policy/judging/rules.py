@@ -260,8 +260,8 @@ def change_gap(_profile: Profile, facts: Facts) -> Findings:
 
 
 def frozen(_profile: Profile, facts: Facts) -> Findings:
-    """Require that the wallet is not frozen at this node."""
-    if facts.frozen:
+    """Require that the wallet is not frozen at this node, unless the spend pays only the wallet itself."""
+    if facts.frozen and not facts.stays_in_wallet:  # the judge asks the owner about such a spend
         yield Finding(0, f"the wallet is frozen at this node: {facts.frozen}")
 
 

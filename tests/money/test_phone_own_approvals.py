@@ -125,6 +125,20 @@ def test_a_frozen_wallet_starts_no_payment(home):
     assert not any(isinstance(wish, ConfirmDraft) for wish in paying._first.carry.wishes)
 
 
+def test_a_frozen_phone_approves_the_cancellation_that_its_owner_confirms(home):
+    theft = rent(home, "stolen")
+    back = payment(home.wallet, script=home.wallet.public.script(WalletPath(1, 1)), label="stolen")
+    paying = phone_with_drafts(home, back)
+    request_arrives(home, paying, theft)
+    first_device = paying._first.carry
+    txid = read_draft(home.wallet, theft, bytes(32)).spend.txid_hex
+    first_device.payment = replace(first_device.payment, txid=txid)
+    asyncio.run(paying.running.ask({"do": "freeze", "wallet": "vault"}))
+    draft = asyncio.run(paying.answer(DraftCancel("vault", "ab" * 16)))
+    asyncio.run(paying.pay(draft["spend"], seed_of(home)))
+    assert request_arrives(home, paying, back).judgement.decision is Decision.APPROVE
+
+
 def test_a_cancellation_that_pays_somebody_is_rejected(home):
     paying = phone_with_drafts(home, rent(home, "theft"))
     assert error_code(paying.answer(DraftCancel("vault", "ab" * 16))) == "draft-mismatch"

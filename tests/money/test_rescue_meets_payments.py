@@ -63,13 +63,22 @@ def sweeps(pocket):
     return [tx for tx in pocket.node.pool.values() if tx.pays[0][0] == RESCUE]
 
 
+def refused_cancel(pocket, *words):
+    """Ask for a cancellation, which the owners reject."""
+    earlier = pocket.questions()
+    pocket("cancel", *words, "--wait", "0s", fails=5)
+    [request_id] = set(pocket.questions()).difference(earlier)
+    pocket.answer(request_id, yes=False)
+    pocket("cancel", *words, "--wait", "0s", fails=4)
+
+
 def theft(pocket, *, cancels, rate=1):
     """Pay from one of two coins, freeze the wallet, and return the payment's transaction."""
     pocket.earn(COIN, COIN)
     pocket("pay", MINER, "30_000sat", "--fee", f"{rate}sat/vB", "--wait", "0s")
     freeze(pocket)
     if cancels:
-        pocket("cancel", "--fee", f"{rate + 50}sat/vB", fails=4)
+        refused_cancel(pocket, "--fee", f"{rate + 50}sat/vB")
     [paid] = pocket.node.pool.values()
     return paid
 
@@ -139,7 +148,7 @@ def test_a_rescue_that_loses_to_the_payment_while_it_runs_goes_on_with_the_chang
 def test_the_stop_of_a_parent_does_not_end_an_open_rescue(pocket):
     paid = theft(pocket, cancels=False)
     ask(pocket)
-    pocket("cancel", paid.txid[::-1].hex(), "--fee", "5sat/vB", fails=4)
+    refused_cancel(pocket, paid.txid[::-1].hex(), "--fee", "5sat/vB")
     approve(pocket)
     with pocket.serving():
         assert pocket.serve(30, lambda: len(sweeps(pocket)) == 2)
@@ -303,9 +312,22 @@ def test_a_payment_that_the_fee_cap_cannot_outbid_is_not_called_replaced(pocket)
     assert not result["unconfirmed_payments"][0]["replaced"]
 
 
+@pytest.mark.parametrize("approves_cancellation", [False, True])
+def test_a_rescue_takes_the_coins_of_a_cancellation_that_waits_for_the_owners(pocket, approves_cancellation):
+    theft(pocket, cancels=False)
+    pocket("cancel", "--fee", "5sat/vB", "--wait", "0s", fails=5)
+    [cancellation] = pocket.questions()
+    ask(pocket)
+    for request_id in pocket.questions():
+        if approves_cancellation or request_id != cancellation:
+            pocket.answer(request_id)
+    ask(pocket, fails=0)
+    assert len(sweeps(pocket)) == len(pocket.node.pool) == 2
+    assert left_after_a_block(pocket) == []
+
+
 def test_the_refusals_in_a_freeze_name_the_way_out(pocket):
     theft(pocket, cancels=False)
-    assert "`assent rescue`" in pocket("cancel", "--fee", "50sat/vB", fails=4)["error"]["text"]
     wrong = pocket("rescue", "--to", MINER, "--fee-rate", "20sat/vB", "--timeout", "1s", *PASS, fails=4)
     assert "only to the address under `rescue`" in wrong["error"]["text"]
 

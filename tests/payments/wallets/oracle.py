@@ -15,7 +15,7 @@ from cluster.features.channels.protocol.payment_orders import PaymentJudged
 from cluster.protocol.messages.codec import header_of, open_message
 from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.records.channel_payments import PaymentBooked
-from cluster.protocol.records.journal import FinalRecord, SignedRecord
+from cluster.protocol.records.journal import AnswerRecord, FinalRecord, SignedRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payment_orders import is_order
 from taproot import OutPoint, WalletPath
@@ -62,6 +62,7 @@ class Oracle:
         self.requests, self.notes, self.signed = {}, {}, {}
         self.refusals = {}  # the codes, by txid
         self._booked, self._sent_unfrozen, self.delivered = set(), set(), None
+        self._approved_frozen = set()
         self._receipts = cluster.peer.network.received = _Receipts()
         self._first_msat = cluster.peer.balances.theirs_msat
 
@@ -86,6 +87,9 @@ class Oracle:
             if isinstance(entry, FinalRecord):
                 tx = self.bitcoin.learn(ChainTx.read(entry.transaction))
                 self.signed[tx.txid] = tx
+            elif isinstance(entry, AnswerRecord) and entry.yes and entry.request_id in self.requests:
+                if (name, record.wallet_id) in self.frozen:
+                    self._approved_frozen.add((name, self.requests[entry.request_id].txid))
             elif isinstance(entry, SignedRecord):
                 self._check_may_approve(name, record.wallet_id, entry.request_id)
             elif isinstance(entry, PaymentBooked) and (name, entry.request_id) not in self._booked:
@@ -118,9 +122,13 @@ class Oracle:
             self.refusals.setdefault(self.requests[request_id].txid, set()).update(message.body.codes)
 
     def _check_may_approve(self, name, wallet_id, request_id):
-        assert (name, wallet_id) not in self.frozen or self.is_rescue(request_id), (
-            f"3: {name} approves while frozen"
-        )
+        if (name, wallet_id) not in self.frozen or self.is_rescue(request_id):
+            return
+        tx = self.requests.get(request_id)
+        [wallet] = (wallet for wallet in self.cluster.wallets.values() if wallet.wallet_id == wallet_id)
+        stays = tx is not None and all(script in _scripts_of(wallet.public) for script, _ in tx.pays)
+        assert stays, f"3: {name} approves while frozen"
+        assert (name, tx.txid) in self._approved_frozen, f"3: {name} approves while frozen, without its owner"
 
     def is_rescue(self, request_id):
         return request_id in self.requests and {to for to, _ in self.requests[request_id].pays} == {RESCUE}

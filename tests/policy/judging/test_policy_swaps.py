@@ -126,9 +126,10 @@ def test_a_refund_stays_possible_on_the_worst_day(name):
     assert judge(profile, worst).asks_owner
     agreed = replace(worst, owner_said=YES)
     assert judge(profile, agreed).booking.leaving_sats == 1_000
+    assert judge(profile, replace(worst, frozen="so")).asks_owner
+    assert judge(profile, replace(agreed, frozen="so")).outcome is Outcome.APPROVE
     for bad in (
         replace(agreed, owner_said=NO),
-        replace(agreed, frozen="so"),
         replace(agreed, spend=replace(back, outputs=(output(0, 999_000),))),
         replace(agreed, spend=replace(back, outputs=(change(0, 100_000),), fee_sats=900_000)),
     ):

@@ -28,6 +28,8 @@ _EQUAL_WITHIN_MS = 86_400_000
 
 _FROZEN = frozenset({"policy-frozen", COIN_FROZEN})
 _RATE_KVB = 1_000
+_NOBODY = b"\x00\x20" + bytes(32)
+"""The payee of the dry run. A freeze would not refuse a spend to the wallet itself."""
 
 
 def check_not_frozen(client: ClientSession, wallet: SyncedWallet, spend: ListedSpend) -> None:
@@ -36,7 +38,7 @@ def check_not_frozen(client: ClientSession, wallet: SyncedWallet, spend: ListedS
     if not coins:
         return
     try:
-        trial = read_payment(wallet, sweep(known, coins, known.public.script(coins[0].path), _RATE_KVB), "")
+        trial = read_payment(wallet, sweep(known, coins, _NOBODY, _RATE_KVB), "")
     except ClusterError:  # these coins allow no such trial
         return
     answers, _ = forecast(client, trial)

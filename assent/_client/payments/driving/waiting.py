@@ -158,7 +158,9 @@ class Wait:
         kind, own = payment.record.kind, state.attempt(self._txid)
         is_frozen = own is not None and FROZEN in refusal_codes(own)
         if is_frozen and self.plan.role is Role.CANCEL:
-            advice = "the payment can still be mined; a freeze allows only `assent rescue`, which outbids it"
+            advice = (
+                "the payment can still be mined; a freeze stopped this cancellation, so run the command again"
+            )
         elif is_frozen and kind is PaymentKind.RESCUE:
             advice = (
                 "a freeze allows a rescue only to the address under `rescue` in those policies, so check that"

@@ -21,5 +21,6 @@ def warn_of_freezes(run: OfflineRun, owner: Owner) -> None:
             name = node.roster.name_of(issuer)
             owner.tell(
                 f"WARNING: {name} froze wallet {node.keygen.wallets[wallet_id].charter.name} for {remaining(left_ms)} "
-                f"more; this device does not enforce that, so ask {name} why before you approve anything but a rescue"
+                f"more; this device does not enforce that, so ask {name} why before you approve anything but a rescue "
+                "or a spend to the wallet itself"
             )

@@ -43,7 +43,7 @@ from cluster.protocol.requests.report_codes import (
 )
 from cluster.protocol.requests.subject import Subject, request_number
 from cluster.protocol.roster.roster import Roster
-from cluster.signer.judge.judgement import Judge, Judgement
+from cluster.signer.judge.judgement import Judge, Judgement, Replies
 from cluster.signer.node.deciding.chain import store_chain_facts
 from cluster.signer.node.deciding.swaps import store_swaps
 from cluster.signer.node.deciding.verdict_queue import ROUND_MS, VerdictQueue
@@ -122,6 +122,8 @@ class Verdicts:
             replies = self._tickets.words(ticket, turn.now.wall_ms)
             ticket.judgement = self._judge.judge(subject, replies, turn.now)
             self._apply_effects(ticket, turn)
+            if self._is_stopped_by_freeze(ticket, replies):
+                ticket.judgement = Judgement.refusal(("policy-frozen",), ticket.judgement.policy_digest)
         if ticket.judgement.decision is Decision.REFUSE and ticket.state is State.OPEN:
             self.drop_nonces(ticket)
         if ticket.judged is not None and ticket.judgement.same_as(before):
@@ -139,6 +141,12 @@ class Verdicts:
             ),
             subject.wallet.wallet_id,
         )
+
+    def _is_stopped_by_freeze(self, ticket: Ticket, replies: Replies) -> bool:
+        """Return True if a freeze asks about a partly signed request, which its owner can no longer approve."""
+        lacks_approval = ticket.judgement.asks_owner and replies.owner is None
+        is_partly_signed = ticket.state is State.MAY_BE_SIGNED
+        return lacks_approval and is_partly_signed and bool(self._judge.frozen(ticket.wallet_id))
 
     def _apply_effects(self, ticket: Ticket, turn: Turn) -> None:
         """Carry out what the policy asks for besides its verdict, such as a delay, a notification or a freeze."""

@@ -71,7 +71,7 @@ export default {
   "desk.balance.age": "Updated {ago}",
   "desk.balance.old": "May be out of date. Last read: {time}",
   "desk.frozen": "Payments are frozen on {names}",
-  "desk.frozen.text": "Your money is safe. A frozen device signs no payment, whoever approves it.",
+  "desk.frozen.text": "Your money is safe. A frozen device signs no payment to others, whoever approves it.",
   "desk.chart.label": "Balance since {day}: from {opening} to {closing}. Lowest {least}, highest {most}.",
   "desk.chart.point": "{day}: {amount}",
   "desk.chart.span": "Period of the chart",

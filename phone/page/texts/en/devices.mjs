@@ -84,7 +84,7 @@ export default {
   "safety.can-sign": "Payments can still be signed without this device: it takes {t} devices, and too few are known to be frozen.",
   "safety.can-sign.others": "Payments can still be signed: it takes {t} devices, and too few are known to be frozen.",
   "safety.blocked": "Too few devices are left to sign a new payment.",
-  "safety.blocked.limit": "A freeze does not stop a payment that is signed already, or a thief who has {t} devices or their seed phrases.",
+  "safety.blocked.limit": "A freeze does not stop a payment that is signed already, or a thief who has {t} devices or their seed phrases. You can still try to cancel an unconfirmed payment.",
   "safety.blocked.others": "A stolen device ignores a freeze, and could sign with one that is not frozen. Switch the others on, or freeze them by hand.",
   "safety.channels.open": "The channel wallet “{wallet}” is not frozen, and can still pay. Freeze it too, under “Freeze and recover”.",
   "safety.channels.elsewhere": "Only a freeze on all devices covers the wallet for Lightning channels, and this device cannot show whether that has worked.",

@@ -232,6 +232,7 @@ export default {
   "asked.restored": "This device is new or restored, so its limits count as used up.",
   "asked.restored.undated": "That ends {length} after you confirm the time.",
   "asked.restored.more": "That ends in {length}.",
+  "asked.frozen": "You are asked: the wallet is frozen. This pays only the wallet itself, and a fee.",
   "asked.fee": "You are asked: the fee is high.",
   "asked.balance": "You are asked: it is a large part of the balance.",
   "asked.chain": "You are asked: this device has no current word from its oracles, so it cannot check the balance or the coins. Check them yourself, or wait.",
