@@ -61,7 +61,7 @@ def address(
     On a client, this repeats the last address that was handed out; `--new` hands out the next one.
 
     ADDRESS is looked for in each wallet, up to the gap limit and without a network. Exit code 4 means that it was
-    not found.
+    not found there.
 
     A new wallet shows no address until each node's owner has verified a backup with `assent backup check`.
 
@@ -116,16 +116,10 @@ def _check(call: Call, wallet: str, shown: str, index: int | None) -> None:
     path = own.path
     if own.is_moved:
         call.output.talk(f"wallet {own.wallet} has been moved; do not send funds to it", Level.WARNING)
-    if not own.is_watched:
-        call.output.talk(
-            "this index is beyond the gap limit, as far as this device knows, so funds sent there may go unseen; "
-            "compare it with `assent address` on a client",
-            Level.WARNING,
-        )
     kind = "receiving" if path.branch == RECEIVE else "change"
     facts = {"wallet": own.wallet, "address": own.address, "index": path.index, "branch": path.branch}
     call.output.give(
-        {**facts, "is_watched": own.is_watched, "is_moved": own.is_moved},
+        {**facts, "is_watched": True, "is_moved": own.is_moved},
         f"{own.address} is {kind} address {path.index} of wallet {own.wallet}",
     )
 

@@ -28,7 +28,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, marked
+from cluster.protocol.messages.tails import ADDRESS_BELOW, ADDRESS_OLD_COPY, ADDRESS_REUSED, marked
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
@@ -275,15 +275,19 @@ class PhoneWalletService:
         if (taken := self._addresses.find(wallet, device, wish.token)) is None:
             assert wallet.ledger.party is not None  # the service runs on a client
             wallet.sync()
-            new = hand_out_address(wallet.ledger.party, wallet, for_device=True)
+            new = hand_out_address(
+                wallet.ledger.party, wallet, for_device=True, below=ADDRESS_BELOW.get(wish)
+            )
             warning = reports.short("; ".join(filter(None, (new.theft, new.warning))))
             taken = marked(
                 payloads.AddressTaken(new.index, warning), ADDRESS_OLD_COPY, is_set=new.is_old_copy
             )
+            taken = marked(taken, ADDRESS_REUSED, is_set=new.is_reused)
             self._addresses.update(wallet, device, wish.token, taken)
-            self._handed_to(wallet, device).append(new.index)
-            if wish.label:
-                wallet.labels.put("addr", new.address, wish.label)
+            if not new.is_reused:  # a new label would rename the earlier payments
+                self._handed_to(wallet, device).append(new.index)
+                if wish.label:
+                    wallet.labels.put("addr", new.address, wish.label)
         return taken
 
     def _label_address(self, wallet: SyncedWallet, device: str, wish: payloads.LabelAddress) -> Result:

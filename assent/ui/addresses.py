@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.addresses.addresses import process_address
+from assent._client.addresses.addresses import process_address, process_gap_end
 from assent._client.members.boards import known_board
 from assent.ui.node_seat import NodeSeat
 from assent.ui.own_service import OwnService
@@ -17,7 +17,7 @@ from cluster.errors import ClusterError
 from cluster.features.phone.device.wallet_acts import PaymentLink
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.thefts import deposit_warning
-from cluster.protocol.messages.tails import ADDRESS_OLD_COPY
+from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, ADDRESS_REUSED
 from cluster.protocol.requests.wallet_payloads import (
     AddressTaken,
     GetToken,
@@ -43,17 +43,23 @@ class Addresses:
             new = self.service.new_address(name)
             index = new.index
             is_old_copy = new.is_old_copy
+            is_reused = False
+        elif self.node is None:
+            raise not_allowed()
         else:
             token = ask(self.service, name, GetToken(), Token).token
-            taken = ask(self.service, name, TakeAddress(token), AddressTaken)
+            request = TakeAddress(token).below(process_gap_end(self.datadir, name))
+            taken = ask(self.service, name, request, AddressTaken)
             index = taken.index
             is_old_copy = bool(ADDRESS_OLD_COPY.get(taken))
+            is_reused = bool(ADDRESS_REUSED.get(taken))
         theft = deposit_warning(known_board(self.datadir).history, self.service.wallet(name).first_charter)
         return {
             "index": index,
             "is_reserved": True,
             "is_unsafe": bool(theft),
             "is_old_copy": is_old_copy,
+            "is_reused": is_reused,
         }
 
     def shown(self, request: GetAddress) -> Facts:

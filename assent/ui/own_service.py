@@ -9,13 +9,13 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
 from assent._calls import UnlockedKeys
-from assent._client.addresses.addresses import NewAddress, new_address
+from assent._client.addresses.addresses import NewAddress, findable_address, new_address
 from assent._client.books import holdings
 from assent._client.channels.overview import channel_wallet_ids, viewer_has_no_channels
 from assent._client.client_device import reject_viewer
 from assent._client.coordinator import require_coordinator
 from assent._client.datadir.records import wallet_of, wallets_of_client
-from assent._client.datadir.wallets import require_complete, shown_wallet
+from assent._client.datadir.wallets import shown_wallet
 from assent._client.keeping import NotKept, keep_all, kept_client
 from assent._client.payment_state.model import LONG_LIFE_MS
 from assent._client.payment_state.payee_texts import PayeeTexts
@@ -56,7 +56,7 @@ from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, InvoiceWis
 from cluster.protocol.requests.list_payloads import GetCoins, GetNames
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.wallets.wallet import Wallet
-from taproot import RECEIVE, WalletPath
+from taproot import RECEIVE
 
 __all__ = ["OwnService"]
 
@@ -100,10 +100,10 @@ class OwnService:
         """Return the receive address at an index from `new_address`, with that index. Without one, hand one out."""
         index = self.new_address(name).index if index is None else index
         with self._as_writer(), kept_client(self.datadir) as party:
-            known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
-        if index >= known.used[RECEIVE]:
+            entry = wallet_of(wallets_of_client(party), name)
+        if index >= KnownWallet.of(entry).used[RECEIVE]:
             raise UsageError("that address has not been handed out", code="invalid-field")
-        return require_complete(known.wallet).public.address(WalletPath(RECEIVE, index)), index
+        return findable_address(self.datadir, entry, index), index
 
     def label_address(self, name: str, address: str, label: str) -> None:
         """Store a label on an address."""

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable
 
-from cluster.admin.facts import called, no_policy
+from cluster.admin.facts import called, findable_index, no_policy
 from cluster.admin.pending import InvoiceOrdered, InvoicePaid, Payment, PolicyWeighed
 from cluster.admin.policies import wallet_named, weighed, weighed_facts
 from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere, SignedSpends
 from cluster.admin.requests import DescribePolicy, GetAddress, ListSigned, WeighPolicy
-from cluster.errors import StateError, UsageError
+from cluster.errors import StateError
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.journal import FinalRecord, SignedRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
-from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.node import Node
+from cluster.signer.node.wallets.wallet_proposals import WalletProposal
 from taproot import RECEIVE, Network, Spend, WalletPath, payee_text
 
 __all__ = [
@@ -84,7 +84,7 @@ def _payment(script: bytes, amount_sats: int, network: Network) -> Payment:
     return Payment(payee_text(script, network) or f"script:{script.hex()}", amount_sats)
 
 
-def _complete_wallet(node: Node, name: str) -> Wallet:
+def _complete_wallet(node: Node, name: str) -> WalletProposal:
     """Return the named wallet. Raise StateError until every owner has confirmed having a copy of the wallet backup."""
     proposal = called(
         name,
@@ -99,22 +99,16 @@ def _complete_wallet(node: Node, name: str) -> Wallet:
             f"wallet {proposal.charter.name} has no addresses until every device has confirmed a copy of its backup",
             code="wallet-incomplete",
         )
-    return node.keygen.wallets[proposal.charter.wallet_id]
+    return proposal
 
 
 def receive_address(node: Node, request: GetAddress) -> AddressShown:
     """Return the receive address at the requested index, or else the first one not known to be used."""
     import segno
 
-    wallet = _complete_wallet(node, request.wallet)
-    index, gap_end = wallet.next_receive, wallet.public.gap_end(RECEIVE, next_receive=wallet.next_receive)
-    if request.index is not None:
-        if request.index >= gap_end:
-            raise UsageError(
-                f"index must be below {gap_end}: payments beyond the gap limit would not be found",
-                code="invalid-field",
-            )
-        index = request.index
+    proposal = _complete_wallet(node, request.wallet)
+    wallet = node.keygen.wallets[proposal.charter.wallet_id]
+    index = findable_index(wallet, request.index, proposal.declared_used[RECEIVE], code="invalid-field")
     address = wallet.public.address(WalletPath(RECEIVE, index))
     qr_code = segno.make(f"bitcoin:{address}".upper(), error="m", micro=False)
     rows = tuple("".join("1" if cell else "0" for cell in row) for row in qr_code.matrix)

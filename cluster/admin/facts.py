@@ -68,6 +68,25 @@ def address_window(wallet: Wallet) -> AddressWindow:
     return AddressWindow(wallet.charter.name, receive, change, looked_for)
 
 
+def findable_index(
+    wallet: Wallet, index: int | None, gap_start: int, *, code: str = "index-beyond-gap"
+) -> int:
+    """Return `index`, or else the first not known as used. Raise UsageError if it is beyond the gap from `gap_start`.
+
+    The wallet's own `next_receive` cannot start the gap, because a requester can move it.
+    """
+    end = gap_start + wallet.public.gap_limit
+    if index is None:
+        return max(gap_start, wallet.next_receive) if wallet.next_receive < end else gap_start
+    if index >= end:
+        raise UsageError(
+            f"index {index} is beyond the gap limit: as far as this device has seen, a recovery finds only the "
+            f"addresses below {end}; if you know that more were used, run `assent address --used {end}`",
+            code=code,
+        )
+    return index
+
+
 def complaints_shown(counts: Mapping[tuple[bytes, str], int], roster: Roster) -> tuple[Complaint, ...]:
     """Return the number of invalid messages received, for each sender and error code."""
     return tuple(Complaint(roster.name_of(who), code, count) for (who, code), count in counts.items())

@@ -65,6 +65,7 @@ def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> 
     holds = [(hold.issuer, hold.left_ms(policy_ms)) for hold in judge.holds.of(wallet_id)]
     return NodeWallet(
         **asdict(wallet_facts(node.keygen.wallets[wallet_id], plan.stage)),
+        declared_used=plan.declared_used,
         rescue=_rescue_addresses(judge, wallet_id),
         frozen=judge.frozen(wallet_id),
         frozen_by_owner=bool(judge.holds.own(wallet_id)),

@@ -61,6 +61,7 @@ class NodeWallet(WalletShown, frozen=True, kw_only=True):
 
     `rescue` lists the addresses allowed for an emergency sweep. `frozen` is the reason for a freeze, or "".
     `is_resharing` is True from the roster link of a change of nodes until its new shares are final.
+    `declared_used` has the highest `--used` and `--used-change` that the owner has given this node.
     """
 
     rescue: tuple[str, ...]
@@ -72,6 +73,7 @@ class NodeWallet(WalletShown, frozen=True, kw_only=True):
     drill_due: bool
     frozen_by_rule: bool = False
     is_resharing: bool = False
+    declared_used: tuple[int, int] = (0, 0)
 
 
 class PolicyShown(Struct, frozen=True):

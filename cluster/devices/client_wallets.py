@@ -81,6 +81,8 @@ class Proposed:
     lane: Lane | None = None
     successors: tuple[bytes, ...] = ()
     is_moved: bool = False
+    declared_used: tuple[int, int] = (0, 0)
+    """The indexes below which the owner has declared addresses as used. No peer can move these."""
 
     @property
     def stage(self) -> str:
@@ -232,8 +234,12 @@ class ClientWallets:
 
     def _apply_use(self, entry: Body, wallet_id: bytes) -> None:
         match entry:
-            case FinalRecord() | UsedRecord():
+            case FinalRecord():
                 self._used(wallet_id, entry.next_receive, entry.next_change)
+            case UsedRecord():
+                self._used(wallet_id, entry.next_receive, entry.next_change)
+                proposed = self.of_wallet(wallet_id)
+                proposed.declared_used = entry.declared(proposed.declared_used)
             case ProgramsHeld():
                 self.has_forgotten = True
                 self.forgotten_ms = entry.at_ms

@@ -319,6 +319,14 @@ def test_the_history_calls_a_payment_by_its_payee_or_note_but_not_for_the_termin
     assert {entry.label for entry in listed.history} == {""}
 
 
+def test_a_phone_asks_for_an_address_that_it_can_check(app, monkeypatch):
+    assert not app.act("new-address", wallet="vault")["is_reused"]
+    monkeypatch.setattr("assent._client.addresses.addresses._next_index", lambda *_: 1_000)
+    taken = app.act("new-address", wallet="vault")
+    assert taken["is_reused"]
+    assert taken["index"] < 1_000
+
+
 @pytest.mark.parametrize("theft", ["", "a node was stolen"])
 def test_a_phone_learns_that_an_address_is_from_an_old_copy(app, monkeypatch, theft):
     monkeypatch.setattr("assent._client.addresses.addresses._theft", lambda *_: theft)

@@ -253,13 +253,21 @@ def test_each_address_comes_from_the_first_device(at, looked):
     def hand_out(**_):
         if not indexes:
             raise PeerError("the first device does not answer", code="first-device-unreachable")
-        return {"index": indexes.pop(), "is_reserved": True, "is_old_copy": not indexes}
+        return {
+            "index": indexes.pop(),
+            "is_reserved": True,
+            "is_old_copy": not indexes,
+            "is_reused": bool(indexes),
+        }
 
     at.worker.acts["new-address"] = hand_out
     for button, index in (("Receive", 3), ("New address", 7)):
         at.phone.press(button)
         at.phone.reads(at.worker.ask({"do": "receive", "wallet": "savings", "index": index})["address"])
         assert ("old copy" in at.phone.text) == (index == 7)
+        assert ("given out before" in at.phone.text) == (index == 3)
+        if index == 3:
+            looked(at.phone, "receive-reused")
     looked(at.phone, "receive")
     at.phone.press("New address")
     at.phone.reads("Cannot reach “home”")

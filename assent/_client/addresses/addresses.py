@@ -11,6 +11,7 @@ import time
 
 from msgspec import Struct
 
+from assent._client.addresses.findable import declared_at, gap_starts, next_findable
 from assent._client.addresses.lanes import receiving_lane, start_lane, stored_history
 from assent._client.datadir.held_programs import HoldReason, check_not_held, hold_of
 from assent._client.datadir.records import wallet_of, wallets_of_client
@@ -19,7 +20,7 @@ from assent._client.keeping import keep, kept_client
 from assent._client.payment_state.address_keys import count_of_token, index_of_key
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
 from assent.events import Progress
-from cluster.admin.facts import address_window
+from cluster.admin.facts import address_window, findable_index
 from cluster.admin.replies import AddressWindow
 from cluster.devices.client_wallets import NO_REQUEST, Proposed
 from cluster.errors import ChainError, Refused, UsageError
@@ -33,13 +34,15 @@ from cluster.protocol.messages.tails import ADDRESS_TOKEN, TAIL_REVISION, TOKEN_
 from cluster.protocol.records.journal import AddressRecord, UsedRecord
 from cluster.protocol.records.payments import MAX_KEY_CHARS, AddressKeyRecord
 from cluster.protocol.records.tokens import TokenRecord
-from taproot import RECEIVE, PublicWallet, WalletPath
+from cluster.protocol.wallets.wallet import Wallet
+from taproot import RECEIVE, WalletPath
 
 __all__ = [
     "NewAddress",
     "address_at",
     "address_for_key",
     "check_may_hand_out",
+    "findable_address",
     "gap_start",
     "hand_out_address",
     "keyed_address",
@@ -47,12 +50,18 @@ __all__ = [
     "mark_used",
     "new_address",
     "process_address",
+    "process_gap_end",
 ]
 
 _GAP_ADVICE = (
     "known keys still work; for new ones, pay any amount to an address from `assent receive` and wait for one "
     "confirmation; if your program did not ask for so many, revoke its token"
 )
+_REUSED = (
+    "this address was handed out before, because this device cannot check later ones; "
+    "`assent receive` on the first device gives a new one"
+)
+_NEXT_UNPAID = "SELECT coalesce(max(place) + 1, 0) FROM coin WHERE branch = ? AND place < ?"
 
 
 class NewAddress(Struct, frozen=True):
@@ -62,6 +71,7 @@ class NewAddress(Struct, frozen=True):
     Otherwise it says what is not known.
     `theft` is "" unless a stolen node has a share, and then says not to pay into the wallet.
     `is_old_copy` is True if the client is held as an old copy, which may have handed out this address before.
+    `is_reused` is True if it is an old address, for a device that could not check a new one.
     """
 
     address: str
@@ -69,16 +79,23 @@ class NewAddress(Struct, frozen=True):
     warning: str = ""
     theft: str = ""
     is_old_copy: bool = False
+    is_reused: bool = False
 
 
 def hand_out_address(
-    party: Party, wallet: SyncedWallet, *, strict: bool = True, for_device: bool = False
+    party: Party,
+    wallet: SyncedWallet,
+    *,
+    strict: bool = True,
+    for_device: bool = False,
+    below: int | None = None,
 ) -> NewAddress:
     """Record and return the client's next receiving address. Call this right after a sync of `wallet`.
 
     The client's data directory is locked for the duration, and unlocked afterwards. The caller waits for the state
     store. With `for_device`, the last tenth
-    of the gap limit is not used, so that a stolen device cannot leave this client without addresses.
+    of the gap limit is not used, so that a stolen device cannot leave this client without addresses. If the next index
+    is not under `below`, an old address is returned instead.
 
     Raises:
         ChainError: the sync failed, and the wallet was recovered or imported, so any address may have been paid.
@@ -98,6 +115,12 @@ def hand_out_address(
                 f"paid: {wallet.trouble}",
                 code="used-addresses-unknown",
             )
+        if below is not None and _next_index(party, entry, wallet.book) >= below:
+            from assent._client.addresses.reuse import index_to_reuse  # imported late: few wallets get here
+
+            index = index_to_reuse(wallet, receiving_lane(party, entry), below)
+            address = wallet.book.wallet.address(WalletPath(RECEIVE, index))
+            return NewAddress(address, index, _REUSED, _theft(party, entry), is_reused=True)
         if for_device:
             _check_some_are_left(party, entry, wallet.book, "run `assent receive` on the first device")
         return _hand_out(party, entry, wallet.book, wallet.trouble)
@@ -186,8 +209,14 @@ def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:
     with kept_client(datadir) as party:
         entry = wallet_of(wallets_of_client(party), name)
         _check_not_removed(party)
-    public, index = require_complete(entry.wallet).public, entry.next_address - 1
-    return (public.address(WalletPath(RECEIVE, index)), index) if index >= 0 else None
+    index = entry.next_address - 1
+    return (findable_address(datadir, entry, index), index) if index >= 0 else None
+
+
+def findable_address(datadir: DataDir, entry: Proposed, index: int) -> str:
+    """Return a client's receiving address at `index`. Raise UsageError if a recovery would not find it."""
+    wallet = require_complete(entry.wallet)
+    return _address_within_gap(wallet, index, gap_starts(datadir, wallet, entry.declared_used)[RECEIVE])
 
 
 def address_at(datadir: DataDir, name: str, index: int) -> str:
@@ -204,8 +233,15 @@ def address_at(datadir: DataDir, name: str, index: int) -> str:
 def process_address(datadir: DataDir, name: str, index: int | None) -> tuple[str, int]:
     """Return a receiving address and its index from a running node or coordinator (default: the first unused)."""
     summary, _, wallet = running_wallet(datadir, name)
-    index = summary.next_receive if index is None else index
-    return _address_within_gap(wallet.public, index, summary.next_receive), index
+    start = gap_starts(datadir, wallet, declared_at(summary))[RECEIVE]
+    index = findable_index(wallet.with_used(summary.next_receive, 0), index, start)
+    return wallet.public.address(WalletPath(RECEIVE, index)), index
+
+
+def process_gap_end(datadir: DataDir, name: str) -> int:
+    """Return the first index that `process_address` refuses."""
+    summary, _, wallet = running_wallet(datadir, name)
+    return gap_starts(datadir, wallet, declared_at(summary))[RECEIVE] + wallet.public.gap_limit
 
 
 def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) -> AddressWindow:
@@ -217,14 +253,21 @@ def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) 
     """
     with opened(datadir, "client") as party:
         entry = wallet_of(wallets_of_client(party), name)
+        wallet = KnownWallet.of(entry).wallet
         try:
-            wallet = KnownWallet.of(entry).wallet.with_claimed_use(next_receive, next_change)
+            wallet.check_claimed_use(next_receive, next_change)
         except ValueError as error:
             raise UsageError(str(error)) from None
-        record = UsedRecord(time.time_ns() // 1_000_000, *wallet.next_indexes)
-        party.append_records(record, wallet_id=wallet.wallet_id)
-        if next_receive:
-            start_lane(party, entry, next_receive, record.at_ms)
+        wallet = wallet.with_used(next_receive, next_change)
+        at_ms = time.time_ns() // 1_000_000
+        lane = start_lane(party, entry, next_receive, at_ms) if next_receive else None
+        # A lane's start lies above unpaid addresses, and no other device scans from there.
+        is_start = lane is not None and lane.start == next_receive
+        party.append_records(
+            UsedRecord(at_ms, *wallet.next_indexes),
+            UsedRecord.by_owner(at_ms, 0 if is_start else next_receive, next_change),
+            wallet_id=wallet.wallet_id,
+        )
     with WalletDb.opened(datadir, wallet) as book, book.writing():
         book.scans.recheck_handed_out()  # other software may have handed them out long ago
     keep(party)
@@ -294,7 +337,7 @@ def _hand_out_for_key(
         _next_index(party, entry, book),
         wallet.ledger.now_ms(),
     )
-    address = _address_within_gap(complete.public, index, gap_start(entry, book))
+    address = _address_within_gap(complete, index, gap_start(entry, book))
     keyed = AddressKeyRecord(now_ms, key, index)
     if token is not None:
         _check_token_has_some_left(party, entry, book, token)
@@ -305,7 +348,11 @@ def _hand_out_for_key(
 
 
 def _next_index(party: Party, entry: Proposed, book: WalletDb) -> int:
-    unused = max(entry.next_address, require_complete(entry.wallet).next_receive, book.next_index(RECEIVE))
+    start, gap = gap_start(entry, book), book.wallet.gap_limit
+    # Peers' reports and distant payments must not use up the gap, or this client could hand out nothing.
+    reported = require_complete(entry.wallet).next_receive
+    paid = book.scalar(_NEXT_UNPAID, RECEIVE, start + gap)
+    unused = max(entry.next_address, start, paid, reported if reported < start + gap // 2 else 0)
     return receiving_lane(party, entry).first(unused)
 
 
@@ -363,7 +410,7 @@ def _warning(book: WalletDb, why_unsynced: str) -> str:
 def _record(party: Party, entry: Proposed, book: WalletDb, index: int) -> str:
     """Record that the address at `index` is handed out, and return it."""
     wallet = require_complete(entry.wallet)
-    address = _address_within_gap(wallet.public, index, gap_start(entry, book))
+    address = _address_within_gap(wallet, index, gap_start(entry, book))
     if index >= entry.next_address:
         party.append_records(AddressRecord(time.time_ns() // 1_000_000, index), wallet_id=wallet.wallet_id)
     return address
@@ -371,19 +418,8 @@ def _record(party: Party, entry: Proposed, book: WalletDb, index: int) -> str:
 
 def gap_start(entry: Proposed, book: WalletDb) -> int:
     """Return the index from which unpaid addresses count against the gap limit."""
-    used = KnownWallet.of(entry).wallet.next_receive
-    if entry.lane is not None and used == entry.lane.start:
-        used = 0  # a lane's start lies above unpaid addresses, and no other device scans from there
-    # An unconfirmed payment does not count: if it is replaced, a recovery would stop before the later addresses.
-    return max(used, book.next_confirmed_index(RECEIVE))
+    return next_findable(book, RECEIVE, entry.declared_used[RECEIVE])
 
 
-def _address_within_gap(public: PublicWallet, index: int, next_receive: int) -> str:
-    end = public.gap_end(RECEIVE, next_receive=next_receive)
-    if index >= end:
-        raise UsageError(
-            f"index {index} is beyond the gap limit: the wallet scans below index {end}, {public.gap_limit:_} "
-            f"addresses past the last used one; if more were used, run `assent address --used {end}`",
-            code="index-beyond-gap",
-        )
-    return public.address(WalletPath(RECEIVE, index))
+def _address_within_gap(wallet: Wallet, index: int, start: int) -> str:
+    return wallet.public.address(WalletPath(RECEIVE, findable_index(wallet, index, start)))

@@ -102,8 +102,9 @@ def _given(party: Party, call: ServiceCall) -> LaneGiven:
 def _store(party: Party, entry: Proposed, given: LaneGiven) -> None:
 
     assert entry.wallet is not None  # only finished wallets are listed
+    used = given.next_receive, given.next_change
     try:
-        used = entry.wallet.with_claimed_use(given.next_receive, given.next_change).next_indexes
+        entry.wallet.check_claimed_use(*used)
     except ValueError:  # too far ahead to believe; the chain shows which addresses are used
         used = entry.wallet.next_indexes
     at_ms = now().wall_ms

@@ -60,13 +60,14 @@ def lane_for_newcomer(party: Party, entry: Proposed, newcomer: bytes) -> Lane:
     return lane
 
 
-def start_lane(party: Party, entry: Proposed, start: int, at_ms: int) -> None:
-    """Give a later party its indexes from `start` on, as its owner says. Do nothing if it has some."""
+def start_lane(party: Party, entry: Proposed, start: int, at_ms: int) -> Lane | None:
+    """Give a later party its indexes from `start` on, as its owner says, unless it has some. Return those it has."""
     lane = None if entry.lane else newcomer_lane(stored_history(party), party.part.identity, start)
     if lane is not None:
         party.append_records(
             LaneRecord(at_ms, lane.slot, lane.count, start), wallet_id=entry.charter.wallet_id
         )
+    return entry.lane or lane
 
 
 def without_lane(party: Party) -> list[Proposed]:

@@ -7,14 +7,14 @@ from typing import NamedTuple, Protocol
 from msgspec import convert
 from msgspec.structs import replace
 
-from assent._client.addresses.addresses import NewAddress, process_address
+from assent._client.addresses.addresses import NewAddress, process_address, process_gap_end
 from assent._client.books.channels import ChannelFunds
 from assent._client.books.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment, Utxo
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.views import fetch_texts, info_of
 from cluster.errors import PeerError, UsageError, one_line
-from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, named_fields
+from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, ADDRESS_REUSED, named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.leaf_tails import openings_in, warnings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinShown, CoinsShown, GetCoins
@@ -152,9 +152,16 @@ def newest_signed(service: ServiceConnection) -> str:
 def take_address(service: ServiceConnection, label: str) -> NewAddress:
     """Have the first device hand out an index, and return the address that this device's node derives for it."""
     token = service.ask(GetToken(), Token).token
-    taken = service.ask(TakeAddress(token, label), AddressTaken)
-    address, index = process_address(service.node.datadir, service.wallet.charter.name, taken.index)
-    return NewAddress(address, index, one_line(taken.warning), is_old_copy=bool(ADDRESS_OLD_COPY.get(taken)))
+    datadir, name = service.node.datadir, service.wallet.charter.name
+    taken = service.ask(TakeAddress(token, label).below(process_gap_end(datadir, name)), AddressTaken)
+    address, index = process_address(datadir, name, taken.index)
+    return NewAddress(
+        address,
+        index,
+        one_line(taken.warning),
+        is_old_copy=bool(ADDRESS_OLD_COPY.get(taken)),
+        is_reused=bool(ADDRESS_REUSED.get(taken)),
+    )
 
 
 def _entry(shown: TransactionShown, payment: PaymentInfo | None) -> HistoryEntry:

@@ -11,9 +11,9 @@ from typing import ClassVar
 from assent._client.backups.backups import read_backup_file
 from assent._client.backups.sheet import write_sheet
 from assent.events import Event, Level, Progress, ignore
-from cluster.admin.facts import called
+from cluster.admin.facts import called, findable_index
 from cluster.admin.node_facts import backup_file_of
-from cluster.errors import Refused, StateError, UsageError, one_line
+from cluster.errors import Refused, StateError, one_line
 from cluster.features.airgap.device.pool import Pools, StoredPool
 from cluster.features.airgap.device.round_trip import RunContext
 from cluster.io.storage.datadir import DataDir
@@ -98,22 +98,18 @@ class AirGappedSigner:
     def receiving_address(self, wallet_name: str, index: int | None) -> WalletAddress:
         """Return the receiving address at `index`, or the first unused address if `index` is None."""
         wallet = self._complete_wallet(wallet_name)
-        index, end = wallet.next_receive if index is None else index, _window_end(wallet)
-        if index >= end:
-            raise UsageError(
-                f"--index {index} is beyond the gap limit; this device scans up to address {end - 1}",
-                code="index-beyond-gap",
-            )
+        index = findable_index(wallet, index, self._plan_called(wallet_name).declared_used[RECEIVE])
         return _address_at(wallet, WalletPath(RECEIVE, index))
 
     def verify_address(self, wallet_name: str, script: bytes) -> WalletAddress:
         """Find an output script among the wallet's addresses. Raise Refused if it is not within the gap limit."""
         wallet = self._complete_wallet(wallet_name)
-        path = wallet.public.find(script, next_receive=wallet.next_receive, next_change=wallet.next_change)
-        if path is None:
+        ends = [used + wallet.public.gap_limit for used in self._plan_called(wallet_name).declared_used]
+        path = wallet.public.locate([script], max(ends)).get(script)
+        if path is None or path.index >= ends[path.branch]:
             raise Refused(
                 f"this is NOT an address of wallet {wallet.charter.name} (checked up to index "
-                f"{_window_end(wallet) - 1}); do not send funds to it",
+                f"{ends[RECEIVE] - 1}); do not send funds to it",
                 code="foreign-address",
             )
         return _address_at(wallet, path)
@@ -199,11 +195,6 @@ def open_signer(
             signer = AirGappedSigner(party, loaded)
             signer.refresh_backups(progress)
             yield signer
-
-
-def _window_end(wallet: Wallet) -> int:
-    """Return the first receiving index beyond the gap limit."""
-    return wallet.public.gap_end(RECEIVE, next_receive=wallet.next_receive)
 
 
 def _address_at(wallet: Wallet, path: WalletPath) -> WalletAddress:

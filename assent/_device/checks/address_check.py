@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import Self
 
+from assent._client.addresses.findable import declared_at, gap_starts
 from assent._client.datadir.records import wallet_of, wallets_of_client
-from assent._client.datadir.wallets import require_complete, running_wallet, used_indexes
+from assent._client.datadir.wallets import require_complete, running_wallet
 from assent.node import process_of
 from cluster.admin.facts import called
 from cluster.errors import ClusterError, Refused
@@ -16,8 +18,6 @@ from cluster.process.party import opened
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.journal import (
-    FinalRecord,
-    SignedRecord,
     UsedRecord,
     WalletComplete,
     WalletRecord,
@@ -35,29 +35,28 @@ Unlock = Callable[[DataDir], Seed]
 
 @dataclass(frozen=True, slots=True)
 class OwnAddress:
-    """An address that this device has derived from a wallet.
-
-    `is_watched` is False if it is beyond the gap limit, as far as this device knows. Only a client sets `is_moved`.
-    """
+    """An address that this device has derived from a wallet. Only a client sets `is_moved`."""
 
     wallet: str
     address: str
     path: WalletPath
-    is_watched: bool
     is_moved: bool
 
 
 @dataclass(frozen=True, slots=True)
 class _Searched:
-    """A wallet, with the index after the highest that this device knows as used."""
+    """A wallet, with the first index of each branch that a recovery would not reach, as far as this device knows."""
 
     wallet: Wallet
-    used: int
-    is_moved: bool = False
+    ends: tuple[int, ...]
+    is_moved: bool
 
-    def end(self, index: int = 0) -> int:
-        """Return the first index beyond the gap limit, as if all below `index` were used too."""
-        return max(self.used, index, *self.wallet.next_indexes) + self.wallet.public.gap_limit
+    @classmethod
+    def of(
+        cls, datadir: DataDir, wallet: Wallet, declared: tuple[int, int], *, is_moved: bool = False
+    ) -> Self:
+        ends = tuple(start + wallet.public.gap_limit for start in gap_starts(datadir, wallet, declared))
+        return cls(wallet, ends, is_moved)
 
 
 def check_address(
@@ -72,16 +71,24 @@ def check_address(
         public = searched.wallet.public
         claimed = [] if index is None else [WalletPath(RECEIVE, index), WalletPath(CHANGE, index)]
         path = next((path for path in claimed if public.script(path) == script), None)
-        if path := path or public.locate([script], searched.end()).get(script):
-            is_watched = path.index < searched.end()
-            return OwnAddress(
-                searched.wallet.charter.name, public.address(path), path, is_watched, searched.is_moved
-            )
+        if path := path or public.locate([script], max(searched.ends)).get(script):
+            if path.index >= searched.ends[path.branch]:
+                raise _out_of_reach(searched, path)
+            return OwnAddress(searched.wallet.charter.name, public.address(path), path, searched.is_moved)
     raise _not_found(wallets, index)
 
 
+def _out_of_reach(searched: _Searched, path: WalletPath) -> Refused:
+    return Refused(
+        f"this address of wallet {searched.wallet.charter.name} has index {path.index:,}, but as far as this device "
+        f"has seen, a recovery finds only those below {searched.ends[path.branch]:,}; do not send funds to it unless "
+        "a synced client that you trust accepts it",
+        code="index-beyond-gap",
+    )
+
+
 def _not_found(wallets: Sequence[_Searched], index: int | None) -> Refused:
-    ends = {searched.wallet.charter.name: searched.end() for searched in wallets}
+    ends = {searched.wallet.charter.name: searched.ends[RECEIVE] for searched in wallets}
     ranges = " or ".join(f"wallet {name} (indexes 0 to {end - 1:,})" for name, end in ends.items())
     advice = (
         "if `assent receive` showed a higher index, add --index N"
@@ -115,17 +122,16 @@ def _at_client(datadir: DataDir, name: str) -> list[_Searched]:
         entry for entry in book.wallets.values() if entry.wallet is not None and entry.wallet.may_receive
     ]
     entries = [wallet_of(book, name)] if name or not complete else complete
-    wallets = [(require_complete(entry.wallet), entry.is_moved) for entry in entries]
-    return [_Searched(wallet, used_indexes(datadir, wallet), is_moved) for wallet, is_moved in wallets]
+    return [
+        _Searched.of(datadir, require_complete(entry.wallet), entry.declared_used, is_moved=entry.is_moved)
+        for entry in entries
+    ]
 
 
 def _at_process(datadir: DataDir, name: str) -> list[_Searched]:
     complete = [summary.name for summary in process_of(datadir).wallets() if summary.stage == Stage.COMPLETE]
     running = (running_wallet(datadir, each) for each in ([name] if name or not complete else complete))
-    return [
-        _Searched(wallet, max(summary.next_receive, summary.next_change, used_indexes(datadir, wallet)))
-        for summary, _, wallet in running
-    ]
+    return [_Searched.of(datadir, wallet, declared_at(summary)) for summary, _, wallet in running]
 
 
 def _at_stopped_node(datadir: DataDir, name: str, unlock: Unlock) -> list[_Searched]:
@@ -136,10 +142,13 @@ def _at_stopped_node(datadir: DataDir, name: str, unlock: Unlock) -> list[_Searc
         proposals = WalletProposals(party.need_roster(), party.part.identity, vault)
         for record in party.standing:
             entry = read(record)
-            if isinstance(entry, WalletRecord | WalletComplete | SignedRecord | FinalRecord | UsedRecord):
+            if isinstance(entry, WalletRecord | WalletComplete | UsedRecord):
                 proposals.apply(entry, record.wallet_id)
     complete = [wallet for wallet in proposals.wallets.values() if wallet.may_receive]
     wallets = (
         [require_complete(called(name, proposals.wallets.values()))] if name or not complete else complete
     )
-    return [_Searched(wallet, used_indexes(datadir, wallet)) for wallet in wallets]
+    return [
+        _Searched.of(datadir, wallet, proposals.of_wallet(wallet.wallet_id).declared_used)
+        for wallet in wallets
+    ]

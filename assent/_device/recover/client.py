@@ -30,11 +30,12 @@ from cluster.errors import ConfigError, UsageError
 from cluster.process.config import Config
 from cluster.protocol.members.copies import roster_records
 from cluster.protocol.members.history import History
+from cluster.protocol.records.journal import UsedRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.own import ProgramsHeld
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import Reachable
-from cluster.protocol.wallets.backup import BackupError
+from cluster.protocol.wallets.backup import BackupError, every_wallet
 
 __all__ = ["RecoveredClient", "client_records", "recover_client"]
 
@@ -102,7 +103,10 @@ def client_records(
     history: History, backups: Sequence[Read], options: RecoveryOptions, role: str = "client"
 ) -> list[Record]:
     """Return a restored client's first records: the roster, its links, and the wallets in `backups`."""
-    at_ms, next_unused = now_ms(), (options.next_receive, options.next_change)
-    wallets = import_records(backups, ClientWallets(), at_ms, lambda _: next_unused)
+    at_ms = now_ms()
+    wallets = import_records(backups, ClientWallets(), at_ms, lambda _: (0, 0))
+    if options.next_receive or options.next_change:
+        used = UsedRecord.by_owner(at_ms, options.next_receive, options.next_change)
+        wallets += [note(used, wallet.wallet_id) for _, wallet in every_wallet(tuple(backups))]
     held = [] if role == "person" else [note(ProgramsHeld(at_ms))]
     return [*roster_records(history, at_ms), *wallets, *held]

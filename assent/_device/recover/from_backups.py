@@ -164,7 +164,7 @@ def _wallet_records(
 ) -> list[Record]:
     """Return the records of each wallet's used addresses, creation time, swaps and notes of channels."""
     at_ms, wallets = now_ms(), [wallet for _, wallet in backups]
-    used = UsedRecord(at_ms, options.next_receive, options.next_change)
+    used = UsedRecord.by_owner(at_ms, options.next_receive, options.next_change)
     records = [note(used, wallet.wallet_id) for _, wallet in every_wallet(backups)]
     records += birthdays(backup_files, wallets, at_ms)
     for path, wallet in zip(backup_files, wallets, strict=True):

@@ -346,7 +346,7 @@ def _new_records(summary: _Summary, options: RecoveryOptions) -> list[Record]:
     at_ms = now_ms()
     records = [note(RecoveredRecord(at_ms, confirmed=False), NO_ID)] if summary.has_solo_wallet else []
     if options.next_receive or options.next_change:
-        used = UsedRecord(at_ms, options.next_receive, options.next_change)
+        used = UsedRecord.by_owner(at_ms, options.next_receive, options.next_change)
         records += [note(used, wallet_id) for wallet_id in summary.wallets]
     return records
 

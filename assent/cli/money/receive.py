@@ -73,6 +73,8 @@ def receive(call: Call, *, wallet: str, name: str, key: str | None, qr: bool, no
         datadir = client_datadir(call)
         new = hand_out(call, datadir, wallet, sync=not no_sync)
     address = new.address
+    if new.is_reused:
+        name = ""  # a label would rename the earlier payments
     if name:
         set_label(datadir, known_wallet(datadir, wallet).wallet, address, name)
     _warn_of_no_copy(call, datadir, wallet)

@@ -196,6 +196,13 @@ RECEIVED_AT = Field(521, "InvoicePaidRecord", "moved_ms", int)
 SENT_AT = Field(523, "ChannelResultRecord", "moved_ms", int)
 """When the money moved, by the host's account, if that was before the client learned of it."""
 
+USED_BY_OWNER = Field(601, "UsedRecord", "by_owner", bool)
+"""Marks indexes that this device's owner gave. Others come from peers, and only widen the scan."""
+
+ADDRESS_BELOW = Field(603, "TakeAddress", "below", int)
+ADDRESS_REUSED = Field(605, "AddressTaken", "is_reused", bool)
+"""The first index that the asking device would not show, and the mark of an old address that it gets instead."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -243,6 +250,9 @@ FIELDS: tuple[Field[Any], ...] = (
     SEAT_RECEIVES,
     RECEIVED_AT,
     SENT_AT,
+    USED_BY_OWNER,
+    ADDRESS_BELOW,
+    ADDRESS_REUSED,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

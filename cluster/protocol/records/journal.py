@@ -24,6 +24,7 @@ from cluster.protocol.messages.kinds import (
     TaskSignatures,
 )
 from cluster.protocol.messages.policies import ProfileText
+from cluster.protocol.messages.tails import USED_BY_OWNER, marked
 from cluster.protocol.records.changes import Payees
 from cluster.protocol.records.log import Body
 
@@ -305,7 +306,18 @@ class ComplaintRecord(Body, frozen=True):
 
 
 class UsedRecord(Body, frozen=True):
-    """The owner declared, during a recovery, that the wallet's addresses below these indexes are used."""
+    """The wallet's addresses below these indexes are said to be used, by peers unless it has `USED_BY_OWNER`."""
 
     next_receive: Count
     next_change: Count
+
+    @classmethod
+    def by_owner(cls, at_ms: int, next_receive: int, next_change: int) -> UsedRecord:
+        """Return the record of indexes that this device's owner has declared."""
+        return marked(cls(at_ms, next_receive, next_change), USED_BY_OWNER, is_set=True)
+
+    def declared(self, before: tuple[int, int] = (0, 0)) -> tuple[int, int]:
+        """Return the highest indexes that the owner has declared, in this record or `before` it."""
+        if not USED_BY_OWNER.get(self):
+            return before
+        return max(before[0], self.next_receive), max(before[1], self.next_change)

@@ -70,8 +70,9 @@ def retained_heights(placed: Iterable[tuple[int, Record]], needs: Needs) -> list
         entry = read(record)
         match entry:
             case SignedRecord() | FinalRecord() | UsedRecord():
+                declared = entry.declared() if isinstance(entry, UsedRecord) else ()
                 used.setdefault(record.wallet_id, _Used()).add(
-                    height, entry.next_receive, entry.next_change, 0
+                    height, entry.next_receive, entry.next_change, 0, *declared
                 )
             case AddressRecord(index=index):
                 used.setdefault(record.wallet_id, _Used()).add(height, 0, 0, index + 1)
@@ -85,11 +86,11 @@ def retained_heights(placed: Iterable[tuple[int, Record]], needs: Needs) -> list
 
 
 class _Used:
-    """Tracks which records last advanced a wallet's next receive, change and issued address indexes."""
+    """Tracks which records last advanced a wallet's next receive, change and issued indexes, and the declared ones."""
 
     def __init__(self) -> None:
-        self._next = [0, 0, 0]
-        self._at: list[int | None] = [None, None, None]
+        self._next = [0] * 5
+        self._at: list[int | None] = [None] * 5
 
     def add(self, height: int, *indexes: int) -> None:
         for i, index in enumerate(indexes):

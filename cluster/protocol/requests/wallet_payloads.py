@@ -12,7 +12,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from cluster.protocol.messages.signing import MAX_CODES
-from cluster.protocol.messages.tails import Extensible
+from cluster.protocol.messages.tails import ADDRESS_BELOW, TAIL_REVISION, Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes16, Bytes32, Code, Count, Note
 
 MAX_SATS = 21 * 10**14
@@ -145,6 +145,10 @@ class TakeAddress(Payload, frozen=True, tag="take-address"):
 
     token: Bytes16
     label: ShortText = ""
+
+    def below(self, end: int) -> TakeAddress:
+        """Return this request for a device that shows only the indexes below `end`."""
+        return ADDRESS_BELOW.put(self, end, [TAIL_REVISION])
 
 
 class LabelAddress(Payload, frozen=True, tag="label-address"):

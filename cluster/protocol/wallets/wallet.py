@@ -105,15 +105,14 @@ class Wallet:
             next_change=max(next_change, self.next_change),
         )
 
-    def with_claimed_use(self, next_receive: int, next_change: int) -> Wallet:
-        """Return a copy with the address counts that a user claims are in use. Raise ValueError if implausibly high."""
+    def check_claimed_use(self, next_receive: int, next_change: int) -> None:
+        """Raise ValueError if the address counts that somebody claims are in use are implausibly high."""
         for known, claimed in zip(self.next_indexes, (next_receive, next_change), strict=True):
             if claimed > known + FURTHER:
                 raise ValueError(
                     f"{claimed} is too high: {known} addresses are known to be used, "
                     f"and at most {FURTHER:_} are added at a time"
                 )
-        return self.with_used(next_receive, next_change)
 
     def session_id(self, request_id: bytes, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
         """Return the id of a signing session: a hash of everything that its partial signatures depend on."""

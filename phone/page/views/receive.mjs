@@ -49,6 +49,7 @@ export async function receive(app, { wallet, taken, link }, isOld) {
     body: [
       (taken.is_unsafe || found.is_unsafe) && notice("bad", t("receive.unsafe")),
       taken.is_old_copy && notice("warn", t("receive.old-copy", { first: firstDevice() })),
+      taken.is_reused && notice("warn", t("receive.reused", { first: firstDevice() })),
       !taken.is_reserved && notice("warn", t("receive.shared", { first: firstDevice() })),
       el("section", { class: "card receiving" },
         link?.sats > 0 && el("b", {}, money(link.sats)),

@@ -145,8 +145,8 @@ def test_each_device_says_whether_an_address_is_its_own(
             code, said, _ = address(capsys, *words, *where)
             assert (code, said["error"]["code"]) == (4, "foreign-address")
             assert said["searched_below"] == {home.wallet.charter.name: 1010}
-        code, found, _ = address(capsys, far, "--index", "1010", *where)
-        assert (code, found["is_watched"]) == (0, False)
+        code, said, _ = address(capsys, far, "--index", "1010", *where)
+        assert (code, said["error"]["code"]) == (4, "index-beyond-gap")
         assert address(capsys, far[:-1], *where)[0] == 2
         assert address(capsys, "", *where)[0] == 2
         assert address(capsys, far, "--wallet", "other", *where)[0] == 3

@@ -404,7 +404,7 @@ def test_a_request_that_a_node_cannot_read_covers_every_payee_until_it_can():
     firm.stop(*QUORUM)
     used = AddressesUsed(wallet.wallet_id, 0, far)
     world.answer("node0", used)
-    firm.wallet = world.coordinator.keygen.wallets[wallet.wallet_id] = wallet.with_claimed_use(0, far)
+    firm.wallet = world.coordinator.keygen.wallets[wallet.wallet_id] = wallet.with_used(0, far)
     coins, payments = [Coin(OutPoint(b"f" * 32, 0), 100_000, WalletPath(0, 0))], [Payment(STRANGER, 5_000)]
     firm.refused(
         psbt=build_psbt(

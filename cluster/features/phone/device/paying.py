@@ -23,7 +23,7 @@ from cluster.features.phone.device.person import PhonePerson
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Request
-from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, HAS_PAYEE_TEXTS
+from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, ADDRESS_REUSED, HAS_PAYEE_TEXTS
 from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
@@ -49,6 +49,7 @@ from cluster.protocol.requests.wallet_payloads import (
     Token,
 )
 from cluster.signer.node.requests.ticket import State
+from taproot import OWN_INDEXES
 
 if TYPE_CHECKING:
     from cluster.features.phone.device.alarms import Alarms
@@ -116,8 +117,14 @@ class Paying(Drafting):
         """Have the first device hand out a receive address, and return its `index` for this phone to derive."""
         wallet = called(name, self.running.wallets)
         _, token = await self._first.ask(wallet, GetToken(), Token)
-        _, taken = await self._first.ask(wallet, TakeAddress(token.token), AddressTaken)
-        return {"index": taken.index, "is_reserved": True, "is_old_copy": bool(ADDRESS_OLD_COPY.get(taken))}
+        # A phone reads no chain, so it knows of no deposit that would lead a recovery further.
+        _, taken = await self._first.ask(wallet, TakeAddress(token.token).below(OWN_INDEXES), AddressTaken)
+        return {
+            "index": taken.index,
+            "is_reserved": True,
+            "is_old_copy": bool(ADDRESS_OLD_COPY.get(taken)),
+            "is_reused": bool(ADDRESS_REUSED.get(taken)),
+        }
 
     async def payment_link(self, name: str, index: int, amount: str, label: str) -> Facts:
         """Return a link for the receive address at `index`, and have the first device store its label."""

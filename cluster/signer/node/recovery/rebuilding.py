@@ -97,8 +97,9 @@ class HoldingHandler:
         wallet = self._wallets.get(command.wallet_id)
         if wallet is None:
             raise ValueError("this node has no such wallet")
-        used = wallet.with_claimed_use(command.next_receive, command.next_change)
-        turn.store(UsedRecord(turn.now.wall_ms, *used.next_indexes), command.wallet_id)
+        indexes = command.next_receive, command.next_change
+        wallet.check_claimed_use(*indexes)
+        turn.store(UsedRecord.by_owner(turn.now.wall_ms, *indexes), command.wallet_id)
         self._listed_wallets.clear()
 
     def asked(self, message: Message, ask: HeldAsk, turn: Turn) -> None:

@@ -72,6 +72,8 @@ class WalletProposal:
     dealt: bytes = b""
     """An air-gapped signer's encrypted randomness, from which it can rebuild its first ChillDKG message."""
     terms: ChannelTerms | None = None
+    declared_used: tuple[int, int] = (0, 0)
+    """The indexes below which the owner has declared addresses as used. No requester can move these."""
     is_given_up: bool = False
     """A coordinator says that the proposal has failed. That is unverified, so it is only shown."""
 
@@ -130,6 +132,9 @@ class WalletProposals:
             case SignedRecord() | FinalRecord() | UsedRecord():
                 used = self.wallets[wallet_id].with_used(entry.next_receive, entry.next_change)
                 self._wallets[wallet_id] = used
+                if isinstance(entry, UsedRecord):
+                    plan = self.of_wallet(wallet_id)
+                    plan.declared_used = entry.declared(plan.declared_used)
             case _:
                 pass
 

@@ -149,6 +149,7 @@ export default {
   "receive.no-address": "A new address is not available now.",
   "receive.older": "Show one that may be used already",
   "receive.old-copy": "Somebody else may have been given this address, because {first} seems to run from an old copy of its data. Resume its wallet service, and then take a new address.",
+  "receive.reused": "This address is yours and safe to use, but it was given out before. This device cannot check newer ones. For a new address, use {first}.",
   "receive.shared": "This address is yours and safe to use. Another payer may get it too, because {first} is off or needs an update.",
   "request.title": "Ask for a payment",
   "request.lead": "The payer's wallet fills these in from the QR code. Both are optional.",
