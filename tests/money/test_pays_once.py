@@ -311,7 +311,7 @@ def test_a_rejection_ends_only_a_payment_that_no_backend_had_before(pocket: Pock
 
     fail(first_try("paper"))
     pocket(*PAY, fails=130 if first_try is KeyboardInterrupt else 9)
-    fail(NotTaken("the network refuses the transaction: mempool min fee not met"))
+    fail(NotTaken("the network refuses the transaction: scriptpubkey"))
     pocket(*PAY, fails=9)
     assert ("has paid nothing" in pocket.said) == (first_try is ChainFault)
     assert bool(pocket("history")["unfinished"]) == (first_try is not ChainFault)

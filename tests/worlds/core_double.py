@@ -1,7 +1,7 @@
 """A proxy that gives btcd the RPC interface of Bitcoin Core, for ElectrumX and for our own RPC client.
 
 Calls that btcd lacks are built from those it has, following Core's RPC reference. The proxy can simulate
-pruning and a missing filter index.
+pruning and a missing filter index, and applies the limits on unconfirmed chains that btcd lacks.
 """
 
 from __future__ import annotations
@@ -16,6 +16,9 @@ from typing import Any, Self
 from btclib.block import Block
 from btclib.tx import Tx
 from worlds.btcd import Btcd
+from worlds.mempool_limits import cluster_limits
+
+from chain.source import ChainTx
 
 SYNCED = {"synced": True, "best_block_height": 0}
 FEES = {"mempoolminfee": 0.00001, "minrelaytxfee": 0.00001, "incrementalrelayfee": 0.00001}
@@ -35,6 +38,8 @@ class CoreDouble:
     def __init__(self, node: Btcd) -> None:
         self.node, self.prune_height, self.has_filters = node, 0, True
         self.asked: list[str] = []
+        self.limits = cluster_limits
+        self._seen: dict[str, ChainTx] = {}
         double = self
 
         class Gateway(BaseHTTPRequestHandler):
@@ -105,7 +110,7 @@ class CoreDouble:
     def _getmempoolinfo(self) -> object:
         return self._btcd("getmempoolinfo") | FEES
 
-    def _getrawtransaction(self, txid: str, verbose: object = 0, *more: object) -> object:
+    def _getrawtransaction(self, txid: str, verbose: object = 0, *more: object) -> Any:
         return self._btcd("getrawtransaction", txid, int(bool(verbose)))
 
     def _getblockchaininfo(self) -> object:
@@ -163,8 +168,19 @@ class CoreDouble:
                         }
         return {"success": True, "height": len(blocks) - 1, "unspents": [*found.values()]}
 
+    def _over_limits(self, new: ChainTx) -> str:
+        txids = set(self._btcd("getrawmempool"))
+        if new.txid[::-1].hex() in txids or txids.isdisjoint(point.txid[::-1].hex() for point in new.spends):
+            return ""
+        for txid in txids - self._seen.keys():
+            self._seen[txid] = ChainTx.read(bytes.fromhex(self._getrawtransaction(txid)))
+        kept = [self._seen[txid] for txid in txids if set(self._seen[txid].spends).isdisjoint(new.spends)]
+        return self.limits([*kept, new], new)
+
     def _sendrawtransaction(self, raw: str, *more: object) -> object:
         """Accept a transaction that is already in the mempool, as Core does; btcd returns an error."""
+        if reason := self._over_limits(ChainTx.read(bytes.fromhex(raw))):
+            raise Fault(-26, reason)
         try:
             return self._btcd("sendrawtransaction", raw, True)
         except Fault as fault:

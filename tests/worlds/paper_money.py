@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from worlds.homely import PASS, Home
+from worlds.mempool_limits import cluster_limits
 from worlds.paper_chain import PaperChain
 from worlds.world import World
 
@@ -47,7 +48,8 @@ class PaperNode(PaperChain):
     """An in-memory chain with a mempool. A transaction that spends existing UTXOs replaces those it conflicts
     with.
 
-    With `lies` it reports a rejection but keeps the transaction. With `away` it is unreachable.
+    With `lies` it reports a rejection but keeps the transaction. With `away` it is unreachable. `limits` are
+    Bitcoin Core's on unconfirmed chains.
     """
 
     where = "paper"
@@ -57,6 +59,7 @@ class PaperNode(PaperChain):
         self.pool: dict[bytes, ChainTx] = {}
         self.lies = self.away = False
         self.paid = 0.0
+        self.limits = cluster_limits
 
     def follow(self):
         if self.away:
@@ -71,14 +74,17 @@ class PaperNode(PaperChain):
         if self.away:
             raise ChainFault("paper: no answer")
         one = ChainTx.read(raw)
-        others = [
-            tx for tx in self.pool.values() if tx.txid != one.txid and not set(tx.spends) & set(one.spends)
-        ]
-        if one not in self._standing([*others, one]):
-            raise NotTaken("the network refuses the transaction: already spent")
-        self._keep([*others, one])
+        if one.txid not in self.pool:
+            self._accept(one)
         if self.lies:
             raise NotTaken("the network refuses the transaction: no reason")
+
+    def _accept(self, new: ChainTx) -> None:
+        others = [tx for tx in self.pool.values() if not set(tx.spends) & set(new.spends)]
+        mempool = self._standing([*others, new])
+        if reason := self.limits(mempool, new) if new in mempool else "already spent":
+            raise NotTaken(f"the network refuses the transaction: {reason}")
+        self._keep(mempool)
 
     def confirm(self, *seen: ChainTx) -> None:
         """Mine a block with these transactions, or with the whole mempool."""

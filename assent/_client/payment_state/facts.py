@@ -220,6 +220,12 @@ class PaymentFacts:
         offered = (attempt for attempt in payment.paying if attempt.was_offered and attempt.stop is None)
         return [attempt for attempt in offered if self._is_viable(attempt)]
 
+    def awaits_replacement(self, payment: Payment) -> bool:
+        """Return True if a bump or cancellation was sent and never seen, while an earlier attempt has evidence."""
+        best = self.best(payment)
+        is_unseen = best is not None and best.was_offered and not best.was_broadcast
+        return is_unseen and any(attempt.has_evidence for attempt in self.exposed(payment))
+
     def standing(self, payment: Payment) -> Attempt | None:
         """Return a payment's unconfirmed transaction that the balance counts, and that a replacement must outbid."""
         if self.status(payment) not in HOLDING:

@@ -20,6 +20,7 @@ __all__ = [
     "IN_DOUBT",
     "NOT_KEPT",
     "NEEDS_INTENT",
+    "PAYEE_HAS_SPENT",
     "PERHAPS_PAID",
     "RULED_OUT",
     "cancel_advice",
@@ -74,6 +75,11 @@ NEEDS_INTENT = (
 )
 
 PERHAPS_PAID = "the invoice was perhaps paid elsewhere, so ask the payee before you pay this bill in any way"
+
+PAYEE_HAS_SPENT = (
+    "a replacement usually fails because a payee has already spent the payment, and their fees must be outbid too; "
+    "wait for the earlier transaction to confirm, or try again with a much higher fee"
+)
 
 RULED_OUT = "a confirmed transaction has spent its coins"
 

@@ -454,7 +454,7 @@ def reject_after_a_backup(history, monkeypatch):
     keep_all(history.client.datadir)
     history.take("back_up")
     with monkeypatch.context() as patch:
-        patch.setattr(history.bitcoin, "send", Mock(side_effect=NotTaken("mempool min fee not met")))
+        patch.setattr(history.bitcoin, "send", Mock(side_effect=NotTaken("scriptpubkey")))
         assert history.take("repeat")["outcome"] == "not_paid"
 
 

@@ -15,8 +15,9 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.driving.rejections import is_stopped_by
 from assent._client.payments.events import BroadcastFailed, RebroadcastFailed
-from assent._client.payments.wording import shown_txid
+from assent._client.payments.wording import PAYEE_HAS_SPENT, shown_txid
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from chain.source import ChainFault, NoEvidence, NotTaken, Source
 from cluster.errors import ChainError, ClusterError
@@ -141,8 +142,8 @@ class Broadcaster:
     def broadcast(self, payment_id: bytes) -> None:
         """Broadcast a payment's signed attempt, if it has one.
 
-        If the very first broadcast is rejected, the attempt is stopped. That is safe even if the backend lied, because
-        a retry conflicts with it.
+        If the very first broadcast is rejected for a cause that time does not cure, the attempt is stopped. That is
+        safe even if the backend lied, because a retry conflicts with it.
 
         Raises:
             ChainError: the attempt can still be mined, but there is no evidence that the network has it.
@@ -168,7 +169,7 @@ class Broadcaster:
     def _ready(self, state: PaymentState, due: Sequence[_Signed]) -> Iterator[tuple[bytes, bytes]]:
         """Yield the txid and the payment's id of each attempt or ancestor that can be sent now, parents first.
 
-        One without evidence waits for its parents' results, because a rejection as an orphan would stop its payment.
+        One without evidence waits for its parents' results, because it could be rejected as an orphan.
         """
         listed = set[bytes]()
         for _, newest in due:
@@ -240,6 +241,7 @@ class Broadcaster:
             error = backend_unreachable(self._wallet.trouble)
             self._results |= {attempt.txid: self._unreachable(attempt, error) for attempt in attempts}
             return
+        height = self._ledger.tip or 0
         faults = dict(zip(attempts, self._submit(source, attempts, is_own=is_own), strict=True))
         self._store_results(faults)
         unaccepted: dict[Attempt, ChainFault] = {}
@@ -252,7 +254,7 @@ class Broadcaster:
                 self._report(owners[attempt.txid], attempt)
         if unaccepted:
             self._wallet.sync()  # a new block may have a transaction, or a conflicting one
-            self._judge(owners, unaccepted)
+            self._judge(owners, unaccepted, height)
 
     def _begin(self, owners: Mapping[bytes, bytes]) -> list[Attempt]:
         """Return the attempts that must still be sent. The client's lock orders this against a concurrent stop."""
@@ -328,8 +330,10 @@ class Broadcaster:
         self.reported.add(attempt.txid)
         self._wallet.progress(Broadcast(shown_txid(attempt.txid)))
 
-    def _judge(self, owners: Mapping[bytes, bytes], faults: Mapping[Attempt, ChainFault]) -> None:
-        """Stop each attempt whose very first broadcast was rejected, and note an error for those that are in doubt."""
+    def _judge(
+        self, owners: Mapping[bytes, bytes], faults: Mapping[Attempt, ChainFault], height: int
+    ) -> None:
+        """Stop each attempt whose first broadcast, at `height`, was rejected for good. Note an error for the others."""
         ledger = self._ledger
         stops: list[StopRecord] = []
         with ledger.locked():
@@ -339,24 +343,31 @@ class Broadcaster:
                 current = state.best(payment)
                 if current is None or current.txid != attempt.txid or current.has_evidence:
                     continue
-                # One backend must not be able to stop a rescue, whose transaction the user can broadcast elsewhere,
-                # or a funding, whose coins the members let nothing else spend.
-                must_stay = payment.record.kind is PaymentKind.RESCUE or payment.is_funding
-                if isinstance(fault, NotTaken) and not attempt.was_offered and not must_stay:
+                is_first_rejection = isinstance(fault, NotTaken) and not attempt.was_offered
+                if is_first_rejection and is_stopped_by(state, payment, attempt, str(fault), height):
                     detail = str(fault)[:MAX_NOTE_CHARS]
                     stops.append(
                         StopRecord(state.now_ms, payment.id, attempt.txid, StopReason.REJECTED, detail)
                     )
-                else:
-                    self._results[attempt.txid] = self._not_accepted(attempt, fault)
+                    continue
+                if is_first_rejection:  # the backend may have lost a parent, so the next try sends those too
+                    ledger.index.mark_unchecked(_ancestors(state, attempt))
+                self._results[attempt.txid] = self._not_accepted(state, payment, attempt, fault)
             if stops:
                 ledger.append(stops)
                 refresh(ledger)
 
-    def _not_accepted(self, attempt: Attempt, fault: ChainFault) -> ChainError:
+    def _not_accepted(
+        self, state: PaymentState, payment: Payment, attempt: Attempt, fault: ChainFault
+    ) -> ChainError:
         if attempt.was_broadcast:
             return self._uncertain(attempt, "was sent earlier, but may no longer be on the network", fault)
-        return self._uncertain(attempt, "is signed, but may not have reached the network", fault)
+        advice = ""
+        if state.awaits_replacement(payment):
+            advice = PAYEE_HAS_SPENT
+        elif isinstance(fault, NotTaken) and _ancestors(state, attempt):
+            advice = "it spends an unconfirmed coin, and is sent again after the next block"
+        return self._uncertain(attempt, "is signed, but may not have reached the network", fault, advice)
 
     def _unreachable(self, attempt: Attempt, fault: Exception) -> ChainError | None:
         if attempt.has_evidence:
@@ -367,10 +378,11 @@ class Broadcaster:
             return self._uncertain(attempt, "is signed, but may not have reached the network", fault)
         return ChainError(f"the payment is signed, but sending it failed: {fault}", code="not-broadcast")
 
-    def _uncertain(self, attempt: Attempt, status: str, fault: Exception) -> ChainError:
+    def _uncertain(self, attempt: Attempt, status: str, fault: Exception, advice: str = "") -> ChainError:
         payment = self._ledger.index.load(attempt.record.payments[0])
-        is_funding = payment is not None and payment.is_funding
-        advice = "a funding is sent again until it is mined" if is_funding else "`assent bump` raises the fee"
+        if payment is not None and payment.is_funding:
+            advice = "a funding is sent again until it is mined"
+        advice = advice or "`assent bump` raises the fee"
         return ChainError(
             f"{shown_txid(attempt.txid)} {status}: {fault}. It can still be mined, so do not pay another way; {advice}",
             code="broadcast-uncertain",

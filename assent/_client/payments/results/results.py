@@ -21,6 +21,7 @@ from assent._client.payments.results.output_info import OutputInfo
 from assent._client.payments.wording import (
     IN_DOUBT,
     NEEDS_INTENT,
+    PAYEE_HAS_SPENT,
     PERHAPS_PAID,
     RULED_OUT,
     describe,
@@ -277,6 +278,8 @@ def _explained(
         return PaymentCondition.RULED_OUT, RULED_OUT if says_no_more else f"{usual}; {RULED_OUT}"
     if state.needs_intent(payment):
         return None, NEEDS_INTENT
+    if status is Status.SIGNED and state.awaits_replacement(carrier):
+        return None, PAYEE_HAS_SPENT
     unsigned = state.to_request(carrier)
     if unsigned is not None and unsigned.request is not None:
         return awaited_condition(unsigned.verdicts), awaited_text(unsigned.verdicts) or usual

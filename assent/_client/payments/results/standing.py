@@ -18,6 +18,7 @@ from assent._client.payments.errors import (
 from assent._client.payments.wording import (
     IN_DOUBT,
     NEEDS_INTENT,
+    PAYEE_HAS_SPENT,
     explain_channel,
     explain_equal_rival,
     explain_queued,
@@ -73,7 +74,9 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         and own.stop is not None
         and state.status(payment) is not Status.CANCELLED
     ):
-        raise stop_error(own.stop, "the original payment is unchanged, and can still be mined")
+        unchanged = "the original payment is unchanged, and can still be mined"
+        is_outbid = own.stop.reason is StopReason.REJECTED and any(a.has_evidence for a in payment.paying)
+        raise stop_error(own.stop, f"{unchanged}; {PAYEE_HAS_SPENT}" if is_outbid else unchanged)
 
 
 def _needs_a_new_key(payment: Payment, reason: StopReason) -> bool:
@@ -125,7 +128,8 @@ def still_open(state: PaymentState, payment: Payment) -> ClusterError:
         text = "a rescue spends the payment's coins, and either can be mined; do not pay another way yet"
         return ChainError(text, code="broadcast-uncertain")
     if state.best(payment) is not None:
-        return ChainError(
-            "the payment is signed, but may not have reached the network", code="broadcast-uncertain"
-        )
+        text = "the payment is signed, but may not have reached the network"
+        if state.awaits_replacement(payment):
+            text += f"; {PAYEE_HAS_SPENT}"
+        return ChainError(text, code="broadcast-uncertain")
     return ChainError("the payment's coins were replaced, and it has no others yet", code="payment-queued")
