@@ -139,7 +139,7 @@ def build_refund(
             swap,
         )
 
-    vsize = read_spend(paying(total), wallet, next_receive=to.index, next_change=to.index).signed_vsize
+    vsize = read_spend(paying(total), wallet).signed_vsize
     refund_sats = total - (vsize * rate_kvb + 999) // 1000
     if refund_sats < DUST_SATS:
         raise ValueError(f"the {total} sat locked in the swap do not cover the refund's fee at this fee rate")

@@ -120,13 +120,16 @@ def inspect_psbt(
                 return None
             return wallet.find(script, next_receive=next_receive, next_change=next_change)
 
+        def own_path_of(script: bytes) -> WalletPath | None:
+            return None if wallet is None else wallet.find_own(script)
+
         prover = wallet if sum(map(is_about_swap, (*frame.inputs, *frame.outputs))) <= MOST_SWAPS else None
         inputs = tuple(
             replace(_input(item, network, path_of), refund=_refund(item, fields, prover))
             for item, fields in zip(parsed.inputs, frame.inputs, strict=True)
         )
         outputs = tuple(
-            _with_swap(_output(item, network, path_of), fields, prover)
+            _with_swap(_output(item, network, own_path_of), fields, prover)
             for item, fields in zip(parsed.outputs, frame.outputs, strict=True)
         )
         amounts = [item.amount_sats for item in inputs]

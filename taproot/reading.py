@@ -59,10 +59,10 @@ class Document(Struct, frozen=True):
 
 
 FURTHER = 20_000
-"""How many addresses beyond the gap limit an input may be, if the PSBT gives its derivation path.
+"""How many addresses beyond the gap limit an input may be, and still advance the range that a node watches.
 
-A node may not know how many addresses were issued, and that must not make funds unspendable. The distance is
-limited because a spend advances the watched range, which could otherwise skip past the addresses in use.
+An input further out is signed too, since a node may not know how many addresses were issued. But it may be invented,
+and a node must derive and watch every address up to it.
 """
 
 
@@ -77,10 +77,6 @@ class _Context(Struct, frozen=True):
     def find(self, script: bytes) -> WalletPath | None:
         return self.wallet.find(script, next_receive=self.next_receive, next_change=self.next_change)
 
-    def within_gap(self, path: WalletPath, *, further: int = 0) -> bool:
-        end = self.wallet.gap_end(path.branch, next_receive=self.next_receive, next_change=self.next_change)
-        return path.index < end + further
-
 
 def read_spend(
     psbt: bytes,
@@ -94,8 +90,8 @@ def read_spend(
 
     Args:
         leaf: the recovery leaf to spend by, or None for a normal spend.
-        next_receive, next_change: the next unused index on each branch. Addresses are recognised up to
-        `wallet.gap_limit` beyond it.
+        next_receive, next_change: the next unused index on each branch. An input without a derivation path is
+        recognised up to `wallet.gap_limit` beyond it. They never decide whether an output is the wallet's own.
 
     Raises:
         PsbtRefused: with a code from `REFUSALS`.
@@ -294,8 +290,6 @@ def _own_path(context: _Context, psbt_in: PsbtIn, script: bytes, where: str) -> 
         raise PsbtRefused(
             "wrong-derivation", where, f"the input's script is not the one that the wallet derives at {path}"
         )
-    elif not context.within_gap(path, further=FURTHER):
-        raise PsbtRefused("input-beyond-gap", where, f"{path} is too far beyond the wallet's gap limit")
     if path is None:
         raise PsbtRefused(
             "foreign-input",
@@ -337,6 +331,7 @@ def _read_output(context: _Context, index: int, psbt_out: PsbtOut) -> SpendOutpu
         )
     claims = _claims_wallet(context.wallet, psbt_out)
     path = _check_claim(context, psbt_out, script, where) if claims else context.find(script)
+    is_distant = path is not None and path.index not in context.wallet.own_indexes
     with faults_refused("bad-output", where, "the output's script cannot be read"):
         kind, address = describe_script(script, context.wallet.network)
     return SpendOutput(
@@ -345,8 +340,9 @@ def _read_output(context: _Context, index: int, psbt_out: PsbtOut) -> SpendOutpu
         script_pubkey=script,
         address=address,
         script_type=kind,
-        path=path,
-        claims_wallet=claims,
+        path=None if is_distant else path,
+        claims_wallet=claims and not is_distant,
+        distant_path=path if is_distant else None,
     )
 
 
@@ -359,8 +355,6 @@ def _check_claim(context: _Context, psbt_out: PsbtOut, script: bytes, where: str
     path = claimed_path(context.wallet, psbt_out.taproot_hd_key_paths, where)
     if path is None or context.wallet.script(path) != script:
         raise PsbtRefused("foreign-change", where, "the output claims to be the wallet's own and is not")
-    if not context.within_gap(path):
-        raise PsbtRefused("change-beyond-gap", where, f"{path} is beyond the wallet's gap limit")
     tree = {leaf.script for leaf in context.wallet.leaves_at(path)} if psbt_out.taproot_tree else set()
     other_tree = any(script not in tree for _, _, script in psbt_out.taproot_tree)
     if other_tree or psbt_out.taproot_internal_key not in (b"", context.wallet.internal_key(path)):

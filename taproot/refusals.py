@@ -30,12 +30,10 @@ REFUSALS = {
     "musig2-fields": "MuSig2 fields (BIP 373) that are half-filled, malformed or contradict one another",
     "sighash-type": "a sighash type other than absent, DEFAULT or ALL",
     "foreign-input": "an input that this wallet does not derive",
-    "input-beyond-gap": "a wallet input that is too far beyond the gap limit",
     "wrong-derivation": "a derivation field, internal key or path that is not what the wallet derives",
     # the outputs
     "no-outputs": "the transaction has no outputs",
     "foreign-change": "an output that claims to be the wallet's and is not",
-    "change-beyond-gap": "a wallet output that is beyond the gap limit",
     "bad-output": "an output script that cannot be read",
     # the amounts
     "amount-range": "an amount below zero or above 21 million BTC",

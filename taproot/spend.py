@@ -193,12 +193,14 @@ class SpendOutput(Struct, frozen=True):
         address: None if the script has no address (such as OP_RETURN).
         script_type: "p2pk", "p2ms", "p2pkh", "p2sh", "p2wpkh", "p2wsh", "p2tr", "p2a", "witness_unknown",
         "nulldata" or "nonstandard".
-        path: set if and only if the wallet derives `script_pubkey`.
+        path: set if and only if the wallet derives `script_pubkey` at one of its `own_indexes`.
         claims_wallet: True if the PSBT claims that the output is the wallet's, which alone proves nothing.
         swap: set if the output has a valid swap proof.
         unproven: set if its swap proof failed.
         said_height: the chain height that the proof's author claims.
         settled: the payment hashes of earlier swaps whose preimages the proof includes.
+        distant_path: set if the wallet derives `script_pubkey` further out, where a recovery may not look. Such an
+        output is a payment. Stored records may still count it as change.
     """
 
     index: int
@@ -212,6 +214,7 @@ class SpendOutput(Struct, frozen=True):
     unproven: Unproven | None = None
     said_height: int = 0
     settled: frozenset[bytes] = frozenset()
+    distant_path: WalletPath | None = None
 
     @property
     def payee(self) -> bytes:

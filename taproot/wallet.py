@@ -5,7 +5,7 @@ single participant's key. Each output is `tr(KEY/<0;1>/*)`, with an empty tree (
 registered leaves. Only public data is used, so any watch-only wallet derives the same addresses.
 """
 
-from collections import OrderedDict, deque
+from collections import OrderedDict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -17,6 +17,7 @@ from taproot.checksum import with_checksum
 from taproot.keys import ExtendedKey, WalletKey
 from taproot.leaves import LEAF_VERSION, Leaf, LeafChild
 from taproot.scripts import script_to_address
+from taproot.search import Search
 from taproot.spend import Network, TapLeaf, WalletPath
 from taproot.tree import ScriptTree, folded
 
@@ -34,7 +35,7 @@ can move any range that follows the indexes in use, by having spends of invented
 """
 
 MOST_SEARCHED = 5_000
-"""The maximum number of addresses per branch searched for a script without derivation fields, newest first.
+"""The maximum number of distant addresses per branch searched for a script without derivation fields, newest first.
 
 Each spend can advance the search by a whole gap limit, and the requester chooses by how much. Without this
 bound, memory use and start-up time could grow by a thousand addresses per spend.
@@ -89,12 +90,9 @@ class _Derived:
         self.keys = (key, *(key for leaf in quorum + recovery for key in leaf.keys))
         self.origins = _origins(self.keys)
         self.point = key.key.point
-        self._paths: dict[bytes, WalletPath] = {}
-        self._searched: list[deque[bytes]] = [deque() for _ in BRANCHES]
-        self._next = [0 for _ in BRANCHES]
         self._children: dict[WalletPath, Child] = {}
         self._trees: OrderedDict[WalletPath, dict[str, TapLeaf]] = OrderedDict()
-        self._cached: Mapping[tuple[int, int], bytes] = {}
+        self.use_cache({})
 
     def child(self, path: WalletPath) -> Child:
         """Return the address at `path`, deriving it unless it is cached."""
@@ -146,53 +144,24 @@ class _Derived:
             )
         return by_name
 
-    def find(self, script: bytes, spans: tuple[range, ...]) -> WalletPath | None:
-        """Return the path of `script`, or None. `spans`, the index range to search per branch, must never go back."""
-        for branch in BRANCHES:
-            self._forget(branch, spans[branch].start)
-        path = self._paths.get(script)
-        for branch in BRANCHES:
-            while path is None and self._next[branch] < spans[branch].stop:
-                path = self._extend(branch, script)
+    def find(self, script: bytes, spans: Sequence[range], *, is_distant: bool) -> WalletPath | None:
+        """Return the path of `script` if it lies in `spans`, which has the index range of each branch."""
+        if len(script) != 34 or script[:2] != b"\x51\x20":
+            return None
+        path = (self.distant if is_distant else self.own).find(script, spans)
         if path is not None and self._cached and self.child(path).script != script:
             self.use_cache({})  # the cache is corrupt
-            return self.find(script, spans)
-        return path if path is not None and path.index in spans[path.branch] else None
+            return self.find(script, spans, is_distant=is_distant)
+        return path
 
     def use_cache(self, scripts: Mapping[tuple[int, int], bytes]) -> None:
         """Restart address searches, taking scripts from the precomputed {(branch, index): script} where possible."""
         self._cached = scripts
-        self._paths.clear()
-        for branch in BRANCHES:
-            self._searched[branch].clear()
-            self._next[branch] = 0
+        self.own = Search(self._script_at)
+        self.distant = Search(self._script_at)
 
-    def _forget(self, branch: int, start: int) -> None:
-        """Free memory by dropping the lookup entries for the addresses on `branch` below index `start`."""
-        searched = self._searched[branch]
-        while searched and self._next[branch] - len(searched) < start:
-            self._paths.pop(searched.popleft(), None)  # a damaged cache may repeat a script
-        self._next[branch] = max(self._next[branch], start)
-
-    def look_ahead(self, spans: tuple[range, ...], count: int) -> bool:
-        """Derive up to `count` of the addresses that `find` would search. Return True if more remain."""
-        for branch in BRANCHES:
-            self._forget(branch, spans[branch].start)
-        for branch in BRANCHES:
-            while self._next[branch] < spans[branch].stop:
-                if not count:
-                    return True
-                self._extend(branch, b"")
-                count -= 1
-        return False
-
-    def _extend(self, branch: int, wanted: bytes) -> WalletPath | None:
-        path = WalletPath(branch, self._next[branch])
-        script = self._cached.get((branch, path.index)) or self.child(path).script
-        self._paths[script] = path
-        self._searched[branch].append(script)
-        self._next[branch] += 1
-        return path if script == wanted else None
+    def _script_at(self, path: WalletPath) -> bytes:
+        return self._cached.get((path.branch, path.index)) or self.child(path).script
 
 
 def _origins(
@@ -327,16 +296,24 @@ class PublicWallet:
         """Return the first index of `branch` that is beyond the gap limit."""
         return (next_change if branch == CHANGE else next_receive) + self.gap_limit
 
-    def find(self, script: bytes, *, next_receive: int = 0, next_change: int = 0) -> WalletPath | None:
-        """Return the derivation path of `script` if it is one of the wallet's addresses in the search range,
-        else None.
+    @property
+    def own_indexes(self) -> range:
+        """The indexes, on either branch, at which an output counts as the wallet's own. See `OWN_INDEXES`."""
+        return range(min(OWN_INDEXES, self.gap_limit))
 
-        On each branch the range ends `gap_limit` past the next unused index (`next_receive`, `next_change`),
-        which must never decrease. It reaches back `MOST_SEARCHED` addresses, or `gap_limit` if that is larger.
+    def find_own(self, script: bytes) -> WalletPath | None:
+        """Return the derivation path of `script` if an output to it counts as the wallet's own, else None."""
+        return self._derived.find(script, [self.own_indexes] * len(BRANCHES), is_distant=False)
+
+    def find(self, script: bytes, *, next_receive: int = 0, next_change: int = 0) -> WalletPath | None:
+        """Return the derivation path of `script` if it is at one of `own_indexes` or in the distant range, else None.
+
+        On each branch that range ends `gap_limit` past the next unused index (`next_receive`, `next_change`), which
+        must never decrease. It reaches back `MOST_SEARCHED` addresses, or `gap_limit` if that is larger.
+        A requester can move it, so use `find_own` to decide whether coins stay in the wallet.
         """
-        if len(script) != 34 or script[:2] != b"\x51\x20":
-            return None
-        return self._derived.find(script, self._spans(next_receive, next_change))
+        spans = self._distant_spans(next_receive, next_change)
+        return self.find_own(script) or self._derived.find(script, spans, is_distant=True)
 
     def use_cached_scripts(self, scripts: Mapping[tuple[int, int], bytes]) -> None:
         """Give `find` precomputed scripts, by (branch, index), so that it need not derive every address it searches.
@@ -360,19 +337,20 @@ class PublicWallet:
         return paths
 
     def look_ahead(self, count: int, *, next_receive: int = 0, next_change: int = 0) -> bool:
-        """Precompute up to `count` of the addresses that `find` searches. Return True if more remain.
+        """Precompute about `count` of the addresses that `find` searches. Return True if more remain.
 
         This makes the next call to `find` faster and does not change its result.
         """
-        return self._derived.look_ahead(self._spans(next_receive, next_change), count)
+        if self._derived.own.look_ahead([self.own_indexes] * len(BRANCHES), count):
+            return True
+        return self._derived.distant.look_ahead(self._distant_spans(next_receive, next_change), count)
 
-    def _spans(self, next_receive: int, next_change: int) -> tuple[range, ...]:
-        """Return the index range to search on each branch."""
+    def _distant_spans(self, next_receive: int, next_change: int) -> tuple[range, ...]:
         ends = [
             self.gap_end(branch, next_receive=next_receive, next_change=next_change) for branch in BRANCHES
         ]
         most = max(MOST_SEARCHED, self.gap_limit)
-        return tuple(range(max(0, end - most), end) for end in ends)
+        return tuple(range(max(self.own_indexes.stop, end - most), end) for end in ends)
 
     def merkle_root(self, path: WalletPath) -> bytes:
         """Return the merkle root (32 bytes) at `path`, or empty bytes if there are no leaves."""

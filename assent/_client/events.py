@@ -11,7 +11,7 @@ from cluster.protocol.records.payments import PaymentOutput
 from policy.profile.lock_words import UNKNOWN, Present
 from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines, total_lines
 from policy.profile.wording import fee_words, place, rate, remaining, sats
-from taproot import Spend
+from taproot import OWN_INDEXES, Spend
 
 _STEPS = {
     Step.HEADERS: "downloading block headers",
@@ -69,6 +69,21 @@ class SearchingAddresses(Event, frozen=True):
     def describe(self) -> str:
         """Return a message that says how many more addresses are being searched."""
         return f"  searching {self.count:,} more addresses for the inputs of the PSBT..."
+
+
+class DistantOutput(Event, frozen=True):
+    """An output of a PSBT pays the wallet at an index that the nodes do not count as its own."""
+
+    level: ClassVar[Level] = Level.WARNING
+    output: int
+    index: int
+
+    def describe(self) -> str:
+        """Return what follows from it, and how to avoid it."""
+        return (
+            f"output {self.output} pays this wallet at index {self.index:,}, so the nodes judge it as a payment; "
+            f"if it is change, build the PSBT with a change address below index {OWN_INDEXES:,}"
+        )
 
 
 class FeeRateChosen(Event, frozen=True):

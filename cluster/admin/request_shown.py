@@ -130,9 +130,7 @@ def own_channel_wallets(node: Node, spend: Spend) -> dict[str, str]:
         if wallet.may_receive and is_channel_member(wallet.charter, node.me)
         if all(member.identity in present for member in wallet.charter.members)
         for payment, output in zip(payments_of(spend), spend.outputs_to_others, strict=True)
-        if wallet.public.find(
-            output.script_pubkey, next_receive=wallet.next_receive, next_change=wallet.next_change
-        )
+        if wallet.public.find_own(output.script_pubkey)
     }
 
 

@@ -9,7 +9,7 @@ from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.wallet import Wallet
 
-BEHIND = frozenset({"input-beyond-gap", "change-beyond-gap", "foreign-input"})
+BEHIND = frozenset({"foreign-input"})
 """Error codes that a valid request can get if the coordinator does not know the wallet's latest used addresses."""
 
 MISPLACED_ORDER = "payment-order-misplaced"

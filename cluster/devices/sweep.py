@@ -169,10 +169,7 @@ def cost_sats(wallet: Wallet, rate: int) -> int:
 def sweep_vsize(wallet: Wallet, coins: Sequence[Coin], script: bytes) -> int:
     """Return the largest size in vB of a signed transaction that sends all `coins` to `script`."""
     draft = _psbt(wallet, coins, script, sum(coin.amount_sats for coin in coins), 0)
-    next_receive = 1 + max((c.path.index for c in coins if c.path.branch == 0), default=-1)
-    next_change = 1 + max((c.path.index for c in coins if c.path.branch == 1), default=-1)
-    spend = read_spend(draft, wallet.public, next_receive=next_receive, next_change=next_change)
-    return spend.most_vsize
+    return read_spend(draft, wallet.public).most_vsize
 
 
 def sweep(

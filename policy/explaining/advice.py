@@ -294,7 +294,7 @@ ADVICE: dict[str, Advise] = {
     "policy-outputs": _set(s.MAX_OUTPUTS, "pay in several transactions"),
     "policy-size": _set(s.MAX_VSIZE, "use fewer coins and outputs"),
     "policy-change": _fixed("retry with change to an address of this wallet"),
-    "policy-change-gap": _fixed("retry with change to the next unused address"),
+    "policy-change-gap": _fixed("retry with change to an address below index 1,000"),
     "policy-frozen": _fixed(
         "run `assent thaw`, or wait for another party's freeze to expire; until then only a spend to this wallet "
         "itself is allowed, such as `assent cancel`, or a rescue to the address under `rescue` in this policy"

@@ -164,7 +164,7 @@ AT_THE_VERDICT = {
     ),
     "policy-loop-returned": Rule(
         "A claim spends only the output of the loop out's terms, to one unspent coin that the member sees on a "
-        "change address, 6 blocks deep. It serves once.",
+        "change address below index 1,000, 6 blocks deep. It serves once.",
         "wait for the member's chain backend; if the coin is already spent, set `channels.loop_out.forgiven` there",
     ),
     "policy-payment-fee": Rule(

@@ -110,7 +110,7 @@ PLACES = """\
 - the name of a list under `lists:`, which may contain addresses, scripts, descriptors, `own` and earlier lists;
 - `file:staff.csv`: [the payees in a file](../guides/allow-a-payee.md#keep-many-payees-in-a-file) next to the profile;
 - `{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}`: a range of addresses of another wallet;
-- `own`: this wallet, verified by deriving the script; the change of a payment does not need it;
+- `own`: this wallet below index 1,000, verified by deriving the script; the change of a payment does not need it;
 - `node:02ab…`: the BOLT 11 invoices of this Lightning node; `invoices`: all invoices, unless a list has that name;
 - `lno1…` or `offer:ID`: the invoices of this offer, whose id is the SHA-256 of its records;
 - `anyone`: any output that has an address, this wallet, and invoices if `limits.swaps` or `channels` is set;

@@ -141,7 +141,7 @@ def survey(
     _check(profiles, threshold)
     roles, every = tuple(profiles), tuple(profiles.values())
     members = [Member.of(role, profile) for role, profile in profiles.items()]
-    wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, (1, 1), roles)
+    wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, roles)
     places, left_out = places_of(every)
     nows, cut = circumstances_of(every, now_ms)
     digests = {member.role: member.digest for member in members}
@@ -178,7 +178,7 @@ def daily_losses(profiles: Mapping[Role, Profile], *, threshold: int, now_ms: in
     if threshold == 1:
         return tuple(Loss((role,), DAY, "", None, fees_sats=None, total_sats=None) for role in roles)
     members = [Member.of(role, profile) for role, profile in profiles.items()]
-    wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, (1, 1), roles)
+    wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, roles)
     thefts = Thefts(members, wallet, places_of(every)[0], circumstances_of(every, now_ms)[0])
     return tuple(with_loop_outs(thefts.worst(frozenset({role}), DAY), profiles, wallet) for role in roles)
 

@@ -77,7 +77,7 @@ def survey_token(
     """
     roles, every = tuple(profiles), tuple(profiles.values())
     members = [Member.of(role, profile) for role, profile in profiles.items()]
-    wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, (1, 1), roles)
+    wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, roles)
     anywhere, windows, clients = places_of(every)[0], _windows(every), _by_client(every, now_ms, requester)
     places = [place for place in anywhere if place.by_channel or not is_lightning_payee(place.script)]
     thefts = [Thefts(members, wallet, places, nows) for nows in clients]

@@ -29,8 +29,8 @@ class EarlierThreshold(Struct, frozen=True):
 class WalletFacts(Struct, frozen=True):
     """The wallet according to this node's records.
 
-    `known` is True once key generation is complete. `next_index` has the first unused index of branches 0 and
-    1, and `gap_limit` is how far beyond it a watching wallet scans. `roles` are the roles of all n members and
+    `known` is True once key generation is complete. `gap_limit` is the number of addresses on each branch
+    that every scan covers. `roles` are the roles of all n members and
     `me` is this node's. `t` is the threshold of the ordinary spending path. `way` is this spend's path; None
     means the ordinary path of a plain t-of-n wallet. `leaves` has the minimum number of signing nodes for each
     recovery leaf. `earlier` has the wallet's earlier thresholds under which this node signed. A channel wallet's
@@ -43,7 +43,6 @@ class WalletFacts(Struct, frozen=True):
     n: int
     t: int
     gap_limit: int
-    next_index: tuple[int, int] = (0, 0)
     roles: tuple[str, ...] = ()
     me: str = ""
     way: WayFacts | None = None

@@ -247,16 +247,14 @@ def change(_profile: Profile, facts: Facts) -> Findings:
 
 
 def change_gap(_profile: Profile, facts: Facts) -> Findings:
-    """Require that change stays within the gap limit, so that any watching wallet finds it."""
-    wallet = facts.wallet
+    """Require that change pays one of the first addresses, which every scan covers."""
     for output in facts.spend.change_outputs:
         path = output.path
         assert path is not None  # change_outputs are those with a path
-        if (
-            path.branch not in {0, 1}
-            or not 0 <= path.index < wallet.next_index[path.branch] + wallet.gap_limit
-        ):
-            yield Finding(0, f"output {output.index} goes to our address {path}, beyond the gap limit")
+        if path.branch not in {0, 1} or not 0 <= path.index < facts.wallet.gap_limit:
+            yield Finding(
+                0, f"output {output.index} goes to our address {path}, which a recovery may not find"
+            )
 
 
 def frozen(_profile: Profile, facts: Facts) -> Findings:

@@ -212,7 +212,7 @@ def wallet_facts(membership: Membership) -> WalletFacts:
         fewest = max(0, t - len(membership.outsiders))
         way, t = WayFacts("", fewest, min(t, len(roles)), roles, membership.outsiders), fewest
     network = next((profile.network for profile in membership.profiles), Network.REGTEST)
-    return WalletFacts(True, "wallet", network, len(roles), t, 20, (1, 1), roles, way=way)
+    return WalletFacts(True, "wallet", network, len(roles), t, 20, roles, way=way)
 
 
 def named_clients(profile: Profile) -> Iterator[str]:

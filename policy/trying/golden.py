@@ -126,7 +126,6 @@ def facts_of(profile: Profile, case: Case) -> Facts:
             wallet.n,
             wallet.t,
             _GAP_LIMIT,
-            (1, 1),
             wallet.roles,
             wallet.me,
             w=max(wallet.t, wallet.n + 2 - wallet.t) if case.by_channel and wallet.t > 1 else 0,

@@ -31,6 +31,7 @@ from assent.demo.local_cluster import LocalCluster
 from cluster.process import ownership
 from cluster.protocol.roster import roster
 from taproot import WalletPath, descriptors
+from taproot.search import Search
 from taproot.wallet import _Derived
 
 FORKS = multiprocessing.get_context("forkserver")
@@ -181,19 +182,19 @@ def _share(folder: Path) -> None:
 
     Addresses are derived on demand; only normally started processes derive them in advance.
     """
-    extend = _Derived._extend
+    script_at = _Derived._script_at
 
-    def extending(derived: _Derived, branch: int, wanted: bytes) -> WalletPath | None:
-        first = derived._next[branch]
+    def deriving_many(derived: _Derived, path: WalletPath) -> bytes:
+        branch, first = path.branch, path.index
         if first and first % _ADDRESSES == 0:
             paths = [WalletPath(branch, index) for index in range(first, min(first + _ADDRESSES, 2**31))]
             children = _once(folder, derived.child(paths[0]).script, lambda: list(map(derived.child, paths)))
             derived._children.update(zip(paths, children, strict=True))
-        return extend(derived, branch, wanted)
+        return script_at(derived, path)
 
     stretched.share(folder)
-    _Derived._extend = extending
-    _Derived.look_ahead = lambda *_: False
+    _Derived._script_at = deriving_many
+    Search.look_ahead = lambda *_: False
     descriptors.branch_scripts = _shared(folder, descriptors.branch_scripts)
     ownership._claimed_by_another = _shared(folder, ownership._claimed_by_another, sys.path)
     ownership._not_installed_here = _shared(folder, ownership._not_installed_here, sys.path)

@@ -115,7 +115,7 @@ def stopped(detail, refusal=None):
 def test_the_stops_of_release_14_are_understood():
     by_nodes = stopped(f"refused by a ({COIN_FROZEN}, {COIN_FROZEN}), b (policy-deny, {COIN_FROZEN})")
     assert refusal_codes(by_nodes) == {COIN_FROZEN: 2, "policy-deny": 1}
-    by_coordinator = stopped("the coordinator rejected the request (input-beyond-gap)")
+    by_coordinator = stopped("the coordinator rejected the request (foreign-input)")
     assert (refusal_codes(by_coordinator), may_be_about_coins(by_coordinator)) == ({}, True)
 
 

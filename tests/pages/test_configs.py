@@ -49,7 +49,7 @@ def wallet_of(name: str, profile: Profile) -> WalletFacts | None:
     for roles in (PERSONAL, ENTERPRISE):
         if name in map(file_of, roles):
             t = threshold(roles)
-            return WalletFacts(True, "wallet", profile.network, len(roles), t, 20, (1, 1), roles)
+            return WalletFacts(True, "wallet", profile.network, len(roles), t, 20, roles)
     return None
 
 

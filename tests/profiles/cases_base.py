@@ -136,8 +136,8 @@ CASES: dict[str, Case] = {
         facts(), facts(spend(outputs=(output(claims_wallet=True), change())))
     ),
     "policy-change-gap": Case(
+        facts(spend(outputs=(output(), output(1, 499_000, OURS, path=WalletPath(1, 19))))),
         facts(spend(outputs=(output(), output(1, 499_000, OURS, path=WalletPath(1, 20))))),
-        facts(spend(outputs=(output(), output(1, 499_000, OURS, path=WalletPath(1, 21))))),
     ),
     "policy-frozen": Case(facts(), facts(frozen="by hand")),
     "policy-receive-only": Case(

@@ -410,7 +410,7 @@ def facts(r: Random) -> Facts:
     payments = tuple((one.script_pubkey, one.amount_sats) for one in made.outputs_to_others)
     return Facts(
         made, SPEND_ID,
-        WalletFacts(True, "savings", Network.REGTEST, n, r.randint(1, n), 20, (1, 1), (*ROLES, "a", "b")[:n], "home"),
+        WalletFacts(True, "savings", Network.REGTEST, n, r.randint(1, n), 20, (*ROLES, "a", "b")[:n], "home"),
         r.choice(["desk", "desk", "app", ""]), r.choice(["", "ann", "bob"]), tuple(some(r, PEOPLE_ROLES, 2)),
         r.choice([ClockReading(NOW_MS, False)] * 14 + [ClockReading(NOW_MS, True), None]),
         book(r, made) if r.random() < 0.95 else None, chain if r.random() < 0.6 else None, mine, said(r),

@@ -100,7 +100,7 @@ def spend(**changes: Any) -> Spend:
 
 
 def wallet(**changes: Any) -> WalletFacts:
-    return replace(WalletFacts(True, "savings", Network.REGTEST, 3, 2, 20, (1, 1)), **changes)
+    return replace(WalletFacts(True, "savings", Network.REGTEST, 3, 2, 20), **changes)
 
 
 def facts(made: Spend | None = None, **changes: Any) -> Facts:

@@ -21,11 +21,11 @@ from taproot import (
     WalletPath,
     build_psbt,
     finalise,
+    inspect_psbt,
     read_spend,
     require_c_backend,
     signing_tasks,
 )
-from taproot.reading import FURTHER
 
 SIGNER = LoneSigner("reading")
 WALLET = SIGNER.wallet
@@ -111,16 +111,34 @@ def at(path: WalletPath, *, change: WalletPath) -> bytes:
     return build_psbt(WALLET, coins=[coin], payments=payments, fee_sats=500, change=change)
 
 
-def test_the_gap_moves_with_the_next_index() -> None:
-    far = WalletPath(RECEIVE, 20 + FURTHER)
-    psbt = at(far, change=WalletPath(CHANGE, 0))
-    with pytest.raises(PsbtRefused, match="input-beyond-gap"):
-        read_spend(psbt, WALLET)
-    assert read_spend(psbt, WALLET, next_receive=1).inputs[0].path == far
-    psbt = at(WalletPath(RECEIVE, 0), change=WalletPath(CHANGE, 25))
-    with pytest.raises(PsbtRefused, match="change-beyond-gap"):
-        read_spend(psbt, WALLET, next_receive=10, next_change=5)
-    assert read_spend(psbt, WALLET, next_change=6).change_sats == 29_500
+def test_an_input_is_read_at_any_index_that_it_derives() -> None:
+    far = WalletPath(RECEIVE, 2**31 - 1)
+    assert read_spend(at(far, change=WalletPath(CHANGE, 0)), WALLET).inputs[0].path == far
+
+
+@pytest.mark.parametrize("branch", [RECEIVE, CHANGE])
+@pytest.mark.parametrize("used", [0, 15, 1_000_000])
+@pytest.mark.parametrize("is_claimed", [True, False])
+def test_only_an_output_below_the_bound_is_our_own_whatever_was_used(branch, used, is_claimed) -> None:
+    def output_at(index):
+        path, coin = WalletPath(branch, index), WalletPath(RECEIVE, 0)
+        psbt = at(coin, change=path)
+        if not is_claimed:
+            coins, payments = (
+                [Coin(OutPoint(bytes(31) + b"1", 1), 50_000, coin)],
+                [Payment(WALLET.script(path), 49_000)],
+            )
+            psbt = build_psbt(WALLET, coins=coins, payments=payments, fee_sats=1_000)
+        spend = read_spend(psbt, WALLET, next_receive=used, next_change=used)
+        assert (
+            inspect_psbt(psbt, WALLET.network, WALLET, next_receive=used, next_change=used).sent_sats
+            == spend.sent_sats
+        )
+        return spend.outputs[-1]
+
+    assert output_at(19).path == WalletPath(branch, 19)
+    for index in (20, used + 19 if used else 21):
+        assert (output_at(index).path, output_at(index).claims_wallet) == (None, False)
 
 
 def test_a_psbt_of_another_wallet_is_refused() -> None:

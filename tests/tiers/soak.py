@@ -21,6 +21,7 @@ LONG = {
     "ASSENT_DAMAGES": "1000",  # damaged record logs
     "ASSENT_FUZZ_ROUNDS": "150",  # for each parser
     "ASSENT_HISTORIES": "1000",  # of a node's records and of the wallet database
+    "ASSENT_HOSTILE_CLIENTS": "30",  # for each ready set-up
     "ASSENT_HYPOTHESIS": "long",  # more examples, and new ones in each run
     "ASSENT_KILL_REQUESTS": "1000",  # signed while processes are killed
     "ASSENT_LARGE_RECOVERY": "1",  # after many changes of members

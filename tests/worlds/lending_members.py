@@ -22,6 +22,9 @@ OPEN, COST = 90_000, 705
 ASKS = policy("{name: all, when: {pays_only: anyone}, then: ask}", "[{window: 24h, sum: 2_000sat}]")
 
 
+_WATCHED = ((0, 1), (1, 1), (1, 1_000))
+
+
 def lending(text=ASKS, fees=30_000, provider=None, forgiven_ms=0):
     forgiven = f", forgiven: {utc_date(forgiven_ms)}" * bool(forgiven_ms)
     section = (
@@ -69,7 +72,7 @@ class Lenders(Payers):
 
     def mined(self, order, lockup, claim, depth=6):
         """Show the members the claim's coin, if it pays the wallet, and return the proof."""
-        is_ours = claim.outputs[0].script in {self.wallet.public.script(WalletPath(it, 1)) for it in (0, 1)}
+        is_ours = claim.outputs[0].script in {self.wallet.public.script(WalletPath(*it)) for it in _WATCHED}
         coins = (
             {OutPoint(claim.txid(), 0): CoinFacts(TIP + 1 - depth if depth else None, 0)} if is_ours else {}
         )

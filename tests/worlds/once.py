@@ -39,8 +39,8 @@ def addresses(patch: pytest.MonkeyPatch) -> None:
         while len(known) > 32:
             del known[next(iter(known))]
 
-    def finding(derived: _Derived, script: bytes, spans: tuple[range, ...]) -> WalletPath | None:
-        before, path = len(derived._children), find(derived, script, spans)
+    def finding(derived: _Derived, script: bytes, spans, **which) -> WalletPath | None:
+        before, path = len(derived._children), find(derived, script, spans, **which)
         if len(derived._children) > before + 1_000:
             shared.store((derived._key, *derived._leaves), dict(derived._children))
         return path

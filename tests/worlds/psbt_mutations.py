@@ -11,7 +11,6 @@ from copy import deepcopy
 from dataclasses import dataclass, field
 
 from taproot import MAX_INPUTS, MAX_OUTPUTS, MAX_PSBT_BYTES, PublicWallet, WalletPath
-from taproot.reading import FURTHER
 
 HUGE = 1 << 40
 MAGIC = b"psbt\xff"
@@ -252,15 +251,6 @@ def _input_lies(good: Draft, wallet: PublicWallet) -> Iterator[Lie]:
         value = (5_000).to_bytes(8, "little") + sized(stranger)
         told.inputs.append(Input(b"\x77" * 36, b"\xff" * 4, {WITNESS_UTXO: value}))
 
-    def beyond(told: Draft) -> None:
-        alone(told, 0)
-        far = WalletPath(0, wallet.gap_limit + FURTHER + 5)
-        utxo(told, 0, script=wallet.script(far))
-        fields = told.inputs[0].fields
-        _drop(fields, TAP_DERIVATION)
-        fields |= _derivation(wallet, TAP_DERIVATION, far)
-        fields[TAP_INTERNAL] = wallet.internal_key(far)
-
     def put(key: bytes, value: bytes) -> Callable[[Draft], None]:
         return lambda told: told.inputs[-1].fields.update({key: value})
 
@@ -287,7 +277,6 @@ def _input_lies(good: Draft, wallet: PublicWallet) -> Iterator[Lie]:
     )
     yield "foreign input", ("foreign-input",), foreign
     yield "extra input", ("foreign-input",), extra
-    yield "input beyond the gap", ("input-beyond-gap",), beyond
     yield "the same input twice", ("duplicate-input",), lambda t: t.inputs.append(deepcopy(t.inputs[0]))
     yield (
         "wrong derivation",
@@ -322,14 +311,6 @@ def _input_lies(good: Draft, wallet: PublicWallet) -> Iterator[Lie]:
 
 def _output_lies(good: Draft, wallet: PublicWallet) -> Iterator[Lie]:
     stranger = bytes.fromhex("5120") + bytes([2]) * 32
-    far = WalletPath(1, wallet.gap_limit + 5)
-
-    def beyond(told: Draft) -> None:
-        told.outputs[-1].script = wallet.script(far)
-        fields = told.outputs[-1].fields
-        _drop(fields, OUT_TAP_DERIVATION)
-        fields |= _derivation(wallet, OUT_TAP_DERIVATION, far)
-        fields[OUT_TAP_INTERNAL] = wallet.internal_key(far)
 
     def claimed_by_ecdsa_key(told: Draft) -> None:
         key = bytes([OUT_DERIVATION]) + wallet.key.key.public_key
@@ -340,7 +321,6 @@ def _output_lies(good: Draft, wallet: PublicWallet) -> Iterator[Lie]:
 
     yield "foreign change", ("foreign-change",), lambda told: setattr(told.outputs[-1], "script", stranger)
     yield "change claimed by another kind of key", ("foreign-change",), claimed_by_ecdsa_key
-    yield "change beyond the gap", ("change-beyond-gap",), beyond
     yield (
         "change with a wrong derivation",
         ("wrong-derivation",),

@@ -30,7 +30,6 @@ _ABOUT_COINS = frozenset(
         "policy-coins",
         "policy-coins-any",
         "foreign-input",
-        "input-beyond-gap",
     }
     | {tags.DENY, tags.UNLESS, tags.TIER, tags.FREEZE}  # these do not say which condition applied
 )

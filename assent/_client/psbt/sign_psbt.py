@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from assent._client.datadir.records import wallet_of
-from assent._client.events import SpendPrepared
+from assent._client.events import DistantOutput, SpendPrepared
 from assent._client.psbt.derivations import with_derivations
 from assent._client.session import ClientSession
 from assent._client.signing.events import NoteAttached, SwapCheckSkipped
@@ -61,6 +61,9 @@ def sign_psbt(
     present = present_at(client.party.datadir, subject.wallet, subject.spend.locktime)
     unusual = Unusual.of(subject.spend, signed_before(history, subject.spend), present)
     client.progress(SpendPrepared(subject.spend, tuple(unusual.replaces), present))
+    for output in subject.spend.outputs:
+        if output.distant_path is not None:
+            client.progress(DistantOutput(output.index, output.distant_path.index))
     if request.note:
         client.progress(NoteAttached(request.note))
     signatures = obtain_signature(

@@ -12,23 +12,13 @@ from policy.judging.tags import CHAIN_BEHIND, CHAIN_FRESH, CHAIN_QUORUM, CHAIN_S
 
 __all__ = ["busy_advice", "CLOCK_REMEDY", "REMEDIES", "VIEW_REMEDIES", "gap_limit_advice", "remedy_for"]
 
-_GAP_COMMANDS = {
-    "foreign-input": "assent address --used N",
-    "input-beyond-gap": "assent address --used N",
-    "change-beyond-gap": "assent address --used-change N",
-}
-"""The command that extends the address search, by the code of an input or change output beyond the gap limit."""
-
 REMEDIES = {
     "restart-needed": "restart-needed: {nodes} could not load the code that this wallet needs; restart {nodes}",
     UNPROVEN: "rollback-unproven: {nodes} restarted, and too few peers have confirmed that its records are current; "
     "start the other nodes, or {end_wait}, which counts its budgets as used up "
     "(an anchor avoids this wait)",
-    **{
-        code: f"{code}: if the address belongs to this wallet, it is beyond that machine's gap limit; run `{command}` "
-        "on the nodes that are computers, and the coordinators will follow"
-        for code, command in _GAP_COMMANDS.items()
-    },
+    "foreign-input": "foreign-input: if the address belongs to this wallet, it is beyond that machine's gap limit; "
+    "run `assent address --used N` on the nodes that are computers, and the coordinators will follow",
     NONCES_USED: "cosigner-nonces-used: the nodes already signed another request with these nonces of the co-signer, "
     "and the client that made it has the result; to start over, run `assent psbt export` and have the co-signer "
     "add new nonces",
@@ -52,10 +42,10 @@ def remedy_for(remedy: str, nodes: Sequence[str], phones: Collection[str] = ()) 
 
 
 def gap_limit_advice(code: str) -> str:
-    """Return advice to append to an error whose code means an address beyond the gap limit; otherwise ""."""
-    if code not in _GAP_COMMANDS:
+    """Return advice to append to an error whose code can mean an input beyond the gap limit; otherwise ""."""
+    if code != "foreign-input":
         return ""
-    return f"; if the wallet has used that many addresses, run `{_GAP_COMMANDS[code]}`"
+    return "; if the wallet has used that many addresses, run `assent address --used N`"
 
 
 def busy_advice(*, is_rescue: bool) -> str:

@@ -10,11 +10,11 @@ from functools import partial
 from assent._client.backend.advice import explain_fault
 from assent._client.backend.service_scan import ServiceScan
 from assent._client.backend.sync_progress import SyncProgress
+from assent._client.payment_state.change import choose_change
 from assent._client.payment_state.channel_accounts import revert_removed_closes
 from assent._client.payment_state.labels import LabelsLost
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
-from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import restore_swaps
 from assent._client.payment_state.upgrade import record_missing, restore_old_requests
@@ -36,8 +36,8 @@ from cluster.io.walletdb.sync import follow
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
-from cluster.protocol.wallets.lanes import Lane
 from cluster.protocol.wallets.wallet import Wallet
+from taproot import CHANGE
 from taproot.choose import Draft
 
 __all__ = [
@@ -49,9 +49,6 @@ __all__ = [
     "stored_wallet",
     "synced_wallet",
 ]
-
-_MAX_SKIPPED_CHANGE = 200
-"""How far past the last signed change address a draft may go. The nodes recognise 1,000 addresses ahead."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,13 +227,9 @@ class SyncedWallet:
         return with_swap_proofs(draft.psbt, self.known.wallet, self.swaps, sync=self.sync_swap)
 
     def next_change(self, state: PaymentState, taken: Collection[int | None] = ()) -> int:
-        """Return this client's first change index that no transaction uses, signed or not, and that is not `taken`."""
-        party = self.ledger.party
-        lane = Lane() if party is None else Lane.of(party.need_roster(), party.part.identity)
-        first = lane.first(max(self.known.used[1], self.ledger.used.next_change, self.book.next_index(1)))
-        taken = {*taken, *(loop.address_index for loop in open_loops(self.book))}
-        indexes = range(first, first + _MAX_SKIPPED_CHANGE, lane.count)
-        return next((i for i in indexes if i not in state.change_indexes and i not in taken), first)
+        """Return the change index for a new transaction, avoiding those `taken`. See `choose_change`."""
+        first_unused = max(self.known.used[1], self.ledger.used.next_change, self.book.next_index(CHANGE))
+        return choose_change(self.ledger, first_unused, {*state.change_indexes, *taken})
 
 
 def only_receives() -> ConfigError:

@@ -13,7 +13,17 @@ from msgspec.structs import replace
 
 from cluster.protocol.requests.payment_orders import is_order, read_order
 from cluster.protocol.requests.proof_requests import is_proof, read_claim
-from taproot import Network, OutPoint, PublicWallet, Spend, SpendInput, SpendOutput, Swap, WalletPath
+from taproot import (
+    OWN_INDEXES,
+    Network,
+    OutPoint,
+    PublicWallet,
+    Spend,
+    SpendInput,
+    SpendOutput,
+    Swap,
+    WalletPath,
+)
 from taproot.framing import Cursor, Frame, Map, read_frame
 from taproot.invoices import NotProven, read_invoice
 from taproot.reading import TAPROOT_SIGNATURES, double_sha256, read_document
@@ -96,7 +106,7 @@ def _classified(
     output: SpendOutput, fields: Map, network: Network, keys: PublicWallet | None, path_of: PathOf
 ) -> SpendOutput:
     for path in _claimed_paths(fields):
-        if keys is None or keys.script(path) == output.script_pubkey:
+        if path.index < OWN_INDEXES and (keys is None or keys.script(path) == output.script_pubkey):
             return replace(output, path=path)
     if INVOICE not in fields:
         own = path_of(output.script_pubkey)

@@ -230,7 +230,7 @@ class Replies:
         return Facts(
             trail.spend,
             trail.spend_id,
-            WalletFacts(True, charter.name, self._state.network, charter.n, charter.t, 0, (0, 0), ()),
+            WalletFacts(True, charter.name, self._state.network, charter.n, charter.t, 0, ()),
             initiator=roster.name_of(trail.client),
             initiator_person="" if requester is None else requester.name,
             initiator_roles=() if requester is None else requester.roles,

@@ -86,8 +86,6 @@ class Requests:
         """Take the next record."""
         if len(self._outdated) > _MAX_OUTDATED:
             self.flush()
-        if isinstance(entry, SignedRecord | FinalRecord):
-            self._state.note_used(wallet_id, entry.next_receive, entry.next_change)
         match entry:
             case RequestRecord():
                 self._add(number, entry, wallet_id)

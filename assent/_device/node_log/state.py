@@ -86,7 +86,6 @@ class NodeState:
         self.suspended: set[bytes] = set()
         self.frozen_ms = defaultdict[bytes, list[int]](list)
         self._keys_of = keys_of
-        self._next_indexes: dict[bytes, tuple[int, int]] = {}
         self._policies: dict[bytes, PastPolicy] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
@@ -124,16 +123,10 @@ class NodeState:
         charter = self.board.charters.get(wallet_id)
         return wallet_id.hex()[:16] if charter is None else charter.name
 
-    def note_used(self, wallet_id: bytes, next_receive: int, next_change: int) -> None:
-        """Take the address indexes after those of a signed transaction, from which the gap limit counts."""
-        receive, change = self._next_indexes.get(wallet_id, (0, 0))
-        self._next_indexes[wallet_id] = max(receive, next_receive), max(change, next_change)
-
     def path_of(self, wallet_id: bytes, script: bytes) -> WalletPath | None:
-        """Return the path of a script if the wallet's keys are known and it lies within the gap limit."""
+        """Return the path of a script if the wallet's keys are known and it counts as the wallet's own."""
         keys = self.keys[wallet_id]
-        receive, change = self._next_indexes.get(wallet_id, (0, 0))
-        return None if keys is None else keys.find(script, next_receive=receive, next_change=change)
+        return None if keys is None else keys.find_own(script)
 
     def other_wallet_with(self, payer_id: bytes, script: bytes) -> str:
         """Return the name of another wallet of this node that is known to have this script, or ""."""

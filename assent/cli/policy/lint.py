@@ -138,7 +138,7 @@ def _wallet(profile: Profile, members: tuple[str, ...], threshold: int) -> Walle
         raise UsageError(
             f"--threshold {threshold} exceeds the number of nodes, {len(members)}", code="invalid-threshold"
         )
-    return WalletFacts(True, "wallet", profile.network, len(members), threshold, 20, (1, 1), members)
+    return WalletFacts(True, "wallet", profile.network, len(members), threshold, 20, members)
 
 
 def _remark(name: str, remark: Remark) -> dict[str, str | int]:

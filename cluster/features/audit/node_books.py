@@ -26,7 +26,6 @@ class NodeBook:
     joined_ms: int = 0
     policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
     spends: dict[bytes, list[Spend]] = field(default_factory=dict)
-    used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
     yes: dict[bytes, bool] = field(default_factory=dict)
     rescues: set[bytes] = field(default_factory=set)
     unheard: set[bytes] = field(default_factory=set)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TypeVar
+
+from msgspec import structs
 
 from cluster.features.audit.messages import Messages
 from cluster.features.audit.progress import Steps, paced, unwatched
@@ -83,7 +85,7 @@ class Run:
     final_faults: dict[tuple[object, ...], str] = field(default_factory=dict, kw_only=True)
     _recoveries: dict[bytes, Recoveries] = field(default_factory=dict)
     _messages_of: dict[bytes, list[SignedMessage]] = field(default_factory=dict)
-    _subjects: dict[tuple[bytes, int, int], Subject | str] = field(default_factory=dict)
+    _subjects: dict[bytes, Subject | str] = field(default_factory=dict)
     _used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
     _profiles: dict[tuple[str, str, bytes], Profile | None] = field(default_factory=dict)
     _statements: dict[Statement, StatementBody | None] = field(default_factory=dict)
@@ -232,28 +234,15 @@ class Run:
 
     # Requests.
 
-    def subject(self, request_id: bytes, used: tuple[int, int] | None = None) -> Subject | str:
-        """Parse a request from its client's signed message. Return an error text if it is missing or invalid.
-
-        `used` is the wallet's next unused (receive, change) address indexes, which decide what counts as the
-        wallet's own. It defaults to the highest indexes in any audited database.
-        """
+    def subject(self, request_id: bytes) -> Subject | str:
+        """Parse a request from its client's signed message. Return an error text if it is missing or invalid."""
         signed = self._messages_of.get(request_id)
         if signed is None:
             return "the request is in none of these databases"
-        wallet_id = header_of(signed[0].letter).wallet_id
-        indexes = self._used.get(wallet_id, (0, 0)) if used is None else used
-        key = (request_id, *indexes)
-        if key not in self._subjects:
-            self._subjects[key] = self._read(signed, indexes)
-        return self._subjects[key]
-
-    def as_judged(self, subject: Subject, record: SignedRecord) -> Subject:
-        """Return a request as its signer saw it, which takes a wallet's address beyond its gap limit for a payee's."""
-        if subject.spend.sent_sats + subject.spend.fee_sats == record.leaving_sats:
-            return subject
-        earlier = self.subject(record.request_id, (record.next_receive, record.next_change))
-        return subject if isinstance(earlier, str) else earlier
+        if request_id not in self._subjects:
+            used = self._used.get(header_of(signed[0].letter).wallet_id, (0, 0))
+            self._subjects[request_id] = self._read(signed, used)
+        return self._subjects[request_id]
 
     def lacks_wallet(self, request_id: bytes) -> bool:
         """Return True if a request cannot be checked because its wallet may be in a database that the audit lacks."""
@@ -297,3 +286,13 @@ class Run:
                         max(receive, body.next_receive),
                         max(change, body.next_change),
                     )
+
+
+def as_judged(subject: Subject, record: SignedRecord) -> Subject:
+    """Return a request as its signer saw it, who may have taken any address of the wallet for change or a payee's."""
+    paid = {payee for payee, _ in record.payments}
+    outputs = tuple(
+        structs.replace(output, path=None if output.payee in paid else output.path or output.distant_path)
+        for output in subject.spend.outputs
+    )
+    return replace(subject, spend=structs.replace(subject.spend, outputs=outputs))

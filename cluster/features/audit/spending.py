@@ -26,12 +26,12 @@ from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.recoveries import lineage_of
 from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
-from cluster.features.audit.run import Run
+from cluster.features.audit.run import Run, as_judged
 from cluster.features.audit.tiers import ways_to_approve
 from cluster.features.audit.wallet_totals import check_wallet_limits
 from cluster.protocol.messages.tails import SIGNED_ASKED
 from cluster.protocol.records.heads import LineageRecord
-from cluster.protocol.records.journal import AnswerRecord, FinalRecord, PolicyRecord, SignedRecord, UsedRecord
+from cluster.protocol.records.journal import AnswerRecord, PolicyRecord, SignedRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.offline import OfflineRunRecord
 from cluster.protocol.records.sources import ChainFactsRecord, UnrequestedSpend
@@ -110,9 +110,6 @@ def _node(
                 book.add(entry.wallet_id, book.dated(_from_chain(spent), entry.height))
             case SignedRecord() as kept:
                 _check_signed(run, chain, entry, kept, book, result)
-                _note_used(book, entry.wallet_id, kept)
-            case FinalRecord() | UsedRecord() as kept:
-                _note_used(book, entry.wallet_id, kept)
             case _ if (spend := payments.get(entry.height)) is not None:
                 for text in _breaches(run, chain, entry, spend, book):
                     result.findings.append(
@@ -132,11 +129,6 @@ def _ran_until_ms(run: Run, chain: RecordLog, height: int, lineage: int) -> int:
             sessions = (run.sessions[record.spend_id][record.session_id] for record in lost)
             times += (min(entry.body.at_ms for _, entry in session.values()) for session in sessions)
     return max(0, max(times) - CLOCK_SKEW_MS)
-
-
-def _note_used(book: NodeBook, wallet_id: bytes, record: SignedRecord | FinalRecord | UsedRecord) -> None:
-    receive, change = book.used.get(wallet_id, (0, 0))
-    book.used[wallet_id] = (max(receive, record.next_receive), max(change, record.next_change))
 
 
 def _check_signed(
@@ -159,7 +151,7 @@ def _check_signed(
 
     if record.height is not None and record.height not in _heights(run, record, book):
         broken("the recorded block height differs from the one used in the policy check")
-    spend = _spend(run, record, book.used.get(entry.wallet_id, (0, 0)))
+    spend = _spend(run, record)
     if isinstance(spend, str):
         broken(spend)
         spend = _from_record(record)
@@ -198,7 +190,7 @@ def _breaches(run: Run, chain: RecordLog, entry: Entry, spend: Spend, book: Node
     for layer, rule in rules_of(profile):
         yield from check.breaches(layer, rule)
     if isinstance(record, SignedRecord) and not isinstance(subject := run.subject(record.request_id), str):
-        ways = ways_to_approve(profile, run.as_judged(subject, record), record, book.replies)
+        ways = ways_to_approve(profile, as_judged(subject, record), record, book.replies)
         excesses = list(map(check.tier_breach, ways))
         if excesses and all(excesses):  # N6 reports a spend that nothing can have approved
             yield excesses[0]
@@ -221,18 +213,16 @@ def _is_refund(run: Run, record: SignedRecord) -> bool:
     return not isinstance(subject, str) and subject.spend.is_refund and not record.payments
 
 
-def _spend(run: Run, record: SignedRecord, used: tuple[int, int]) -> Spend | str:
+def _spend(run: Run, record: SignedRecord) -> Spend | str:
     """Rebuild a spend from its client's signed request. Return an error text if the record disagrees with it."""
-    for indexes in (None, used):
-        subject = run.subject(record.request_id, indexes)
-        if isinstance(subject, str):
-            return f"the signed spend's request is missing or invalid: {subject}"
-        for reads_proofs in (True, False):  # release 1 recorded a swap under its address
-            spend = _from_request(
-                subject, record.budget_ms, _name_of(run, subject.client), reads_proofs=reads_proofs
-            )
-            if spend == _from_record(record):
-                return spend
+    subject = run.subject(record.request_id)
+    if isinstance(subject, str):
+        return f"the signed spend's request is missing or invalid: {subject}"
+    judged, initiator = as_judged(subject, record), _name_of(run, subject.client)
+    for reads_proofs in (True, False):  # release 1 recorded a swap under its address
+        spend = _from_request(judged, record.budget_ms, initiator, reads_proofs=reads_proofs)
+        if spend == _from_record(record):
+            return spend
     return "the recorded amounts, coins or recipients differ from the client's signed request"
 
 

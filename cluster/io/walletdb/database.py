@@ -151,6 +151,16 @@ class WalletDb(SqliteFile):
         """Return the index after the last address on the branch that ever received funds."""
         return self.scalar("SELECT coalesce(max(place) + 1, 0) FROM coin WHERE branch = ?", branch)
 
+    def change_to_reuse(self) -> list[int]:
+        """Return the indexes of all own change addresses: the empty ones first, and each group by its last use."""
+        query = (
+            "SELECT place FROM change_use u ORDER BY EXISTS (SELECT 1 FROM coin INDEXED BY change_unspent"
+            " WHERE place = u.place AND branch = 1 AND NOT spent AND NOT unlisted), turn"
+        )
+        own = self.wallet.own_indexes
+        used = [index for (index,) in self.rows(query) if index in own]
+        return [*sorted(set(own).difference(used)), *used]
+
     def next_confirmed_index(self, branch: int) -> int:
         """Return the index after the last address on the branch that received funds in a block."""
         return self.scalar(
@@ -338,6 +348,10 @@ class WalletDb(SqliteFile):
         """Return True if a coin at this address has been spent."""
         query = "SELECT 1 FROM coin WHERE branch = ? AND place = ? AND spent LIMIT 1"
         return self._db.execute(query, (path.branch, path.index)).fetchone() is not None
+
+    def spends_only_own(self, txid: bytes) -> bool:
+        """Return True if all inputs of a stored transaction are this wallet's."""
+        return bool(self.rows("SELECT 1 FROM tx WHERE txid = ? AND fee IS NOT NULL", txid))
 
     def own_change(self, txid: bytes) -> set[int]:
         """Return the indexes of a transaction's outputs that pay the wallet's change branch."""

@@ -9,8 +9,9 @@ from pathlib import Path
 from cluster.errors import StateError
 from cluster.io.storage.files import write_private
 from cluster.io.walletdb.sqlite_file import SqliteFile
+from taproot import OWN_INDEXES
 
-VERSION = 2
+VERSION = 3
 
 _VERSION_1 = """
 CREATE TABLE IF NOT EXISTS script (script BLOB PRIMARY KEY, branch INTEGER, place INTEGER) STRICT, WITHOUT ROWID;
@@ -56,8 +57,19 @@ INSERT INTO scan SELECT '', coalesce(max(height), -1), coalesce(max(height), -1)
 INSERT INTO scan_branch SELECT column1, (SELECT count(*) FROM script WHERE branch = column1), 0 FROM (VALUES (0), (1));
 INSERT INTO scan_start SELECT branch, 0, 0 FROM scan_branch WHERE covered;
 UPDATE tx SET removed_at = (SELECT reached FROM scan) WHERE height IS NULL AND fee IS NULL;
-PRAGMA user_version = {VERSION};
 """  # noqa: S608
+
+_VERSION_3 = f"""
+-- The own change addresses that were ever paid, in the order in which they were last paid or spent from.
+CREATE TABLE change_use (turn INTEGER PRIMARY KEY, place INTEGER UNIQUE) STRICT;
+INSERT INTO change_use (place) SELECT c.place FROM coin c LEFT JOIN spend s USING (txid, vout)
+    JOIN tx t ON t.txid = coalesce(s.by, c.txid) WHERE c.branch = 1 AND c.place < {OWN_INDEXES}
+    GROUP BY c.place ORDER BY max(t.height IS NULL), max(t.height), c.place;
+CREATE INDEX change_unspent ON coin (place) WHERE branch = 1 AND NOT spent AND NOT unlisted;
+"""  # noqa: S608
+
+_STEPS = (_VERSION_1, _VERSION_2, _VERSION_3)
+"""The step at position N upgrades a database of version N."""
 
 
 def _view(name: str, roots: str) -> str:
@@ -125,5 +137,6 @@ def _upgrade(database: SqliteFile) -> None:
         copy = database.file.with_name(f"{database.file.name}.schema-1")
         if version == 1 and not copy.exists():
             write_private(copy, db.serialize(), replace=False)
-        for statement in (_VERSION_1 + _VERSION_2).split(";"):  # `executescript` would commit first
+        for statement in "".join(_STEPS[version:]).split(";"):  # `executescript` would commit first
             db.execute(statement)
+        db.execute(f"PRAGMA user_version = {VERSION}")

@@ -163,15 +163,15 @@ class _Sync:
         return self.source.blocks(scripts, heights[0], heights[-1]) if scripts else ()
 
     def _quickly(self, heights: range, ends: Sequence[int]) -> Iterable[tuple[int, Sequence[ChainTx]]]:
-        """Return the blocks without reading every script. An Electrum server is not asked about old, spent change."""
+        """Return the blocks without reading every script. An Electrum server is not asked about old distant change."""
         if (whole := self.source.whole_blocks(heights[0], heights[-1])) is not None:
             return whole
         if heights[0] < self.source.stored_from:
             return self._matching(heights, ALL_SCRIPTS, ends)
-        recent = self.database.watched_scripts.between(
-            (0, ends[CHANGE] - 2 * self.database.wallet.gap_limit), ends
-        )
-        scripts = {*recent, *self._unspent(self.tip + 1).values()}
+        watched, wallet = self.database.watched_scripts, self.database.wallet
+        own = watched.between(ALL_SCRIPTS, (0, wallet.own_indexes.stop))
+        recent = watched.between((0, ends[CHANGE] - 2 * wallet.gap_limit), ends)
+        scripts = {*own, *recent, *self._unspent(self.tip + 1).values()}
         return self.source.blocks(list(scripts), heights[0], heights[-1])
 
     def _finish(self, heights: range, digests: Sequence[tuple[int, bytes]], *, is_full: bool) -> None:

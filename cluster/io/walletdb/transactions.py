@@ -8,7 +8,7 @@ from sqlite3 import Connection
 
 from chain.source import ChainTx
 from cluster.io.walletdb.schema import MARK_SPENT
-from taproot import OutPoint, WalletPath
+from taproot import CHANGE, OWN_INDEXES, Coin, OutPoint, WalletPath
 
 REVERTED_AFTER = 6
 """A deposit counts as taken back if it is still unconfirmed this many blocks after a reorg removed it."""
@@ -51,9 +51,9 @@ class Sighting:
 
 def store(db: Connection, seen: ChainTx, outputs: Mapping[int, WalletPath], where: Sighting) -> bool:
     """Store a transaction if it has `outputs` to the wallet or spends its coins, and return True if so."""
-    query = "SELECT sats FROM coin WHERE txid = ? AND vout = ?"
+    query = "SELECT sats, branch, place FROM coin WHERE txid = ? AND vout = ?"
     spent = {
-        point: row[0]
+        point: Coin(point, row[0], WalletPath(row[1], row[2]))
         for point in seen.spends
         if (row := db.execute(query, (point.txid, point.vout)).fetchone())
     }
@@ -65,15 +65,25 @@ def store(db: Connection, seen: ChainTx, outputs: Mapping[int, WalletPath], wher
         )
     rows = [(point.txid, point.vout, seen.txid) for point in spent]
     db.executemany("INSERT OR IGNORE INTO spend (txid, vout, by) VALUES (?, ?, ?)", rows)
+    _note_change_use(db, [*(coin.path for coin in spent.values()), *outputs.values()])
     # Order an unconfirmed transaction after those it conflicts with, even if the clock went back.
     at_s = max(where.at_s, _after_conflicts(db, seen.txid)) if where.height is None else where.at_s
     is_own = len(spent) == len(seen.spends)
-    fee = sum(spent.values()) - sum(sats for _, sats in seen.pays) if is_own else None
+    fee = (
+        sum(coin.amount_sats for coin in spent.values()) - sum(sats for _, sats in seen.pays)
+        if is_own
+        else None
+    )
     block = where.block if seen.raw else None  # nothing proves a stand-in for a pruned transaction
     db.execute(_STORE, (seen.txid, seen.raw, where.height, at_s, int(seen.minted), fee, block))
     if where.height is not None:
         _confirm(db, seen.txid, where.height, with_ancestors=not seen.raw)
     return True
+
+
+def _note_change_use(db: Connection, paths: Iterable[WalletPath]) -> None:
+    rows = [(path.index,) for path in paths if path.branch == CHANGE and path.index < OWN_INDEXES]
+    db.executemany("REPLACE INTO change_use (place) VALUES (?)", rows)
 
 
 def _after_conflicts(db: Connection, txid: bytes) -> int:

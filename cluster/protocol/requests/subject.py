@@ -39,6 +39,7 @@ from cluster.protocol.wallets.scheme import Signer
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import (
+    FURTHER,
     Claim,
     FinalTransaction,
     Leaf,
@@ -51,6 +52,7 @@ from taproot import (
     read_spend,
     signing_tasks,
 )
+from taproot.wallet import BRANCHES
 
 NUMBER_DIGITS = 6
 """The length of the number that the owner copies from the requesting device when approving a request."""
@@ -249,9 +251,14 @@ class Subject:
 
     @property
     def next_indexes(self) -> tuple[int, int]:
-        """The first receive and change indexes beyond the addresses that the spend uses (0 if it uses none)."""
+        """The first receive and change indexes beyond the addresses that the spend uses (0 if it uses none).
+
+        An input more than `FURTHER` addresses beyond the gap limit is left out.
+        """
+        ends = [index + self.wallet.public.gap_limit + FURTHER for index in self.wallet.next_indexes]
         claims = [*(coin.path for coin in self.spend.inputs), *(output.path for output in self.spend.outputs)]
-        paths = [path for path in claims if path is not None]
+        used = (path for path in claims if path is not None and path.branch in BRANCHES)
+        paths = [path for path in used if path.index < ends[path.branch]]
         receive = max((path.index + 1 for path in paths if path.branch == 0), default=0)
         change = max((path.index + 1 for path in paths if path.branch == 1), default=0)
         return receive, change

@@ -380,7 +380,6 @@ class PolicyJudge(Timekeeper):
             n=charter.n,
             t=wallet.routes[""].approvals,
             gap_limit=wallet.public.gap_limit,
-            next_index=(wallet.next_receive, wallet.next_change),
             roles=tuple(self._role(member.identity) for member in charter.members),
             me=self._role(self._me),
             leaves=tuple((name, route.approvals) for name, route in wallet.routes.items() if name),

@@ -212,7 +212,7 @@ def test_an_approval_that_is_not_enough_says_what_is_missing() -> None:
 
 
 def test_a_coin_further_ahead_than_somebody_looks_names_the_way(world: World, asked: SigningView) -> None:
-    view = SigningView(asked.asked, "rejected", ("input-beyond-gap",))
+    view = SigningView(asked.asked, "rejected", ("foreign-input",))
     said = str(outcome_error(view, Verdicts(world.roster), "relay", heard=True))
     assert "assent address --used N" in said
     assert "release" not in said  # no machine of release 1 can take part

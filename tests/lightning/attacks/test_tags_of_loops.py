@@ -7,6 +7,10 @@ from worlds.nested import fresh
 from worlds.paying_members import DAY_MS, node_key
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
+from cluster.features.channels.signer import loans
+from cluster.features.channels.signer.decisions import Loan
+from cluster.protocol.records.journal import UsedRecord
+from cluster.protocol.records.table import note
 from lightning.bolt3.commitment import funding_output
 from lightning.bolt3.tx import Input, Output
 from policy.judging.channel_tags import LOOP_FEE, LOOP_OPEN, LOOP_RETURNED, LOOP_TERMS
@@ -152,6 +156,16 @@ def repay_by_a_deposit_for_which_the_thief_is_credited():
     return showing(world, order, lockup, replace(claim, outputs=(deposit,)))
 
 
+def claim_to_change_that_no_recovery_finds():
+    world, order = owing()
+    for member in world.members:
+        world.nodes.write(member.name, note(UsedRecord(0, 0, 900), world.wallet_id))
+        world.restart(member)
+    lockup, claim = world.claimed(order)
+    hidden = Output(OPEN, world.wallet.public.script(WalletPath(1, 1_000)))
+    return showing(world, order, lockup, replace(claim, outputs=(hidden,)))
+
+
 def add_a_coin_of_the_wallet_to_the_claim():
     world, order = owing()
     lockup, claim = world.claimed(order)
@@ -181,6 +195,7 @@ ATTACKS = [
     Attack(LOOP_OPEN, borrow_more_than_open),
     Attack(LOOP_OPEN, wait_for_a_year),
     Attack(LOOP_RETURNED, show_change),
+    Attack(LOOP_RETURNED, claim_to_change_that_no_recovery_finds),
     Attack(LOOP_RETURNED, show_a_deposit),
     Attack(LOOP_RETURNED, show_a_deposit_beside_the_real_lockup),
     Attack(LOOP_RETURNED, show_a_channels_close),
@@ -199,3 +214,8 @@ ATTACKS = [
 @each_of(ATTACKS)
 def test_a_thief_gains_by_a_loop_out_only_without_its_rule(attack):
     check_only_its_rule_stops(attack)
+
+
+def test_a_distant_claim_pays_back_a_loan_that_was_stored_without_the_bound(monkeypatch):
+    monkeypatch.setattr(loans, "Loan", lambda *fields, is_bounded: Loan(*fields))
+    claim_to_change_that_no_recovery_finds()()

@@ -65,7 +65,7 @@ def test_within_a_band_every_amount_gets_the_same_answers(
 ) -> None:
     profiles = loaded(names, folder)
     members = [Member.of(role, made) for role, made in profiles.items()]
-    wallet = WalletFacts(True, "wallet", Network.REGTEST, len(names), t, 20, (1, 1), names)
+    wallet = WalletFacts(True, "wallet", Network.REGTEST, len(names), t, 20, names)
     nows, _ = circumstances_of(profiles.values(), NOW_MS)
     dice = Random(7)
     for cell in cells(members, wallet, places_of(profiles.values())[0], nows[:2]):
@@ -305,7 +305,7 @@ def test_how_often_a_window_fills_up() -> None:
 
 def test_signs_needs_every_member() -> None:
     member = Member.of("n0", profile(LIMITED))
-    wallet = WalletFacts(True, "wallet", Network.REGTEST, 1, 1, 20, (1, 1), ("n0",))
+    wallet = WalletFacts(True, "wallet", Network.REGTEST, 1, 1, 20, ("n0",))
     nows, _ = circumstances_of([member.profile], NOW_MS)
     places, _ = places_of([member.profile])
     (first, *_) = cells([member], wallet, places, nows)

@@ -65,7 +65,7 @@ class Cluster:
     @property
     def wallet(self) -> WalletFacts:
         roles = tuple(self.members)
-        return WalletFacts(True, "wallet", Network.REGTEST, len(roles), self.t, 20, (1, 1), roles)
+        return WalletFacts(True, "wallet", Network.REGTEST, len(roles), self.t, 20, roles)
 
     def facts(self, role: str, place: Place, sats: int) -> Facts:
         now = replace(self.now, now_ms=self.now_ms)

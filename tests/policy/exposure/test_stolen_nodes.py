@@ -31,7 +31,7 @@ def surveyed(made):
 
 def really_signs(made, sats, fee_sats=2_000):
     """Judge a payment to a stranger with a real fee, at a node that has a chain backend."""
-    wallet = WalletFacts(True, "wallet", made.network, 3, 2, 20, (1, 1), ("a", "b", "c"))
+    wallet = WalletFacts(True, "wallet", made.network, 3, 2, 20, ("a", "b", "c"))
     now = Circumstance(NOW_MS, roles=("clerk",))
     facts = facts_for(Member.of("a", made), places_of([made])[0][0], sats, now, wallet)
     coin = replace(facts.spend.inputs[0], amount_sats=sats + fee_sats)

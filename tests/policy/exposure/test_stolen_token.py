@@ -41,7 +41,7 @@ class Thief:
     def __init__(self, profiles: Mapping[str, Profile], client: str = "client") -> None:
         self.profiles, self.client, self.numbers = profiles, client, count(1)
         roles, network = tuple(profiles), next(iter(profiles.values())).network
-        self.wallet = WalletFacts(True, "wallet", network, len(roles), len(roles) // 2 + 1, 20, (1, 1), roles)
+        self.wallet = WalletFacts(True, "wallet", network, len(roles), len(roles) // 2 + 1, 20, roles)
         self.books, self.signed = dict.fromkeys(roles, Book()), dict.fromkeys(roles, 0)
         self.places = {place.name: place for place in places_of(profiles.values())[0]}
 

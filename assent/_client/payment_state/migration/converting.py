@@ -130,7 +130,9 @@ class Converter:
         )
 
     def _attempt(self, payment: PaymentRecord, tx: OldTx, role: Role, *, keeps_psbt: bool) -> AttemptRecord:
-        paths = () if tx.spend is None else (output.path for output in tx.spend.outputs)
+        paths = (
+            () if tx.spend is None else (output.path or output.distant_path for output in tx.spend.outputs)
+        )
         return AttemptRecord(
             self._time_ms(tx),
             payments=(payment.id,),

@@ -167,7 +167,8 @@ class Sources:
                 spend.most_vsize,
             )
             outputs = tuple((output.script_pubkey, output.amount_sats) for output in spend.outputs)
-            change = {o.index for o in spend.outputs if o.path is not None and o.path.branch == CHANGE}
+            paths = {output.index: output.path or output.distant_path for output in spend.outputs}
+            change = {index for index, path in paths.items() if path is not None and path.branch == CHANGE}
         else:
             inputs, outputs, vsize = (
                 (signed.spends, signed.pays, signed.vsize) if signed else (row.coins, (), 1)

@@ -17,7 +17,7 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
 from cluster.io.walletdb.database import Utxo
 from policy.profile.wording import sats
-from taproot import OutPoint
+from taproot import CHANGE, OutPoint
 
 __all__ = ["CoinSet", "Use", "classify", "unfrozen_sats"]
 
@@ -209,7 +209,13 @@ def unfrozen_sats(wallet: SyncedWallet) -> int:
 def _linking(wallet: SyncedWallet, utxos: Iterable[Utxo]) -> set[OutPoint]:
     small = [held.coin for held in utxos if held.coin.amount_sats <= _MAX_LINKING_SATS]
     reused = set(filter(wallet.book.was_spent_from, {coin.path for coin in small}))
-    return {coin.outpoint for coin in small if coin.path in reused}
+    linking = (coin for coin in small if coin.path in reused)
+    # Our own change is no stranger's dust, also on an address that we have used again.
+    return {
+        coin.outpoint
+        for coin in linking
+        if coin.path.branch != CHANGE or not wallet.book.spends_only_own(coin.outpoint.txid)
+    }
 
 
 def _objections(

@@ -59,7 +59,7 @@ def _propose(hosted: Hosted, talk: Talk, offer: wire.OpenChannel) -> tuple[Propo
     talk.connection.check_features()
     negotiation.upfront_script(offer)
     book = proposals.free_books(wallet, hosted.note.peer, we_fund=False)[0]
-    closing_index = wallet.members.change_index()
+    closing_index = proposals.free_closing_index(wallet)
     try:
         proposal = proposals.propose(
             hosted, book, closing_index, push_msat=offer.push_msat, feerate=offer.feerate

@@ -22,6 +22,7 @@ from lightning.log.steps import Open
 from lightning.log.updates import MIN_FEERATE
 from lightning.terms import Limits
 from lightning.values import MAX_HTLCS, Refusal
+from taproot import OWN_INDEXES
 
 DEALER_TAG = "policy-channel-dealer"
 
@@ -71,6 +72,14 @@ def wishes_of(wallet: WalletParts) -> Wishes:
     if not members.tip():
         raise Refusal(Trouble.MEMBERS_ASLEEP, "too few members see the chain; check their chain backends")
     return wishes
+
+
+def free_closing_index(wallet: WalletParts) -> int:
+    """Return an own change index at which no other channel closes: the next unused one, while there is any."""
+    proposals = (*(channel.proposal for channel in wallet.records.state.channels), *wallet.reserved())
+    taken = {proposal.closing_index for proposal in proposals}
+    indexes = (index % OWN_INDEXES for index in count(wallet.members.change_index()))
+    return next(index for index in indexes if index not in taken)
 
 
 def propose(

@@ -97,7 +97,7 @@ def _ask_members(hosted: Hosted, asked: TryChannel, message: Message) -> Job[Pro
     need = wallet.group.w
     undealt = BookHeader(bytes(32), MIN_BITS, bytes(32), message.header.sender, bytes(64))
     for book in [undealt] if asked.deals else proposals.free_books(wallet, asked.peer):
-        proposal = proposals.draft(wallet, hosted.note, book, wallet.members.change_index())
+        proposal = proposals.draft(wallet, hosted.note, book, proposals.free_closing_index(wallet))
         check_first_balances(proposal)
         order = TryProposal(proposal, message.signed)
         answers = yield from wallet.rounds.ask(order, Done, need=need)

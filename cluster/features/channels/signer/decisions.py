@@ -68,6 +68,7 @@ class Loan(Value, frozen=True, tag="loan"):
     """The loop out with the request `id`. A later record replaces it. Only `wall_ms` is not on the policy clock.
 
     `cost_ms` is None until the payment ends. `claim` is the txid that paid it back, with `raised_sats` more in fees.
+    `is_bounded` is False only in a stored loan whose claim may pay a change address beyond the wallet's own indexes.
     """
 
     id: Bytes32
@@ -80,6 +81,7 @@ class Loan(Value, frozen=True, tag="loan"):
     claim: Bytes32 | None = None
     raised_sats: Sats = 0
     raised_ms: U63 = 0
+    is_bounded: bool = False
 
 
 class DebtsUnknown(Value, frozen=True, tag="debts-unknown"):

@@ -211,8 +211,10 @@ class Judging:
         check_not_forgotten(group, self._membership.state, self._membership.index, proposal)
         if proposal.last_height < height:
             raise Refusal(Tag.LOG_VERDICTS, "the proposal has expired")
-        if proposal.closing_index >= wallet.next_change + wallet.public.gap_limit:
-            raise Refusal(tags.CHANGE_GAP, "the channel would close to an address beyond the gap limit")
+        if proposal.closing_index not in wallet.public.own_indexes:
+            raise Refusal(
+                tags.CHANGE_GAP, "the channel would close to an address that a recovery may not find"
+            )
         recent = sum(old.at_ms > now_ms - 3_600_000 for old in self.decisions.approved.values())
         if recent >= MAX_VERDICTS_AN_HOUR:
             raise Refusal(

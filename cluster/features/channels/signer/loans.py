@@ -21,7 +21,7 @@ from policy.judging.facts import Debts
 from policy.judging.loops import lent_terms, limits_left
 from policy.profile.channels import loop_out_rules
 from policy.profile.profile import Profile
-from taproot import CHANGE, OutPoint
+from taproot import CHANGE, OWN_INDEXES, OutPoint
 from taproot.reverse_swaps import RETURN_DEPTH, reverse_lockup
 
 
@@ -83,7 +83,8 @@ class Loans:
             return False
         payment_hash = subject.spend.invoices[0].payment_hash
         amounts = terms.owed_sats, subject.leaving_sats - terms.owed_sats
-        self._decisions.store(Loan(subject.request_id, payment_hash, terms, *amounts, turn.now.wall_ms), turn)
+        loan = Loan(subject.request_id, payment_hash, terms, *amounts, turn.now.wall_ms, is_bounded=True)
+        self._decisions.store(loan, turn)
         return True
 
     def end(self, request_id: bytes, leaving_sats: int, turn: Turn) -> None:
@@ -122,13 +123,15 @@ class Loans:
                 LOOP_RETURNED,
                 f"this member does not see the claim's coin in the wallet, {RETURN_DEPTH} blocks deep",
             )
-        own = self._membership.wallet
-        path = own.public.find(
-            claim.outputs[0].script, next_receive=own.next_receive, next_change=own.next_change
-        )
+        own, script = self._membership.wallet, claim.outputs[0].script
+        path = own.public.find_own(script)
+        if not loan.is_bounded:
+            path = own.public.find(script, next_receive=own.next_receive, next_change=own.next_change)
         if path is None or path.branch != CHANGE:  # else a thief is also credited for it, as a customer
             raise Refusal(
-                LOOP_RETURNED, "the claim must pay a change address, or it would also count as a deposit"
+                LOOP_RETURNED,
+                f"the claim must pay a change address below index {OWN_INDEXES:,}, where a recovery finds it and it "
+                "counts as no deposit",
             )
         if any(other.claim == txid for other in self._loans.values()):
             raise Refusal(LOOP_RETURNED, "this claim has already paid back another loop out")

@@ -118,14 +118,17 @@ def test_a_transaction_that_is_signed_twice_is_summed_once(tmp_path):
         assert (second["repeats"], second["repeated_sats"]) == (first["id"], "40000")
 
 
-def test_a_transfer_to_an_own_address_without_a_path_pays_nobody_at_any_node(tmp_path):
-    world = started()
+def test_a_transfer_without_a_path_pays_nobody_only_below_the_bound_at_any_node(tmp_path):
+    world = started(FRIENDS.replace("[friends, own]", "anyone"))
     assert ask(world, payment(world.wallet, script=world.wallet.public.script(WalletPath(0, 990)))).final
     beyond = world.wallet.public.script(WalletPath(0, 1_020))  # within the gap limit only after the first
     assert ask(world, payment(world.wallet, script=beyond, label="2")).final
     for node in ("node0", "node2"):
         entries = requests_of(world, tmp_path, node)
-        assert [(it.sats, it.payees, it.is_verified) for it in entries] == [(0, (), True)] * 2
+        assert [(it.sats, len(it.payees), it.is_verified) for it in entries] == [
+            (0, 0, True),
+            (40_000, 1, True),
+        ]
 
 
 def test_a_move_names_the_wallet_that_gets_the_coins(tmp_path):

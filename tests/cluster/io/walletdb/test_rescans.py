@@ -316,8 +316,9 @@ def test_a_wallet_with_many_scripts_finds_deposits_and_spends(book, chain, monke
         chain.whole_blocks = lambda *_: None
     chain.deposit(0, 500)
     chain.mine([chain.tx([OutPoint(coin.txid, 0)], [(STRANGER, 70)])])
+    chain.mine([chain.tx([], [(own(4, 1), 30)])])  # a channel may close to any own change address
     read(book, chain)
-    assert amounts(book) == [500]
+    assert sorted(amounts(book)) == [30, 500]
     assert not any(own(5, 1) in scripts for scripts, _, _ in chain.queries)
 
 

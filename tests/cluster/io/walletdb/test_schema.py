@@ -71,7 +71,7 @@ def test_the_upgrade_keeps_a_private_copy_and_needs_no_rescan(file, chain):
 def test_a_failed_upgrade_changes_nothing_and_its_copy_is_not_overwritten(file, monkeypatch):
     before = dump(file)
     with monkeypatch.context() as patch:
-        patch.setattr(schema, "_VERSION_2", schema._VERSION_2 + "SELECT interrupted;")
+        patch.setattr(schema, "_STEPS", (*schema._STEPS, "SELECT interrupted;"))
         with pytest.raises(StateError):
             WalletDb(file, WALLET)
     assert dump(file) == before

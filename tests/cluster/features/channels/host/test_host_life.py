@@ -7,6 +7,9 @@ from worlds.channel_members import HOST, OTHER
 from worlds.channels import COINS_SATS, SATS, Cluster
 from worlds.nested import quorums
 
+from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.proposals import free_closing_index
 from cluster.features.channels.protocol.requests import CancelChannel, Phase
 from frost.locks import opening, unlock
 from lightning.book import Purpose, lock_label
@@ -29,6 +32,14 @@ def test_a_channel_that_we_fund_closes_together_for_the_requested_fee():
     assert cluster.close(fee_sats=400).refused is None
     assert cluster.finish().view.ending is Ending.MUTUAL
     assert cluster.balance_sats() == BEFORE_SATS - FUNDING_FEE_SATS - 400
+
+
+def test_a_peers_channel_closes_to_an_own_address_however_far_the_change_has_gone(monkeypatch):
+    monkeypatch.setattr(Members, "change_index", lambda _: 20_999)
+    cluster = Cluster().accept()
+    [wallet] = (hosted.parts for hosted in host_of(cluster.coordinator).wallets.values())
+    assert [channel.proposal.closing_index for channel in wallet.records.state.channels] == [999]
+    assert free_closing_index(wallet) == 0
 
 
 def test_the_peer_opens_and_closes_at_its_own_cost():

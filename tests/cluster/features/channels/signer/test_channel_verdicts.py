@@ -15,6 +15,8 @@ from cluster.features.channels.protocol.orders import (
 )
 from cluster.features.channels.protocol.requests import Query, TryChannel
 from cluster.features.channels.signer.judging import MAX_VERDICTS_AN_HOUR
+from cluster.protocol.records.journal import UsedRecord
+from cluster.protocol.records.table import note
 from cluster.signer.node.owner_commands import Freeze, PolicyProposed, Suspend
 from lightning.book import BOOK_TAG
 from lightning.log.certificates import check_verdict
@@ -248,3 +250,11 @@ def test_a_close_needs_a_named_clients_request_for_exactly_that_close(world):
     assert world.refusal(AskExit(channel, ask(channel))) == tags.REQUEST
     assert world.refusal(AskExit(channel, ask(channel, force=True, client="other"))) == tags.CLIENT
     assert world.refusal(AskExit(channel, ask(channel, force=True, client="coord"))) == tags.CLIENT
+
+
+def test_a_distant_closing_address_is_refused_however_many_were_used():
+    world = GateWorld()
+    world.write("node0", note(UsedRecord(0, 0, 900), world.wallet.wallet_id))
+    world.restart("node0")
+    assert world.node("node0").keygen.wallets[world.wallet.wallet_id].next_change == 900
+    assert verdicts(world, 1, closing_index=1_000) == [tags.CHANGE_GAP]

@@ -1,0 +1,107 @@
+"""A client's change stays below index 1,000, and it reuses those addresses once it has used them all."""
+
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from worlds.paper_money import a_home
+from worlds.paper_queue import QueuePocket
+from worlds.suppliers import ACME
+
+from assent._client.payment_state.channel_accounts import write_accounts
+from assent._client.payments.drafting.coins import classify
+from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
+from cluster.protocol.records.journal import UsedRecord
+from taproot import CHANGE, OWN_INDEXES, OutPoint
+
+FEE = ("--fee", "2sat/vB")
+SATS = 5_000_000
+
+
+@pytest.fixture
+def pocket(tmp_path, monkeypatch, capsys):
+    return QueuePocket(a_home(tmp_path), monkeypatch, capsys)
+
+
+def use(pocket, *indexes):
+    """Confirm a deposit, and then move it through these change addresses. The first four moves get a block each."""
+    moves = [pocket.node.tx([], [(pocket.own(0), SATS)])]
+    for index in indexes:
+        moves.append(pocket.node.tx([OutPoint(moves[-1].txid, 0)], [(pocket.own(index, CHANGE), SATS)]))
+    for block in (*([tx] for tx in moves[:5]), moves[5:]):
+        pocket.node.mine(block)
+    pocket("balance")
+
+
+def change_of_a_payment(pocket, sats=10_000):
+    pocket("pay", ACME, f"{sats}sat", *FEE)
+    [sent] = pocket.node.pool.values()
+    pocket.node.confirm()
+    return pocket.wallet.public.find_own(sent.pays[-1][0]).index
+
+
+def next_change(pocket, *taken):
+    with pocket.program() as (wallet, _), wallet.ledger.locked():
+        return wallet.next_change(wallet.ledger.state(), taken)
+
+
+def forget_the_order(pocket):
+    """Leave the wallet's database as version 2 stored it."""
+    [file] = Path("client/regtest").glob("coins-*.sqlite3")
+    with closing(sqlite3.connect(file)) as db:
+        db.executescript("DROP TABLE change_use; DROP INDEX change_unspent; PRAGMA user_version = 2")
+
+
+def test_after_the_last_address_the_unused_ones_come_first(pocket):
+    use(pocket, 0, 2, OWN_INDEXES - 2)
+    assert [change_of_a_payment(pocket, sats) for sats in (1_000, 2_000, 3_000)] == [OWN_INDEXES - 1, 1, 3]
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_the_address_that_has_been_empty_longest_is_reused(pocket, is_upgraded):
+    use(pocket, 5)  # it keeps its coin
+    use(pocket, 9, 3, 8, *(index for index in range(OWN_INDEXES) if index not in {3, 5, 8, 9}))
+    if is_upgraded:
+        forget_the_order(pocket)
+    assert [next_change(pocket), next_change(pocket, 9), next_change(pocket, 9, 3)] == [9, 3, 8]
+
+
+def test_if_every_address_holds_a_coin_the_one_used_longest_ago_is_reused(pocket):
+    order = [7, 4, *(index for index in range(OWN_INDEXES) if index not in {4, 7})]
+    pocket.node.confirm(pocket.node.tx([], [(pocket.own(index, CHANGE), 100_000) for index in order]))
+    pocket("balance")
+    assert [next_change(pocket), next_change(pocket, 7), next_change(pocket, *order)] == [7, 4, 7]
+
+
+@pytest.mark.parametrize("used", [0, OWN_INDEXES])
+def test_a_channels_closing_address_waits_until_the_channel_is_resolved(pocket, used):
+    def store(stage):
+        with pocket.program() as (wallet, _), wallet.ledger.locked():
+            account = ChannelAccountRecord(0, bytes(32), (bytes(32), 0), SATS, False, stage, closing_index=0)
+            write_accounts(wallet.ledger, [account], {})
+
+    with pocket.program() as (wallet, _), wallet.ledger.locked():
+        wallet.ledger.append([UsedRecord(0, 0, used)])
+    store(AccountStage.CLOSING)
+    assert (next_change(pocket), next_change(pocket, *range(1, OWN_INDEXES))) == (1, 1)
+    store(AccountStage.RESOLVED)
+    assert next_change(pocket) == 0
+
+
+def test_stored_change_beyond_the_bound_counts_and_is_spent(pocket):
+    use(pocket, 900, 1_800, 2_700)
+    forget_the_order(pocket)
+    assert pocket("balance")["available_sats"] == SATS
+    pocket("rescan")
+    assert pocket("balance")["available_sats"] == SATS
+    assert change_of_a_payment(pocket) == 0
+    assert SATS - 11_000 < pocket("balance")["available_sats"] < SATS - 10_000
+
+
+def test_small_change_on_a_reused_address_is_no_strangers_dust(pocket):
+    use(pocket, *range(OWN_INDEXES))
+    assert change_of_a_payment(pocket, SATS - 1_000) == 0
+    with pocket.program() as (wallet, _), wallet.ledger.locked():
+        wallet.sync()
+        assert not classify(wallet, wallet.ledger.state(), ()).linking
