@@ -54,7 +54,7 @@ from cluster.admin.request_fields import id_of
 from cluster.errors import ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from policy.judging.grants import ANY_COUNT
+from policy.judging.grants import ANY_COUNT, fee_allowance
 
 if TYPE_CHECKING:
     from cluster.admin.limit_replies import AmountsShown
@@ -244,10 +244,15 @@ class Node(Process):
         until_ms: int,
         payments: int | None = None,
         wallet: str = "",
+        fees_sats: int | None = None,
     ) -> replies.GrantShown:
-        """Sign and store a grant to an address, an offer or `node:KEY`. For an offer, the sum includes routing fees."""
+        """Sign and store a grant to an address, an offer or `node:KEY`, for `sum_sats` plus `fees_sats` in all.
+
+        Fees count against that total. By default, `fees_sats` is 5,000 for each payment, but at most a quarter of
+        `sum_sats`, and 0 for an offer.
+        """
         from cluster.admin.grant_wallets import granting_wallet
-        from cluster.protocol.inputs.policy_payees import check_grant_sum, read_grant_payee
+        from cluster.protocol.inputs.policy_payees import check_grant_sum, grant_total, read_grant_payee
         from cluster.signer.judge.grants import GrantBody, sign_grant
         from taproot import Network
 
@@ -255,6 +260,8 @@ class Node(Process):
         payee, offer = read_grant_payee(to, Network(self.datadir.network), "to", now_ms, payments)
         check_grant_sum(offer, sum_sats, "sum_sats")
         payments = ANY_COUNT if payments is None else payments
+        fees_sats = fee_allowance(payee, sum_sats, payments) if fees_sats is None else fees_sats
+        sum_sats = grant_total(sum_sats, fees_sats, "fees_sats")
         wallets = {each.name: (bytes.fromhex(each.wallet_id), each.scheme) for each in self.wallets()}
         wallet_id = granting_wallet(wallets, wallet, payee)
         body = GrantBody(wallet_id, payee, sum_sats, until_ms, payments, "", now_ms, os.urandom(32))

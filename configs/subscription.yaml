@@ -48,6 +48,11 @@ tests:
     spent: [{ago: 3d, to: subscriptions, amount: 200_001sat, grant: 1}]
     expect: refuse
     tag: policy-grant-sum
+  - name: the fee counts too
+    pay: {subscriptions: 100_000sat}
+    grants: [{to: subscriptions, up_to: 200_000sat}]
+    expect: refuse
+    tag: policy-grant-sum
   - name: its last day is over
     pay: {subscriptions: 100_000sat}
     grants: [{to: subscriptions, up_to: 1_200_000sat, expired: true}]

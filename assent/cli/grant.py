@@ -27,11 +27,12 @@ from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
 from cluster.admin.replies import GrantShown
 from cluster.errors import ClusterError, Refused, UsageError
+from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.inputs.dates import until_ms
-from cluster.protocol.inputs.policy_payees import check_grant_sum, read_grant_payee
+from cluster.protocol.inputs.policy_payees import check_grant_sum, grant_total, read_grant_payee
 from cluster.signer.judge.grants import MAX_AHEAD_MS
 from policy.judging.granting import until as last_day
-from policy.judging.grants import ANY_COUNT
+from policy.judging.grants import ANY_COUNT, fee_allowance
 from policy.profile.wording import sats, shown
 from taproot import Network, offer_of
 from taproot.offers import Offer
@@ -79,6 +80,12 @@ class _WithSum(click.Command):
     "For an offer it includes routing fees.",
 )
 @click.option(
+    "--fees",
+    metavar="AMOUNT",
+    help="Allowance for fees, which is added to --sum. Payments and their fees count against that total. The default "
+    "is 5_000sat for each payment, but at most a quarter of --sum, and nothing for an offer.",
+)
+@click.option(
     "--until",
     metavar="DATE",
     help="Last day (UTC) on which payments are pre-approved, such as 2027-01-31.",
@@ -104,6 +111,7 @@ def grant_make(
     wallet: str,
     payee: str,
     total: str,
+    fees: str | None,
     until: str | None,
     life: str | None,
     payments: int | None,
@@ -128,27 +136,43 @@ def grant_make(
     end_ms = until_ms(until or "", "--until") if life is None else _end_ms(life)
     sum_sats, price = converted_sats(total, "--sum", call.locate("client"))
     check_grant_sum(offer, sum_sats, "--sum")
-    to = f"offer:{offer_of(script).hex()}, fees included" if offer_of(script) else payee
+    fees_sats = _fees_sats(fees, fee_allowance(script, sum_sats, payments or ANY_COUNT))
+    total_sats = grant_total(sum_sats, fees_sats, "--fees")
+    to = f"offer:{offer_of(script).hex()}" if offer_of(script) else payee
     count = f", in up to {payments:_} payments" if payments else ""
-    call.output.talk(f"grant {sats(sum_sats)} to {to}{count}, until {until or last_day(end_ms)}")
+    call.output.talk(
+        f"grant {sats(total_sats)} to {to}, fees included{count}, until {until or last_day(end_ms)}"
+    )
+    if fees_sats:
+        call.output.talk(
+            f"  that is {sats(sum_sats)} and an allowance of {sats(fees_sats)} for fees (--fees)"
+        )
     if offer_of(script):
         _describe_offer(call, offer, script)
     if price is not None:
         call.output.talk(
             f"  {total} at 1 BTC = {price.per_btc} {price.currency}; later prices change nothing"
         )
-        if not yes and not confirmed_by_user(f"Grant {sats(sum_sats)}? Type yes"):
+        if not yes and not confirmed_by_user(f"Grant {sats(total_sats)}? Type yes"):
             raise Refused("not confirmed; nothing was granted", code="not-confirmed")
     body = draft_grant(
         wallet_id,
         script,
-        sum_sats=sum_sats,
+        sum_sats=total_sats,
         until_ms=end_ms,
         payments=payments or ANY_COUNT,
         must_sign=must_sign,
     )
     made = make_grant(datadir, body, partial(unlock_node, call))
     _report_made(call, made, None if price is None else sum_sats)
+
+
+def _fees_sats(text: str | None, default_sats: int) -> int:
+    if text is None:
+        return default_sats
+    return (
+        0 if re.fullmatch(r"0+ ?(sats?|btc)?", text.strip(), re.IGNORECASE) else amount_sats(text, "--fees")
+    )
 
 
 def _end_ms(life: str) -> int:
@@ -242,7 +266,7 @@ def _rows(output: Output, entry: GrantShown) -> list[str]:
     here, has_count = entry.here, entry.payments != ANY_COUNT
     if here is None:
         count = f" in {entry.payments} payments" if has_count else ""
-        return [title, output.amounts(f"  {sats(entry.sum_sats)}{count} granted in all")]
+        return [title, output.amounts(f"  {sats(entry.sum_sats)}{count} granted in all, fees included")]
     part = "" if here.sum_sats == entry.sum_sats else " (this node's part)"
     amounts = output.amounts(f"{sats(here.left_sats)} of {sats(here.sum_sats)}")
     payments = f"{here.left_payments:_} of {here.payments:_} payments"

@@ -7,7 +7,7 @@ from functools import cached_property
 
 from msgspec import Struct
 
-from taproot import OutPoint, offer_of
+from taproot import OutPoint
 
 EVER_MS = -(2**63)
 """A window start time earlier than any spend, so that the window covers all of history."""
@@ -75,9 +75,8 @@ class Scope(Struct, frozen=True):
     """The spends that a total covers: all, or those of one recipient, requesting client or grant
     (pre-approval).
 
-    A spend's cost depends on the scope. For a recipient, it is what that recipient receives; for a grant, the
-    payments without the fee; otherwise, the payments plus the fee. Fee totals count the full fee in every
-    scope.
+    A spend's cost depends on the scope. For a recipient, it is what that recipient receives; otherwise, the
+    payments plus the fee. Fee totals count the full fee in every scope.
     """
 
     party: Party
@@ -105,14 +104,9 @@ class Scope(Struct, frozen=True):
 
     def cost_sats(self, booking: Booking) -> int:
         """Return how many sats of the signed spend `booking` count towards a limit on this subset of spends."""
-        match self.party:
-            case Party.RECIPIENT:
-                return booking.paid_sats.get(self._script, 0)
-            case Party.GRANT:
-                payee = booking.payments[0][0] if booking.payments else b""
-                return grant_cost(payee, booking.leaving_sats - booking.fee_sats, booking.fee_sats)
-            case _:
-                return booking.leaving_sats
+        if self.party is Party.RECIPIENT:
+            return booking.paid_sats.get(self._script, 0)
+        return booking.leaving_sats
 
     def holds(self, booking: Booking) -> bool:
         """Return True if the signed spend `booking` passes this filter on recipient, client or pre-approval."""
@@ -129,11 +123,6 @@ class Scope(Struct, frozen=True):
 
 WALLET = Scope(Party.WALLET)
 """The scope of all spends."""
-
-
-def grant_cost(payee: bytes, sats: int, fee_sats: int) -> int:
-    """Return what a payment uses of a grant. An offer's issuer sets its paths' fees itself, so there they count."""
-    return sats + fee_sats if offer_of(payee) else sats
 
 
 class Usage(Struct, frozen=True):

@@ -223,7 +223,7 @@ class Ledger:
         if booking.grant:
             key = booking.grant
             entry = self._granted.get(key)
-            self._granted[key] = self._appended(entry, Party.GRANT, key, position, leaving - fee, fee)
+            self._granted[key] = self._appended(entry, Party.GRANT, key, position, leaving, fee)
 
     def _appended(
         self, entry: _Few | Series | None, party: Party, key: bytes, position: int, cost: int, fee: int

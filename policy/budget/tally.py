@@ -8,7 +8,7 @@ from copy import copy, deepcopy
 
 from msgspec import Struct
 
-from policy.budget.bookings import WALLET, Booking, Scope, Usage, grant_cost
+from policy.budget.bookings import WALLET, Booking, Scope, Usage
 from taproot import OutPoint
 
 MINUTE_MS = 60_000
@@ -50,7 +50,7 @@ def _costs(row: Paid) -> dict[Scope, int]:
     costs = dict.fromkeys((WALLET, Scope.initiator(row.initiator)), row.sats + row.fee_sats)
     costs[Scope.recipient(row.payee)] = row.sats
     if row.grant:
-        costs[Scope.grant(row.grant)] = grant_cost(row.payee, row.sats, row.fee_sats)
+        costs[Scope.grant(row.grant)] = row.sats + row.fee_sats
     return costs
 
 
@@ -137,10 +137,7 @@ class Tally:
 
     def _series(self, row: Paid) -> Iterator[tuple[_Minutes, int]]:
         if row.grant and row.is_by_all:
-            yield (
-                self._by_all.setdefault(row.grant, _Minutes()),
-                grant_cost(row.payee, row.sats, row.fee_sats),
-            )
+            yield self._by_all.setdefault(row.grant, _Minutes()), row.sats + row.fee_sats
         for scope, sats in _costs(row).items():
             yield self._scopes.setdefault(scope, _Minutes()), sats
 

@@ -345,7 +345,9 @@ ADVICE: dict[str, Advise] = {
     tags.WAIT_EXPIRED: _fixed("retry with a new transaction for the same payments; the delay starts again"),
     tags.WAIT_CANCELLED: _fixed(_REJECTED),
     tags.GRANT: _fixed("a grant from the owner for exactly this recipient (`assent grant`)"),
-    tags.GRANT_SUM: _fixed("pay no more than is left of the grant, or get a new grant (`assent grant`)"),
+    tags.GRANT_SUM: _fixed(
+        "pay no more, with the fee, than is left of the grant, or get a new grant (`assent grant`)"
+    ),
     tags.GRANT_COUNT: _fixed("get a new grant (`assent grant`): this one has no payments left at this node"),
     tags.GRANT_EXPIRED: lambda look: look.blind or "get a new grant (`assent grant`)",
     tags.QUORUM_NODES: _nodes,

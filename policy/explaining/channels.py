@@ -98,9 +98,8 @@ Its fee is its fee cap, and fractions of a sat are rounded up.
 - Budgets count payments and transactions together, by the minute.
   One with `per: kind` counts each apart, and a member allows (w-f)/(n-f) of it for payments:
   all in a 2-of-3, two thirds in a 3-of-4.
-- Fees do not count against a node's grant, but may total at most that sum again, or 1,000sat if that is more.
-  A member allows (w-f)/(n-f) of that.
-- An offer's grant is charged amounts and fees under every tier.
+- A grant is charged amounts and fees, and an open payment its whole fee cap.
+- An offer's grant is charged under every tier.
   Once an offer has had one, a payment that none covers also asks the owner.
 - A condition that names the signer of an offer's invoice as `node:KEY` is undecidable: it restricts, freezes and
   notifies, but approves nothing.

@@ -89,7 +89,7 @@ ACTIONS = """\
 A keyword is short for its simplest form: `then: ask` means `then: {ask: owner}`.
 `grant`, `ask` and `wait` can be combined in one mapping, and are then all required.
 
-A grant that covers the spend counts as the owner's approval for `ask`.
+A grant that covers the spend and its fee counts as the owner's approval for `ask`.
 The owner is still asked if the fee is above 100_000sat, 200sat/vB or the amount sent.
 A grant never replaces other approvers, and it does not replace the owner if the tier also has `grant: true`.
 

@@ -12,22 +12,19 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from policy.budget.book import Book
-from policy.budget.bookings import EVER_MS, Scope, Usage, grant_cost
+from policy.budget.bookings import EVER_MS, Scope, Usage
 from policy.judging import tags
 from policy.judging.facts import Facts, WalletFacts
 from policy.judging.grants import ANY_COUNT, Grant
-from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part, payments_part
+from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MAX, FEE_MAX_RATE
 from policy.profile.wording import sats
 from policy.quorum import NO_DEMANDS, Conditions
-from taproot import Spend, is_lightning_payee, node_of
+from taproot import Spend, is_lightning_payee
 
 _NO_GRANT = (tags.GRANT, "there is no grant for this recipient")
 _NONE = Usage()
-
-LEAST_FEES_SATS = 1_000
-"""What routing may cost under even the smallest grant to a node. Open payments count with their whole caps."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +132,7 @@ def until(at_ms: int) -> str:
 def has_ordinary_fee(spend: Spend) -> bool:
     """Return True if the fee is at most the amount sent, and within the defaults of `limits.fee`.
 
-    Fees use up only an offer's grant. So where the owner could be asked, a grant replaces them only for such a fee.
+    Where the owner could be asked, a grant replaces them only for such a fee, or a thief could burn all of it at once.
     """
     if (payment := spend.channel_payment) is not None:
         from policy.profile.channels import PaymentLimits  # imported late: most wallets have no channels
@@ -185,36 +182,17 @@ def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str
     share, sent = left.share, facts.spend.sent_sats
     faults = []
     if used.sum_sats > share.sum_sats:
-        fee = f" and up to {sats(fee_sats)} for routing" if (fee_sats := _cost(grant, facts) - sent) else ""
+        fee = sats(facts.spend.fee_sats)
+        fee = f"a fee of {fee}" if facts.spend.channel_payment is None else f"up to {fee} for routing"
         text = (
-            f"{named}: the spend pays {sats(sent)}{fee}, but only {sats(left.sum_sats)} is left "
+            f"{named}: the spend pays {sats(sent)} and {fee}, but only {sats(left.sum_sats)} is left "
             f"of {share.of(sats(share.sum_sats))}"
         )
         faults.append((tags.GRANT_SUM, text))
     if used.count > share.payments:
         what = "are used up" if share.payments else "round down to none"
         faults.append((tags.GRANT_COUNT, f"{named}: {share.of(f'{share.payments:_} payments')}, {what}"))
-    if facts.spend.channel_payment is not None and node_of(grant.script):
-        # Each tiny invoice may have a fee many times its amount, so the limit on one fee does not bound their sum.
-        most_sats = _routing_part(grant, profile, facts.wallet)
-        spent_sats = facts.book.payments_usage(EVER_MS, Scope.grant(grant.id)).fees_sats
-        if spent_sats + facts.spend.fee_sats > most_sats:
-            text = (
-                f"{named}: routing may cost {sats(facts.spend.fee_sats)}, but only "
-                f"{sats(max(0, most_sats - spent_sats))} is left of this node's {sats(most_sats)} for fees"
-            )
-            faults.append((tags.GRANT_SUM, text))
     return faults
-
-
-def _cost(grant: Grant, facts: Facts) -> int:
-    return grant_cost(grant.script, facts.spend.sent_sats, facts.spend.fee_sats)
-
-
-def _routing_part(grant: Grant, profile: Profile, wallet: WalletFacts) -> int:
-    """Return this node's part of what routing may cost under a grant, which is the grant's sum once more."""
-    limit_sats = max(grant.sum_sats, LEAST_FEES_SATS)
-    return limit_sats if grant.must_sign else payments_part(limit_sats, profile, wallet)
 
 
 def _before_and_after(grant: Grant, profile: Profile, book: Book, facts: Facts) -> tuple[GrantLeft, Usage]:
@@ -222,7 +200,7 @@ def _before_and_after(grant: Grant, profile: Profile, book: Book, facts: Facts) 
     assert facts.clock is not None  # checked by _faults
     wallet, scope = facts.wallet, Scope.grant(grant.id)
     if facts.spend.channel_payment is not None and is_weighted(grant, profile, wallet):
-        after = weighted_left(grant, profile, wallet, book, by_all=Usage(_cost(grant, facts), 1))
+        after = weighted_left(grant, profile, wallet, book, by_all=Usage(facts.leaving_sats, 1))
         return weighted_left(grant, profile, wallet, book), after.used
     left = GrantLeft(share_of(grant, profile, wallet), book.usage(EVER_MS, scope))
     return left, book.usage_with(facts.booking(facts.clock.now_ms, grant.id), EVER_MS, scope)

@@ -277,6 +277,7 @@ def test_a_grant_stops_exactly_at_its_sum(net):
     before, count = net.accounts(), 303 if IS_FULL else 33
     last_day = (datetime.now(UTC) + timedelta(days=2)).date().isoformat()
     terms = ("--to", f"node:{net.hub.key}", "--sum", "10000sat", "--payments", "1000", "--until", last_day)
+    terms += ("--fees", "4000sat")  # open payments count with their fee caps
     for name in net.cluster.nodes:
         net.cluster.run(name, "grant", "make", "--wallet", WALLET, *terms, passphrase=True).need()
     cancelled = net.hub.invoice(5_000)
@@ -285,12 +286,13 @@ def test_a_grant_stops_exactly_at_its_sum(net):
     with net.serving() as api:
         paid = net.pay_all(api, [net.hub.invoice(9_999 // count) for _ in range(count)])
     assert {payment["status"] for payment in paid} == {"confirmed"}
-    for msat, is_covered in ((1_001, False), (1_000, True), (1, False)):
+    # 4,001 sat are left. With its fee cap of 1%, a payment of 3,961 sat needs exactly that.
+    for msat, is_covered in ((3_961_001, False), (3_961_000, True), (40_000, False)):
         bill = net.hub.invoice(0, value_msat=msat)
         done = net.world.pay(bill)
         assert (done.code, net.hub.is_settled(bill)) == (0 if is_covered else 4, is_covered), done
         assert is_covered or "policy-grant-sum" in str(done.facts)
-    net.moved(before, shop_msat=0, fee_msat=10_000_000)
+    net.moved(before, shop_msat=0, fee_msat=13_960_000)
 
 
 COMMITS = [

@@ -64,6 +64,14 @@ def test_a_grant_does_not_approve_a_high_fee():
     assert failing("drawer", *cases) == []
 
 
+def test_a_grants_sum_includes_its_fees():
+    """This node's part of the grant is 30,000 sat, and with the fee twice as much would leave."""
+    case = (
+        "pay: {stranger: 30_000sat}, grants: [{to: stranger, up_to: 60_000sat, payments: 2}], fee: 30_000sat"
+    )
+    assert failing("drawer", f"{case}, expect: ask") == []
+
+
 def test_the_owner_pays_bumps_and_cancels_in_a_spike(tmp_path, monkeypatch, capsys):
     home = a_home(tmp_path, policy=READY["solo"].partition("\ntests:\n")[0])
     world, request, asked = home.world, home.world.request, []

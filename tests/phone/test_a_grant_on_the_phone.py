@@ -38,6 +38,8 @@ def test_a_subscription_is_granted_on_both_devices_and_paid_with_one_approval(
         phone.press("Continue")
         phone.reads(f"{day.day} {day:%B %Y} (UTC)")
         assert FRIEND in "".join(phone.text.split())
+        phone.reads("1\u202f260\u202f000")
+        phone.reads("was added")
         looked(phone, "grant-review")
         phone.press("Confirm the grant")
         phone.at("limits")

@@ -107,7 +107,7 @@ def _cost(scope: Scope, booking: Booking) -> int | None:
         case Party.INITIATOR:
             return booking.leaving_sats if booking.initiator == scope.key else None
         case Party.GRANT:
-            return booking.leaving_sats - booking.fee_sats if booking.grant == scope.key else None
+            return booking.leaving_sats if booking.grant == scope.key else None
         case Party.RECIPIENT:
             paid = [sats for to, sats in booking.payments if to == scope.key]
             return sum(paid) if paid else None

@@ -323,7 +323,7 @@ def _recovered(s: Siege) -> str:
 
 
 def _grant(s: Siege, sats: int) -> str:
-    """Use part of a grant from the phone's owner, then request `sats` more."""
+    """Use part of a grant from the phone's owner, then request `sats` more. Each fee is 2,000 sat."""
     now_ms = s.world.now.wall_ms
     nonce = s.world.entropy()
     body = GrantBody(s.wallet.wallet_id, FRIEND, 16_000_000, now_ms + 30 * DAY_MS, 4, "", now_ms, nonce)
@@ -359,7 +359,7 @@ PERSONAL_STORIES: dict[str, Attack] = {
     "a third bitcoin in a month": _third_coin_of_a_month,
     "coins drained as fees": _fees,
     "a restored disk": _recovered,
-    "a satoshi more than a grant": lambda s: _grant(s, 3_000_001),
+    "a satoshi more than a grant": lambda s: _grant(s, 2_996_001),
 }
 
 

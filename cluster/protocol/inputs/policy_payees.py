@@ -1,4 +1,4 @@
-"""Parse the payee of a new grant."""
+"""Parse the payee of a new grant, and check its sum."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from cluster.protocol.inputs.destinations import offer_typed, read_policy_payee
 from policy.profile.wording import sats
 from taproot import Network, offer_of
 from taproot.offers import Offer, read_offer
+from taproot.spend import MAX_MONEY_SATS
 
-__all__ = ["check_grant_sum", "read_grant_payee"]
+__all__ = ["check_grant_sum", "grant_total", "read_grant_payee"]
 
 
 def read_grant_payee(
@@ -21,9 +22,19 @@ def read_grant_payee(
         raise UsageError(
             f"{where}: the offer has expired; ask the payee for a new one", code="invalid-address"
         )
-    if payments is None and not offer_of(payee):  # fees do not count, so only their number bounds them
+    if payments is None and not offer_of(payee):  # the allowance for fees depends on it
         raise UsageError("give the number of payments (--payments); only a grant to an offer needs none")
     return payee, offer
+
+
+def grant_total(sum_sats: int, fees_sats: int, where: str) -> int:
+    """Return a grant's sum with its allowance for fees. Raise UsageError, which names `where`, if out of range."""
+    if fees_sats < 0 or sum_sats + fees_sats > MAX_MONEY_SATS:
+        raise UsageError(
+            f"{where}: the allowance for fees must be 0 or more, and the total at most 21 million BTC",
+            code="invalid-amount",
+        )
+    return sum_sats + fees_sats
 
 
 def check_grant_sum(offer: Offer | None, sum_sats: int, where: str) -> None:

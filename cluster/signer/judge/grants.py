@@ -40,7 +40,7 @@ MAX_AGE_MS = 10 * 60_000
 
 
 class GrantBody(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The terms of a pre-approval: up to `payments` spends to `script`, totalling `sum_sats`, until `until_ms`."""
+    """The terms of a pre-approval: up to `payments` spends to `script`, for `sum_sats` with fees, until `until_ms`."""
 
     wallet_id: Bytes32
     script: Annotated[bytes, Meta(min_length=1, max_length=10_000)]

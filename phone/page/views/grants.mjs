@@ -15,8 +15,6 @@ const hasCount = (count) => count < 10_000_000;
 
 const allowed = (sats, count) => (hasCount(count) ? t("grant.allowed", { amount: money(sats), count }) : money(sats));
 
-const isForOffer = (grant) => grant.to?.startsWith("offer:");
-
 function endRow({ expired, until_ms: untilMs }) {
   const isDay = untilMs % 86_400_000 === 0;
   return [t(isDay ? "grant.until" : "grant.ends"), expired ? t("grant.over") : (isDay ? lastDay : moment)(untilMs)];
@@ -27,7 +25,7 @@ const terms = (grant, ...more) => [
   facts([
     [t("grant.wallet"), grant.wallet],
     [t("grant.sum"), money(grant.sum_sats)],
-    [t("grant.fees"), isForOffer(grant) && t("grant.fees.included")],
+    [t("grant.fees"), grant.fees_sats ? t("grant.fees.added", { amount: money(grant.fees_sats) }) : t("grant.fees.included")],
     [t("grant.payments"), hasCount(grant.payments) ? grouped(grant.payments) : t("grant.payments.any")],
     endRow(grant),
     [t("grant.signer"), grant.must_sign ? quoted(grant.must_sign) : t("grant.signer.any")],
@@ -75,7 +73,7 @@ export async function newGrant(app, form) {
     body: [
       card(field("to", t("grant.to"), t("grant.to.hint"), { value: form.to }, button(t("send.scan"), scanned, "quiet small"))),
       card(
-        field("amount", t("grant.sum"), "", { inputmode: "decimal", value: form.amount }, unitChoice(form.unit)),
+        field("amount", t("grant.sum"), t("grant.sum.hint"), { inputmode: "decimal", value: form.amount }, unitChoice(form.unit)),
         field("payments", t("grant.payments"), "", { inputmode: "numeric", value: form.payments }),
         field("until", t("grant.until"), "", { type: "date", value: form.until }),
         choice("must_sign", t("grant.signer"), signers, form.must_sign ?? app.state.first_device)),

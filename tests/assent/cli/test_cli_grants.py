@@ -97,12 +97,12 @@ def test_at_a_running_node(home: Home, capsys: pytest.CaptureFixture[str], last_
         assert said(capsys)
         assert run([*MAKE, "--wallet", "vault", "--must-sign", "node0", *AT_NODE, *PASS, "--json"]) == 0
         made = given(capsys)
-        assert (made["sum_sats"], made["payments"], made["must_sign"]) == (100_000, 12, "node0")
+        assert (made["sum_sats"], made["payments"], made["must_sign"]) == (125_000, 12, "node0")
         assert made["until_ms"] == 1_864_598_400_000  # the end of that day
         assert made["here"] == {
-            "sum_sats": 100_000,
+            "sum_sats": 125_000,
             "payments": 12,
-            "left_sats": 100_000,
+            "left_sats": 125_000,
             "left_payments": 12,
         }
         assert run([*MAKE, *AT_NODE, *PASS]) == 0
@@ -110,9 +110,9 @@ def test_at_a_running_node(home: Home, capsys: pytest.CaptureFixture[str], last_
         assert run(["grant", "list", *AT_NODE]) == 0
         shown = capsys.readouterr().out.splitlines()
         assert shown[0] == f"{str(made['id'])[:16]}  vault: to {TO} until 2029-01-31, node0 must sign"
-        assert shown[1] == "  [####################] 100_000sat of 100_000sat left"
+        assert shown[1] == "  [####################] 125_000sat of 125_000sat left"
         assert shown[2] == "  [####################] 12 of 12 payments left"
-        assert shown[4] == "  [####################] 50_000sat of 50_000sat left (this node's part)"
+        assert shown[4] == "  [####################] 62_500sat of 62_500sat left (this node's part)"
         assert run(["grant", "revoke", str(made["id"])[:12], *AT_NODE]) == 0
         assert capsys.readouterr().out == f"ended: {made['id']}\n"
         assert run(["grant", "list", *AT_NODE, "--json"]) == 0
@@ -121,6 +121,19 @@ def test_at_a_running_node(home: Home, capsys: pytest.CaptureFixture[str], last_
         assert [one["must_sign"] for one in left] == [None]
     written = [record.kind for record in home.world.seats["node0"].disk]
     assert (written.count("grant"), written.count("grant-revoked")) == (2, 1)
+
+
+def test_the_owner_sees_and_sets_the_allowance_for_fees(home, capsys, last_error):
+    capsys.readouterr()
+    assert run([*MAKE, *AT_NODE, *PASS]) == 0
+    assert "allowance of 25_000sat" in capsys.readouterr().err
+    for fees, total in (("0sat", 100_000), ("0.0005btc", 150_000)):
+        assert run([*MAKE, "--fees", fees, *AT_NODE, *PASS, "--json"]) == 0
+        assert given(capsys)["sum_sats"] == total
+    for fees in ("-1sat", "500", "some", "21000000btc"):
+        assert run([*MAKE, f"--fees={fees}", *AT_NODE, *PASS]) == 2
+        assert last_error() == "invalid-amount"
+    assert kinds(home).count("grant") == 3
 
 
 @pytest.mark.parametrize("is_coordinator_running", [True, False])
@@ -184,7 +197,7 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
     made = given(capsys)
     assert made["here"] is None
     assert run(["grant", "list", *AT_NODE]) == 0
-    assert "  100_000sat in 12 payments granted in all" in capsys.readouterr().out
+    assert "  125_000sat in 12 payments granted in all" in capsys.readouterr().out
     assert run(["grant", "revoke", "0" * 8, *AT_NODE]) == 2
     assert last_error() == "unknown-id"
     assert "00000000; `assent grant list`" in said(capsys)

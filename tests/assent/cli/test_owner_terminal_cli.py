@@ -47,7 +47,7 @@ def test_only_a_terminal_gets_btc_and_colour(tmp_path, monkeypatch, capsys):
         for half in ("0.0004 BTC", "40,000 sat"):
             assert stdout(*grant, "--sum", half, "--until", until).startswith(f"{GREEN}granted")
         assert [row.count("BTC") for row in stdout("grant", "list").splitlines()] == [0, 2, 0] * 2
-        assert stdout("grant", "list", "--json").count('"sum_sats": 40000, "payments": 2, "until_ms"') == 2
+        assert stdout("grant", "list", "--json").count('"sum_sats": 50000, "payments": 2, "until_ms"') == 2
         stdout("freeze")
         assert f"{RED}    FROZEN" in stdout("status")
         assert "\x1b" not in stdout("status", terminal=False)

@@ -9,6 +9,7 @@ from worlds.channel_returns import bring_back, lose
 from worlds.nested import fresh
 from worlds.offers import Issuer
 from worlds.paying_members import DAY_MS, Payers, policy
+from worlds.values import replace
 
 from assent._device.renewal.grants import moved_grants
 from cluster.admin.precedent_lines import precedents_at_node
@@ -18,7 +19,7 @@ from cluster.protocol.records.journal import GrantRecord
 from cluster.protocol.records.table import read
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import GrantEnded, GrantGiven, PolicyProposed
-from policy.budget import bookings
+from policy.budget.tally import Tally
 from policy.judging import offers
 from policy.judging.grants import ANY_COUNT
 from taproot import NODE, Network, bolt11, read_payee
@@ -65,7 +66,10 @@ def drained_msat(world, msat, fee_msat, tries=12):
 @pytest.fixture(params=[True, False], ids=["with-the-rule", "without-it"])
 def fees_count(request, monkeypatch):
     if not request.param:
-        monkeypatch.setattr(bookings, "offer_of", lambda payee: b"")
+        change = Tally._change
+        monkeypatch.setattr(
+            Tally, "_change", lambda self, row, sign: change(self, replace(row, fee_sats=0), sign)
+        )
     return request.param
 
 

@@ -283,7 +283,7 @@ def test_what_a_spend_costs_each_scope() -> None:
     assert book.usage(EVER_MS, Scope.initiator("phone")) == Usage()
     assert book.usage(EVER_MS, Scope.recipient(script(1))) == Usage(520, 1, 10)
     assert book.usage(EVER_MS, Scope.recipient(script(3))) == Usage()
-    assert book.usage(EVER_MS, Scope.grant(b"\x07" * 32)) == Usage(550, 1, 10)
+    assert book.usage(EVER_MS, Scope.grant(b"\x07" * 32)) == Usage(560, 1, 10)
     assert book.usage(EVER_MS, Scope.grant(b"")) == Usage()
 
 
@@ -294,12 +294,12 @@ def test_a_replacement_uses_a_grant_once() -> None:
         paying(3, 2, 2, (1, 100), grant=7),
     )
     granted = Scope.grant(b"\x07" * 32)
-    assert book.usage(EVER_MS, granted) == Usage(600, 2, 20)
+    assert book.usage(EVER_MS, granted) == Usage(620, 2, 20)
     higher = paying(4, 3, 1, (1, 510), grant=7)
-    assert book.usage_with(higher, EVER_MS, granted) == Usage(610, 2, 20)
+    assert book.usage_with(higher, EVER_MS, granted) == Usage(630, 2, 20)
     # A replacement that was not signed under the grant does not reduce the grant's usage.
     other = book.with_booking(paying(5, 3, 1, (1, 900)))
-    assert other.usage(EVER_MS, granted) == Usage(600, 2, 20)
+    assert other.usage(EVER_MS, granted) == Usage(620, 2, 20)
 
 
 @pytest.mark.parametrize("times", [1, 2, FEW, FEW + 1, 2 * FEW, 70])

@@ -15,9 +15,10 @@ from cluster.io.settings.files import parse_settings
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
+from policy.budget.ledger import FEW
 from policy.judging.facts import Facts, OwnerSaid
 from policy.judging.granting import Covered, covering, left_of, share_of, until
-from policy.judging.grants import Grant
+from policy.judging.grants import Grant, fee_allowance
 from policy.judging.judge import judge
 from policy.profile.profile import Profile
 from policy.profile.read_values import Readers
@@ -25,7 +26,7 @@ from policy.profile.windows import only_utc
 from policy.quorum import Conditions
 from policy.reading.profile import read_profile
 from policy.verdict import Judgement, Outcome
-from taproot import Network, OutPoint
+from taproot import OFFER, Network, OutPoint
 
 GRANT_ID = b"\x5a" * 32
 HOUR = 3_600_000
@@ -103,7 +104,7 @@ class TestCovers:
         assert judgement.booking.grant == GRANT_ID
         assert not judgement.asks_owner
         assert judgement.codes == ("policy-grant",)
-        assert "500_000sat of 1_000_000sat and 1 of 4 payments; valid until" in judgement.reasons[0].text
+        assert "501_000sat of 1_000_000sat and 1 of 4 payments; valid until" in judgement.reasons[0].text
 
     def test_where_a_tier_asks_a_grant_is_the_answer(self) -> None:
         assert said(under(), "ask").outcome is Outcome.ASK
@@ -157,7 +158,7 @@ class TestWhom:
 
     def test_two_outputs_to_the_payee_are_one_payment(self) -> None:
         both = spend(outputs=(output(amount=300_000), output(2, 200_000), change()))
-        judgement = said(under(grant(payments=1, sum_sats=500_000), spend=both))
+        judgement = said(under(grant(payments=1, sum_sats=501_000), spend=both))
         assert judgement.outcome is Outcome.APPROVE
 
     @pytest.mark.parametrize("roles", [("phone", "offline", "spare"), ("home", "home", "phone"), ()])
@@ -169,17 +170,30 @@ class TestWhom:
 
 class TestSum:
     def test_all_that_is_left_may_go_and_not_a_satoshi_more(self) -> None:
-        assert said(under(grant(), book=used((500_000,)))).outcome is Outcome.APPROVE
-        made = under(grant(), book=used((500_001,)))
+        assert said(under(grant(), book=used((498_300,)))).outcome is Outcome.APPROVE
+        made = under(grant(), book=used((498_301,)))
         assert codes(made) == ("policy-grant-sum",)
         assert (
-            "the spend pays 500_000sat, but only 499_999sat is left of 1_000_000sat"
+            "the spend pays 500_000sat and a fee of 1_000sat, but only 500_999sat is left of 1_000_000sat"
             in covering(profile(), made).why[0][1]
         )
 
-    def test_fees_do_not_count(self) -> None:
-        assert said(under(grant(sum_sats=500_000))).outcome is Outcome.APPROVE
-        assert codes(under(grant(sum_sats=499_999))) == ("policy-grant-sum",)
+    def test_fees_count_and_an_excess_asks(self) -> None:
+        assert said(under(grant(sum_sats=501_000))).outcome is Outcome.APPROVE
+        assert codes(under(grant(sum_sats=500_999))) == ("policy-grant-sum",)
+        assert said(under(grant(sum_sats=500_999)), "ask").outcome is Outcome.ASK
+
+    def test_fees_count_however_many_payments_were_made(self) -> None:
+        many = 2 * FEW
+        assert left_of(grant(), profile(), wallet(), used((300,) * many)).used.sum_sats == many * 1_000
+
+    @pytest.mark.parametrize(
+        ("payee", "sum_sats", "allowance"),
+        [(FRIEND, 1_200_000, 60_000), (FRIEND, 120_000, 30_000), (OFFER + bytes(32), 1_200_000, 0)],
+        ids=["for each payment", "a quarter", "offer"],
+    )
+    def test_the_allowance_for_fees(self, payee: bytes, sum_sats: int, allowance: int) -> None:
+        assert fee_allowance(payee, sum_sats, 12) == allowance
 
     @pytest.mark.parametrize(
         ("sent_sats", "vsize", "most_sats"),
@@ -205,7 +219,7 @@ class TestSum:
         assert "policy-grant-sum" in codes(under(grant(), book=None))
 
     def test_a_spend_that_was_signed_under_it_counts_no_second_time(self) -> None:
-        made = under(grant(sum_sats=500_000, payments=1))
+        made = under(grant(sum_sats=501_000, payments=1))
         booking = said(made).booking
         assert booking is not None
         again = replace(made, book=Book.of([booking]))
@@ -228,14 +242,14 @@ class TestSum:
     def test_a_replacement_counts_once_and_the_largest(self) -> None:
         book = Book.of([said(under(grant())).booking or pytest.fail("not approved")])
         dearer = spend(outputs=(output(amount=600_000), change(amount=398_000)), fee_sats=2_000)
-        made = under(grant(sum_sats=600_000, payments=1), spend=dearer, spend_id=b"\x08" * 32, book=book)
+        made = under(grant(sum_sats=602_000, payments=1), spend=dearer, spend_id=b"\x08" * 32, book=book)
         assert said(made).outcome is Outcome.APPROVE
-        assert codes(replace(made, grants=(grant(sum_sats=599_999, payments=1),))) == ("policy-grant-sum",)
+        assert codes(replace(made, grants=(grant(sum_sats=601_999, payments=1),))) == ("policy-grant-sum",)
         # With both the original and its replacement booked, the larger one counts.
         both = book.with_booking(said(made).booking or pytest.fail("not approved"))
-        third = spend(inputs=(coin(3),), outputs=(output(amount=400_000), change(amount=599_000)))
+        third = spend(inputs=(coin(3),), outputs=(output(amount=397_000), change(amount=602_000)))
         after = under(grant(payments=2), spend=third, spend_id=b"\x09" * 32, book=both)
-        assert left_of(grant(), profile(), after.wallet, both).sum_sats == 400_000
+        assert left_of(grant(), profile(), after.wallet, both).sum_sats == 398_000
         assert said(after).outcome is Outcome.APPROVE
 
     def test_a_spend_that_shares_a_coin_with_nothing_is_no_replacement(self) -> None:
@@ -275,12 +289,14 @@ class TestPart:
     """Without a node that must sign, each counts only its own part: floor(X * (t-f) / (n-f))."""
 
     def test_a_node_counts_its_part_of_the_sum_and_of_the_payments(self) -> None:
-        open_grant = grant(must_sign="", sum_sats=1_000_001, payments=3)
+        open_grant = grant(must_sign="", sum_sats=1_002_001, payments=3)
         share = share_of(open_grant, profile(evil=1), wallet())
-        assert (share.sum_sats, share.payments, share.whole) == (500_000, 1, False)
+        assert (share.sum_sats, share.payments, share.whole) == (501_000, 1, False)
         assert said(under(open_grant), evil=1).outcome is Outcome.APPROVE
-        assert codes(under(replace(open_grant, sum_sats=999_999)), evil=1) == ("policy-grant-sum",)
-        assert codes(under(open_grant, book=used((0,))), evil=1) == ("policy-grant-count",)
+        assert codes(under(replace(open_grant, sum_sats=1_001_999)), evil=1) == ("policy-grant-sum",)
+        assert codes(under(replace(open_grant, sum_sats=2_000_000), book=used((0,))), evil=1) == (
+            "policy-grant-count",
+        )
 
     def test_with_it_every_node_counts_the_whole(self) -> None:
         for me in ROLES:
@@ -288,7 +304,7 @@ class TestPart:
             assert (share.sum_sats, share.payments, share.whole) == (1_000_000, 4, True)
 
     def test_a_part_of_nothing_covers_nothing_and_says_so(self) -> None:
-        made = under(grant(must_sign="", payments=1))
+        made = under(grant(must_sign="", payments=1, sum_sats=1_002_000))
         assert codes(made, evil=1) == ("policy-grant-count",)
         assert "this node's part, 0 payments, round down to none" in covering(profile(evil=1), made).why[0][1]
 

@@ -533,7 +533,7 @@ def test_a_reason_of_the_base_says_so() -> None:
 
 def test_two_layers_never_use_two_grants_at_once() -> None:
     """A spend is booked under one grant, so the other would never be charged."""
-    first = replace(GRANT, must_sign="", payments=10)
+    first = replace(GRANT, must_sign="", payments=10, sum_sats=1_002_000)
     other = replace(first, id=b"\x5b" * 32)
     given = facts(wallet=wallet(roles=ROLES), grants=(first, other), book=used(160_000))
     tiers = "tiers:\n  - {name: all, when: {pays_only: anyone}, then: grant}\n"

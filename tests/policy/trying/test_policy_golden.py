@@ -239,13 +239,13 @@ KEYS: dict[str, tuple[str, str, str, str]] = {
     ),
     "grants": (
         LIMITS + tier("then: grant"),
-        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: friends, up_to: 1btc}",
-        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: stranger, up_to: 1btc}", "policy-grant",
+        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: friends, up_to: 1.1btc}",
+        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: stranger, up_to: 1.1btc}", "policy-grant",
     ),
     "grants-up-to": (
         LIMITS + tier("then: grant"),
-        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: friends, up_to: 1btc}",
-        "pay: {friends: 1btc}, wallet: 2-of-3, grants: {to: friends, up_to: 1btc}", "policy-grant-sum",
+        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: friends, up_to: 1.1btc}",
+        "pay: {friends: 1btc}, wallet: 2-of-3, grants: {to: friends, up_to: 1.1btc}", "policy-grant-sum",
     ),
     "grants-payments": (
         LIMITS + tier("then: grant"),
@@ -256,16 +256,16 @@ KEYS: dict[str, tuple[str, str, str, str]] = {
     ),
     "grants-expired": (
         LIMITS + tier("then: grant"),
-        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: friends, up_to: 1btc, left: 1h}",
-        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: friends, up_to: 1btc, expired: true}",
+        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: friends, up_to: 1.1btc, left: 1h}",
+        "pay: {friends: 1btc}, wallet: 2-of-2, grants: {to: friends, up_to: 1.1btc, expired: true}",
         "policy-grant-expired",
     ),
     "grants-must-sign": (
         LIMITS + tier("then: grant"),
         "pay: {friends: 1btc}, wallet: {nodes: [home, phone, offline], threshold: 2}, "
-        "grants: {to: friends, up_to: 1btc, must_sign: home}",
+        "grants: {to: friends, up_to: 1.1btc, must_sign: home}",
         "pay: {friends: 1btc}, wallet: {nodes: [home, phone, offline], threshold: 2}, "
-        "grants: {to: friends, up_to: 1btc, must_sign: cold}", "policy-grant",
+        "grants: {to: friends, up_to: 1.1btc, must_sign: cold}", "policy-grant",
     ),
     "quorum": (
         LIMITS + tier("then: approve, quorum: {never_only: [phone, offline]}"),

@@ -17,7 +17,7 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.requests.ticket import Ticket
 from cluster.signer.node.signing.orders import SIGNER_DOUBTED, Orders
 from lightning.values import Refusal
-from policy.budget.bookings import Usage, grant_cost
+from policy.budget.bookings import Usage
 from policy.judging import tags
 from policy.judging.granting import is_weighted, weighted_left
 from policy.judging.grants import Grant
@@ -137,4 +137,4 @@ class PaymentQuorums:
 
 
 def _usage(booked: PaymentBooked, count: int) -> Usage:
-    return Usage(count * grant_cost(booked.payee, booked.sats, booked.fee_sats), count)
+    return Usage(count * (booked.sats + booked.fee_sats), count)

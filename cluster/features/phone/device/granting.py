@@ -18,12 +18,13 @@ from cluster.errors import StateError, UsageError
 from cluster.protocol.inputs.dates import until_ms
 from cluster.protocol.inputs.destinations import read_policy_payee
 from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, without_marks
+from cluster.protocol.inputs.policy_payees import grant_total
 from cluster.protocol.inputs.sources import names_source
 from cluster.signer.judge.grants import MAX_AHEAD_MS, GrantBody, sign_grant
 from cluster.signer.node.node import Node
 from policy.explaining.grant_demands import grant_demands
 from policy.judging.granting import share_of
-from policy.judging.grants import Grant
+from policy.judging.grants import Grant, fee_allowance
 from taproot import Network
 
 __all__ = ["GrantForm", "signing_roles"]
@@ -45,7 +46,10 @@ class GrantForm:
             raise no_policy()
         if (role := text_of(form, "must_sign")) not in {"", *signing_roles(node, form)}:
             raise UsageError("exactly one device must have the role that must sign", code="invalid-field")
-        terms = _payee(form, network), _sum_sats(form), _until_ms(form, now_ms), _payments(form), role, now_ms
+        payee, sum_sats = _payee(form, network), _sum_sats(form)
+        end_ms, payments = _until_ms(form, now_ms), _payments(form)
+        fees_sats = fee_allowance(payee, sum_sats, payments)
+        terms = payee, grant_total(sum_sats, fees_sats, "Total amount"), end_ms, payments, role, now_ms
         self._shown, grant = GrantBody(wallet.wallet_id, *terms, nonce), Grant(nonce, *terms)
         share = share_of(grant, profile, node.judge.wallet_facts(wallet))
         if not (share.sum_sats and share.payments):
@@ -58,6 +62,7 @@ class GrantForm:
         others = node.judge.grants.of(wallet.wallet_id)
         return {
             **to_builtins(grant_facts(grant, wallet.charter.name, network, now_ms, here)),
+            "fees_sats": fees_sats,
             "demands": [demand.describe() for demand in grant_demands(profile, grant.script, share.sum_sats)],
             "is_additional": any(
                 other.script == grant.script and other.until_ms > now_ms for other in others

@@ -44,7 +44,7 @@ export default {
   "admit.link.restores": "It restores a lost phone, which needs another browser.",
   "paper.risk": "Without the words on paper, this phone's key share is gone for good if you lose the phone and its passkey. If too few devices are left then, the money is lost.",
   "paper.risk.person": "Without the words on paper, you cannot approve if you lose this phone and its passkey, until the others have added you again.",
-  "grant.review.text": "This phone cannot sign without you, so each payment still needs your passkey. A request that the grant covers names it, and may need no typed number. One payment may use the whole amount, and fees are extra.",
+  "grant.review.text": "This phone cannot sign without you, so each payment still needs your passkey. A request that the grant covers names it, and may need no typed number. One payment may use the whole total, and fees count against it.",
   "asked.grant": "Your grant {id} covers this. A phone still needs your passkey.",
   "shares.new-words.command": "Type `assent member replace {name} --lost --phone`, and paste its code inside Assent in another browser. If too few other devices are left for that, move the coins with `assent wallet move`.",
   "link.other-kind": "This link is for the Android app, so scan it there. For this page, get a link that is not for the app.",

@@ -22,6 +22,7 @@ from cluster.protocol.records.journal import GrantRecord, GrantRevoked
 from cluster.protocol.records.table import note, read
 from cluster.signer.judge.grants import MAX_LIVE, GrantBody, Grants, id_of_grant, sign_grant
 from cluster.signer.node.owner_commands import ClockConfirmed, GrantGiven, NothingToAnswer
+from policy.judging.grants import fee_allowance
 
 OTHER = b"\x00\x14" + b"\x42" * 20
 NODES = ("node0", "node1", "node2")
@@ -66,11 +67,19 @@ def test_one_satoshi_too_many_is_refused() -> None:
     q = Quorums(GRANTS)
     for node in NODES:
         q.grant(node, 50_000, must_sign="role0")
-    assert q.codes("node0", q.psbt(50_001, 1)) == ("policy-grant-sum",)
+    assert q.codes("node0", q.psbt(49_501, 1)) == ("policy-grant-sum",)  # each fee is 500 sat
     assert q.pays(PAIRS[0], q.psbt(30_000, 2))
-    assert q.codes("node0", q.psbt(20_001, 3)) == ("policy-grant-sum",)
-    assert q.pays(PAIRS[0], q.psbt(20_000, 3))
+    assert q.codes("node0", q.psbt(19_001, 3)) == ("policy-grant-sum",)
+    assert q.pays(PAIRS[0], q.psbt(19_000, 3))
     assert q.codes("node0", q.psbt(1_000, 4)) == ("policy-grant-sum",)
+
+
+def test_the_allowance_covers_the_fees_up_to_a_subscriptions_last_payment() -> None:
+    q = Quorums(ASKS)
+    for node in NODES:
+        q.grant(node, 60_000 + fee_allowance(STRANGER, 60_000, 3), payments=3, must_sign="role0")
+    for month in range(3):
+        assert q.pays(PAIRS[0], q.psbt(20_000, month, fee_sats=5_000))
 
 
 def test_so_many_payments_and_not_one_more() -> None:
@@ -117,8 +126,8 @@ def test_a_restart_refills_nothing_and_forgets_no_end() -> None:
         q.world.restart(node)
         assert q.codes(node, q.psbt(1_000, 2)) == ("policy-grant-expired",)  # its clock is untrusted
         q.world.answer(node, ClockConfirmed())
-    assert q.codes("node0", q.psbt(20_001, 3)) == ("policy-grant-sum",)
-    assert q.pays(PAIRS[0], q.psbt(20_000, 4))
+    assert q.codes("node0", q.psbt(19_001, 3)) == ("policy-grant-sum",)
+    assert q.pays(PAIRS[0], q.psbt(19_000, 4))
     q.end("node1", ids[1])
     q.world.restart("node1")
     q.world.answer("node1", ClockConfirmed())
@@ -131,8 +140,8 @@ def test_a_replacement_counts_once() -> None:
         q.grant(node, 50_000, payments=1, must_sign="role0")
     assert q.pays(PAIRS[0], q.psbt(40_000, 1))
     assert q.pays(PAIRS[0], q.psbt(40_000, 1, fee_sats=900))
-    assert q.pays(PAIRS[0], q.psbt(50_000, 1, fee_sats=1_500))
-    assert q.codes("node0", q.psbt(50_001, 1, fee_sats=2_000)) == ("policy-grant-sum",)
+    assert q.pays(PAIRS[0], q.psbt(48_500, 1, fee_sats=1_500))
+    assert q.codes("node0", q.psbt(48_001, 1, fee_sats=2_000)) == ("policy-grant-sum",)
     assert q.codes("node0", q.psbt(1_000, 2)) == ("policy-grant-sum", "policy-grant-count")
 
 
@@ -140,7 +149,7 @@ def test_an_edit_of_the_policy_refills_nothing() -> None:
     q = Quorums(GRANTS)
     for node in NODES:
         q.grant(node, 50_000, must_sign="role0")
-    assert q.pays(PAIRS[0], q.psbt(50_000, 1))
+    assert q.pays(PAIRS[0], q.psbt(49_500, 1))
     q.world.adopt("node0", ASKS)
     q.world.adopt("node0", GRANTS)
     assert q.codes("node0", q.psbt(1_000, 2)) == ("policy-grant-sum",)
@@ -186,7 +195,7 @@ class TestLeaks:
         helpful = [pair for pair in PAIRS if evil <= set(pair)]
         tries, got = [*product((15_000,) * 4, helpful), *product((15_000, 1_000), PAIRS)], 0
         for number, (amount, pair) in enumerate(tries):
-            if q.pays(pair, q.psbt(amount, number)):
+            if q.pays(pair, q.psbt(amount - 500, number, fee_sats=500)):
                 got += amount
         return got
 
@@ -379,7 +388,7 @@ class TestHandler:
         assert "node0" in q.order(PAIRS[0], subject, request)
         listed = self.send(q, handler, {"do": "grants"})["grants"]
         assert isinstance(listed, list)
-        assert listed[0]["here"]["left_sats"] == 10_000
+        assert listed[0]["here"]["left_sats"] == 9_500
         assert listed[0]["here"]["left_payments"] == 1
         assert listed[0]["to"].startswith("bcrt1p")
         assert listed[0]["expired"] is False

@@ -237,7 +237,7 @@ def test_a_grant_is_not_refilled_by_asking_again_for_what_it_paid(snapshot: bool
     q = Quorums(GRANTED)
     for node in ("node0", "node1"):
         q.grant(node, 50_000, must_sign="role0")
-    paid = q.psbt(50_000, 1)
+    paid = q.psbt(49_500, 1)
     assert q.pays(("node0", "node1"), paid)
     q.world.advance(HOUR_MS)
     q.world.run(ms=3_000)
@@ -255,7 +255,7 @@ def test_a_grant_is_not_refilled_by_asking_again_for_what_it_paid(snapshot: bool
     q.world.answer("node0", Answer(subject.request_id, True))
     assert "node0" in q.order(("node0", "node1"), subject, request)
     q.world.answer("node0", ClockConfirmed())
-    assert q.codes("node0", q.psbt(50_000, 3)) != (), "the grant was used up"
+    assert q.codes("node0", q.psbt(49_500, 3)) != (), "the grant was used up"
 
 
 # The disk.

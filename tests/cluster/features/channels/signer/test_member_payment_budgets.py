@@ -45,36 +45,38 @@ def pay_all(world, orders, fee_msat=0):
 def test_a_grant_stops_exactly_at_its_sum_across_failures_snapshots_and_restarts(t, n, text, sats):
     world, paid = Payers(t, n, text), 0
     world.grant(10_000)
-    failed = world.order(10_000)
+    failed = world.order(9_995)
     world.pay(failed)
     world.fail(failed)
     for _ in range(3):
-        paid += pay_all(world, [world.order(sats) for _ in range(3_400 // sats)], fee_msat=2_000)
+        paid += pay_all(
+            world, [world.order(sats - 2, cap=2_000) for _ in range(3_400 // sats)], fee_msat=2_000
+        )
         world.nodes.advance(DAY_MS // 2)
         for member in world.members:
             world.nodes.snapshot(member.name)
             world.restart(member)
-    assert paid == 10_000
-    assert world.tags(world.order(0.001)) == {UNDECIDED if text == ASKS else "policy-grant-sum"}
+    assert paid == 10_000 // sats * (sats - 2)
+    assert world.tags(world.order(0.001, cap=0)) == {UNDECIDED if text == ASKS else "policy-grant-sum"}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("t", "n", "fees"), [(2, 3, 1_200), (3, 4, 800)])
-def test_the_fees_of_tiny_invoices_cannot_exceed_the_grant(t, n, fees):
+@pytest.mark.parametrize(("t", "n"), [(2, 3), (3, 4)])
+def test_the_fees_of_tiny_invoices_cannot_exceed_the_grant(t, n):
     world = Payers(t, n, BY_GRANT.replace("channels: {", "channels: {payments: {fee: 100sat}, "))
     world.grant(1_200)
-    assert pay_all(world, [world.order(1, cap=100_000) for _ in range(14)], fee_msat=100_000) == fees // 100
+    assert pay_all(world, [world.order(1, cap=100_000) for _ in range(14)], fee_msat=100_000) == 11
     world.nodes.snapshot(world.members[0].name)
     world.restart(world.members[0])
-    assert world.tags(world.order(1, cap=1)) == {"policy-grant-sum"}
-    assert world.tags(world.order(1_200 - fees // 100, cap=0)) == {None}
+    assert world.tags(world.order(1, cap=88_001)) == {"policy-grant-sum"}
+    assert world.tags(world.order(1_200 - 11 * 101, cap=0)) == {None}
 
 
 def test_alternating_quorums_with_a_hostile_member_get_no_more_than_the_grant():
     world, paid = Payers(3, 4, BY_GRANT), 0
     world.grant(900)
     for honest, _ in zip(cycle(combinations(range(3), 2)), range(15), strict=False):
-        order = world.order(100)
+        order = world.order(95)  # and a cap of 5 sat
         replies = world.asked(order, honest)
         assert all(
             reply.verdict.beside == (0, 1, 2, 3) for reply in replies if isinstance(reply, PaymentJudged)
@@ -87,7 +89,7 @@ def test_alternating_quorums_with_a_hostile_member_get_no_more_than_the_grant():
 def test_a_grant_pays_without_a_member_that_is_off_at_a_higher_cost():
     world, up = Payers(3, 4, BY_GRANT), [0, 1, 2]
     world.grant(300)
-    order = world.order(200)
+    order = world.order(195)
     with pytest.raises(Refusal):
         world.apply(world.pay(order, up))
     world.apply(world.pay(order, up, world.approvals(order, up)))
@@ -110,7 +112,7 @@ def test_a_member_does_without_another_only_if_the_grant_has_the_higher_cost_lef
 ):
     world = Payers(3, 4, BY_GRANT)
     world.grant(sum_sats, payments)
-    order = world.order(200)
+    order = world.order(195)
     if is_booked:
         assert world.tags(order, [0]) == {None}
     assert demanded_with_one_off(world, order) == demanded

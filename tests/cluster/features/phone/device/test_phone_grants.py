@@ -86,13 +86,13 @@ def test_a_covered_request_names_the_grant_and_still_needs_the_passkey(owner):
     assert owner.requests(300_000) == {
         "why": "grant",
         "grant": name,
-        "left_sats": 600_000,
+        "left_sats": 660_000,
         "left_payments": 12,
     }
     assert owner.view.final is None and not owner.is_unlocked
     assert owner.approves()
-    assert owner.requests(300_000)["left_sats"] == 300_000
-    assert "grant" not in owner.requests(300_001)
+    assert owner.requests(300_000)["left_sats"] == 359_500
+    assert "grant" not in owner.requests(359_001)
     assert "grant" not in owner.requests(300_000, b"\x00\x14" + b"\x42" * 20)
 
 
@@ -103,7 +103,7 @@ def test_after_an_unlock_the_grant_is_named_and_counts_once_the_date_is_confirme
     assert owner.requests(300_000)["why"] == "grant"  # the approval confirms the date
     owner.asks("confirm-date", shown_ms=owner.asks("status")["date_to_confirm_ms"], proven=True)
     assert owner.approves()
-    assert owner.asks("grants")["grants"][0]["here"]["left_sats"] == 300_000
+    assert owner.asks("grants")["grants"][0]["here"]["left_sats"] == 359_500
 
 
 def test_the_computers_grant_does_not_count_on_the_phone(owner):
@@ -125,6 +125,7 @@ def test_only_the_terms_shown_last_are_confirmed_and_only_with_the_passkey(owner
     owner.asks("confirm-grant", id=shown["id"], amount="1 btc", proven=True)
     [stored] = owner.asks("grants")["grants"]
     assert all(shown[key] == value for key, value in stored.items() if key != "id")
+    assert (shown["sum_sats"], shown["fees_sats"]) == (660_000, 60_000)
     assert not shown["is_additional"] and owner.drafts()["is_additional"]
 
 
