@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -23,6 +23,14 @@ OWN = r"\n    ([a-z ]+?) +only on this one"
 ASKED = r"Confirmation code shown on (\S+|the newcomer's device) \(or no\): "
 QUICK = ("--kdf-memory", "19")
 FRIEND = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
+
+
+def type_codes(at: Terminal, codes: Mapping[str, str]) -> None:
+    """Type the confirmation codes that a device asks for. `codes` has those of all devices in the pairing."""
+    at.type(codes[at.see(ASKED)[1]])
+    # Some tests start with a release before 16, which asks one owner for only one code.
+    if len(codes) > 2 and "is not your own, type no" not in at.screen:
+        at.type(codes[at.see(ASKED)[1]])
 
 
 @dataclass
@@ -87,24 +95,13 @@ class Devices:
         return self.typed[name]
 
     def compare(self, *names: str) -> None:
-        """Type on each device the confirmation code that another one shows."""
+        """Type on each device the confirmation codes that the others show."""
         names = names or tuple(self.people)
         common = {self.typed[name].see(COMMON)[1] for name in names}
         assert len(common) == 1
         own = {name: self.typed[name].see(OWN)[1] for name in names}
-        waiting = {name: 1 if len(self.people) == 2 or not self.several else 2 for name in names}
-        while waiting:
-            for name in tuple(waiting):
-                at = self.typed[name]
-                at.type(own[at.see(ASKED)[1]])
-                waiting[name] -= 1
-                if not waiting[name]:
-                    del waiting[name]
-
-    @property
-    def several(self) -> bool:
-        """Return True if the devices have different owners."""
-        return "one person's" not in self.typed[self.host].screen
+        for name in names:
+            type_codes(self.typed[name], own)
 
     def addresses(self) -> set[str]:
         """Assert that all commands succeed, and return the first address from each screen that shows one."""

@@ -8,7 +8,7 @@ walk.brings_codes({"phone": ...}) # steps 5 and 6
 address = walk.makes_key()        # steps 7 to 12
 """
 
-from e2e.joined import ASKED, COMMON, OWN, QUICK
+from e2e.joined import COMMON, OWN, QUICK, type_codes
 
 
 class Stick:
@@ -77,12 +77,12 @@ class Walk:
         assert {at.see(COMMON)[1] for at in terminals.values()} == {common}
         codes = {name: at.see(OWN)[1] for name, at in terminals.items()} | {self.name: code}
         for at in terminals.values():
-            at.type(codes[at.see(ASKED)[1]])
+            type_codes(at, codes)
         return codes
 
     def brings_codes(self, codes):
         self.carries(5)
-        self.signer.type(codes[self.signer.see(ASKED)[1]])
+        type_codes(self.signer, codes)
         self.carries(6)
 
     def makes_key(self):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from e2e.joined import ASKED, COMMON, FRIEND, OWN, Devices
+from e2e.joined import COMMON, FRIEND, OWN, Devices, type_codes
 from e2e.tour import free_port
 from worlds.phone_owner import PhoneOwner
 
@@ -79,10 +79,11 @@ def _joined(owner: PhoneOwner, link: str, home, offline) -> dict:
     assert {at.see(COMMON)[1] for at in (home, offline)} == {" ".join(plan["common"])}
     own = {"home": home.see(OWN)[1], "offline": offline.see(OWN)[1], "phone": " ".join(plan["own"])}
     for at in (home, offline):
-        at.type(own[at.see(ASKED)[1]])
-    [asked] = plan["asked"]
-    assert owner.does(lambda: phone.agree({asked: "abandon ability"}, owner.secret)) == {"wrong": asked}
-    return owner.does(lambda: phone.agree({asked: own[asked]}, owner.secret), 180)
+        type_codes(at, own)
+    assert plan["asked"] == ["home", "offline"]
+    mistyped = {**own, "offline": "abandon ability"}
+    assert owner.does(lambda: phone.agree(mistyped, owner.secret)) == {"wrong": "offline"}
+    return owner.does(lambda: phone.agree(own, owner.secret), 180)
 
 
 def _paid(devices: Devices, owner: PhoneOwner, public, coin: Coin, note: str) -> bytes:

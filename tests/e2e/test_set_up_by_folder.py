@@ -7,7 +7,7 @@ from contextlib import closing
 from functools import partial
 
 import pytest
-from e2e.joined import ASKED, QUICK, Devices, root_of
+from e2e.joined import ASKED, QUICK, Devices, root_of, type_codes
 from e2e.offline_device import Safe
 from e2e.stick import Walk
 from e2e.terminals import Terminal
@@ -94,7 +94,7 @@ def test_wrong_files_and_interruptions_lose_nothing(walk):
     (stick.path / THERE).write_bytes(right)
     walk.signer.see(ASKED)
     restarts_signer(walk)
-    walk.signer.type(codes[walk.signer.see(ASKED)[1]])
+    type_codes(walk.signer, codes)
     walk.carries(6)
     restarts_home(walk)
     walk.carries(7, 8, 9, 10)
@@ -157,7 +157,7 @@ def test_file_by_file_takes_twelve_crossings_too(walk):
     walk.home.see("typed on offline\n")
     assert "Step 5 of 12" in devices.run("home", "offline", "export", "--out", safe.there).stderr
     at = safe.reads("join")
-    at.type(codes[at.see(ASKED)[1]])
+    type_codes(at, codes)
     safe.step(at, "Step 6 of 12")
     for step in (8, 10, 12):
         safe.step(safe.reads("join"), f"Step {step} of 12")

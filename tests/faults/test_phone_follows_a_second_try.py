@@ -1,7 +1,7 @@
 """A key generation times out, and the computers try again: the phone must take part in the second try."""
 
 import pytest
-from e2e.joined import ASKED, OWN, QUICK, Devices
+from e2e.joined import OWN, QUICK, Devices, type_codes
 from e2e.test_joining_failed_key import GOES, typed
 from e2e.tour import free_port
 from worlds.phone_owner import PhoneOwner
@@ -34,9 +34,8 @@ def test_phone_follows_the_second_try(tmp_path):
         plan = owner.does(lambda: phone.sit(link, owner.secret))
         own = {"home": home.see(OWN)[1], "offline": offline.see(OWN)[1], "phone": " ".join(plan["own"])}
         for at in (home, offline):
-            at.type(own[at.see(ASKED)[1]])
-        [asked] = plan["asked"]
-        on_phone = owner.begin(lambda: phone.agree({asked: own[asked]}, owner.secret))
+            type_codes(at, own)
+        on_phone = owner.begin(lambda: phone.agree(own, owner.secret))
         assert offline.end() == 9
         home.see("keygen-expired")
         assert home.end() == 4

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from e2e.joined import ASKED, COMMON, OWN, Devices
+from e2e.joined import ASKED, COMMON, OWN, Devices, type_codes
 from e2e.terminals import Terminal
 from e2e.tour import free_port
 from handset.browser import Browser, Phone
@@ -142,14 +142,14 @@ class Held:
         home.see("joined: home, ")  # the last device to arrive is offered the spare's role
 
     def compare(self) -> None:
-        """Agree to the rules, and type on each device the confirmation code that the next one shows."""
+        """Agree to the rules, and type on each device the confirmation codes that the others show."""
         typed = {name: self.devices.typed[name] for name in ("home", "offline")}
         agree_to_rules(self.phone)
         common, own = shown_codes(self.phone)
         assert {at.see(COMMON)[1] for at in typed.values()} == {common}
         codes = {"phone": own, **{name: at.see(OWN)[1] for name, at in typed.items()}}
         for at in typed.values():
-            at.type(codes[at.see(ASKED)[1]])
+            type_codes(at, codes)
         confirm_codes(self.phone, codes)
 
     def gives(self, *words: str):

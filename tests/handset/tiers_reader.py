@@ -6,7 +6,7 @@ import json
 import shlex
 from contextlib import closing
 
-from e2e.joined import ASKED, COMMON, FRIEND, OWN, QUICK
+from e2e.joined import ASKED, COMMON, FRIEND, OWN, QUICK, type_codes
 from e2e.page_devices import commands_under
 from e2e.stick import Walk
 from handset.holding import STARTS_S, Held, confirm_codes, create_key, pass_paper_check, shown_codes
@@ -89,10 +89,11 @@ class Reader:
         on_phone, own = shown_codes(self.phone)
         assert accepting(home, COMMON) == on_phone == common
         codes = {"home": home.see(OWN)[1], "phone": own, "offline": code}
-        home.type(codes[home.see(ASKED)[1]])
+        type_codes(home, codes)
         confirm_codes(self.phone, codes)
         self.walk.carries(5)
-        self.walk.signer.type(codes[accepting(self.walk.signer, ASKED)])
+        for _ in range(2):
+            self.walk.signer.type(codes[accepting(self.walk.signer, ASKED)])
         self.walk.carries(6)
 
     @property

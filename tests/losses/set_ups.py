@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from e2e import warm
-from e2e.joined import ASKED, OWN, Devices
+from e2e.joined import OWN, Devices, type_codes
 from e2e.stick import Walk
 from e2e.terminals import Person, Terminal
 from losses.phones import PAGE, Handset
@@ -155,12 +155,12 @@ def _with_phone(devices: Devices, phone: Handset, options: tuple[str, ...]) -> s
         codes = {third: devices.join(third).see(OWN)[1]}
     plan = seated.result(PATIENCE_S)
     codes |= {"home": home.see(OWN)[1], "phone": " ".join(plan["own"])}
-    home.type(codes[home.see(ASKED)[1]])
+    type_codes(home, codes)
     made = app.begin(lambda: app.phone.agree({name: codes[name] for name in plan["asked"]}, app.secret))
     if stick:
         walk.brings_codes(codes)
         walk.makes_key()
     else:
-        devices.typed[third].type(codes[devices.typed[third].see(ASKED)[1]])
+        type_codes(devices.typed[third], codes)
         devices.addresses()
     return made.result(PATIENCE_S)["address"]

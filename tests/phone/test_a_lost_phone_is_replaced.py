@@ -13,7 +13,7 @@ import time
 from contextlib import ExitStack, closing
 
 import pytest
-from e2e.joined import ASKED, FRIEND, OWN, QUICK, Devices, root_of
+from e2e.joined import ASKED, FRIEND, OWN, QUICK, Devices, root_of, type_codes
 from e2e.terminals import Person
 from e2e.tour import free_port
 from handset.holding import STARTS_S, create_key, exchange_codes, listed_words, skip_paper, unlock
@@ -86,7 +86,7 @@ class Solo:
         own = {"home": home.see(OWN)[1], "offline": offline.see(OWN)[1]}
         own["phone"] = " ".join(sitting.result(90)["own"])
         for at in (home, offline):
-            at.type(own[at.see(ASKED)[1]])
+            type_codes(at, own)
         self.address = old.does(lambda: old.phone.agree(own, old.secret), 180)["address"]
         return offline
 

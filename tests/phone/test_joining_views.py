@@ -69,10 +69,10 @@ def test_joining_from_the_invitation_to_the_first_address(new, looked):
     def sit(**_):
         new.worker.events.put({"event": "table", "names": ["home", "phone"], "wanted": 3})
         seated.wait(120)
-        return shown(ready_plan("solo"), one_owner=True)
+        return shown(ready_plan("solo"), asked=["spare", "home"])
 
     def agree(*, typed, **_):
-        if typed != {"spare": "tiny wheel"}:
+        if typed != {"spare": "tiny wheel", "home": "dry rose"}:
             return {"wrong": "spare"}
         new.worker.events.put({"event": "progress", "what": "codes", "names": ["home"]})
         made.wait(120)
@@ -112,13 +112,12 @@ def test_joining_from_the_invitation_to_the_first_address(new, looked):
     phone.reads("can spend everything, whatever the rules say")
     phone.press("I agree")
     assert shown_codes(phone) == ("opera lunar gift", "velvet cabin")
-    phone.reads("all of these devices are your own")
     looked(phone, "join-codes")
     for code, said in (("tiny", "Type the two words"), ("tiny wheels", "a second wrong code")):
-        confirm_codes(phone, {"spare": code})
+        confirm_codes(phone, {"spare": code, "home": "dry rose"})
         phone.reads(said)
         assert said in fault_at(phone, "code-spare")
-    confirm_codes(phone, {"spare": "Tiny wheel"})
+    confirm_codes(phone, {"spare": "Tiny wheel", "home": "dry rose"})
     phone.reads("typed on home")
     phone.reads("velvet cabin")
     looked(phone, "join-making")

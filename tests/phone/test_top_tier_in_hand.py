@@ -5,7 +5,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from e2e.joined import ASKED, FRIEND, OWN
+from e2e.joined import FRIEND, OWN, type_codes
 from e2e.offline_device import Safe
 from e2e.stick import Walk
 from e2e.test_air_gapped_signer import at_home, newest_payment
@@ -40,7 +40,7 @@ def join(held):
     _, code = walk.brings_plan()
     agree_to_rules(phone)
     codes = {"offline": code, "phone": shown_codes(phone)[1], "home": home.see(OWN)[1]}
-    home.type(codes[home.see(ASKED)[1]])
+    type_codes(home, codes)
     confirm_codes(phone, codes)
     walk.brings_codes(codes)
     walk.makes_key()

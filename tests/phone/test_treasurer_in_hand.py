@@ -3,7 +3,7 @@
 from contextlib import closing
 
 import pytest
-from e2e.joined import ASKED, OWN, Devices, root_of
+from e2e.joined import OWN, Devices, root_of, type_codes
 from e2e.tour import free_port
 from handset.holding import agree_to_rules, confirm_codes, create_key, shown_codes, skip_paper
 from worlds.proof_texts import PLAIN, part
@@ -28,8 +28,8 @@ def joined(devices, phone):
     agree_to_rules(phone)
     words = {name: at.see(OWN)[1] for name, at in devices.typed.items()}
     words["anna"] = shown_codes(phone)[1]
-    for at in [*devices.typed.values()] * 2:
-        at.type(words[at.see(ASKED)[1]])
+    for at in devices.typed.values():
+        type_codes(at, words)
     confirm_codes(phone, words)
     devices.addresses()
     phone.reads("holds no key share")

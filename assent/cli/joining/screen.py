@@ -219,8 +219,6 @@ def _notes(review: PlanReview) -> list[str]:
     notes.append(f"Payments are requested by {client.name}, through {coordinator.endpoint}.")
     if others := ", ".join(other.name for other in plan.roster.clients[1:]):
         notes.append(f"These may request them too, in case that device is lost: {others}.")
-    if plan.has_one_owner:
-        notes.append("This set-up assumes that all devices are one person's.")
     return notes
 
 

@@ -168,9 +168,6 @@ class TerminalOwner:
         if review.warnings:
             self._talk("\n".join([*warning_lines(review), ""]), Level.WARNING)
         self._talk("\n".join([*code_lines(review.comparison), ""]))
-        if review.comparison.assumes_one_owner:
-            devices = len(review.comparison.plan.seats)
-            self._talk(f"If any of the {devices} devices is not your own, type no.", Level.WARNING)
         return True
 
     def confirmation_code(self, name: str, *, is_retry: bool) -> str | None:

@@ -47,10 +47,7 @@ const refuse = (app, text) => async () => {
 const review = (app, found) => show(plan(found, () => compare(app, found), refuse(app, t("pair.refused"))));
 
 function compare(app, found, wrong = "") {
-  const warnings = [
-    found.tries > 0 && notice("bad", t("codes.tries", { count: found.tries })),
-    found.one_owner && notice("warn", t("codes.one-owner", { names: names([...found.names, ...found.people.map((one) => one.name)]) })),
-  ];
+  const warnings = found.tries > 0 && notice("bad", t("codes.tries", { count: found.tries }));
   const shown = { ...found, wrong, warnings, step: PAIRING.code, back: () => review(app, found) };
   codes(shown, (typed) => agree(app, found, typed), refuse(app, t("pair.differ")));
 }

@@ -107,15 +107,6 @@ class Compare:
     suspicious_openings: int
     """The number of pairing attempts since the owner last approved a plan, if high enough for a warning; else 0."""
 
-    @property
-    def assumes_one_owner(self) -> bool:
-        """True if the user must confirm that they own all the devices, because only one code is typed here.
-
-        With several owners, each must type two codes. A malicious pairing server could falsely claim that there
-        is one owner, so that too few codes are checked to detect an attack.
-        """
-        return len(self.asked) < min(2, len(self.plan.seats) - 1)
-
 
 @dataclass(frozen=True, slots=True)
 class Accept:

@@ -17,7 +17,6 @@ from msgspec import Meta, Struct
 
 from cluster.errors import Misbehaviour
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
-from cluster.features.pairing.protocol.tiers import TIERS
 from cluster.protocol.members.device_members import client_name
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.types import Bytes32
@@ -93,14 +92,12 @@ class CheckedPlan:
         return digest(self.plan.charter)
 
     @property
-    def has_one_owner(self) -> bool:
-        """True if the set-up assumes that one person owns all devices."""
-        return self.plan.set_up in {ONE_OWNER, TIERS}
-
-    @property
     def asked(self) -> tuple[int, ...]:
-        """The indexes of the devices whose codes the owner must type here: the next one, or two with several owners."""
-        count = 1 if self.has_one_owner or len(self.seats) == 2 else 2
+        """The indexes of the devices whose codes the owner must type here: the next two, if there are two.
+
+        A malicious device can show any code as its own, so one code would let it invent the other devices.
+        """
+        count = min(2, len(self.seats) - 1)
         return tuple((self.place + step) % len(self.seats) for step in range(1, count + 1))
 
 

@@ -148,7 +148,6 @@ class PhonePairing:
             "own": list(comparison.own_code),
             "asked": list(comparison.asked),
             "tries": comparison.suspicious_openings,
-            "one_owner": comparison.assumes_one_owner,
         }
 
     async def approve(self, codes: Mapping[str, str]) -> CheckedPlan | str:

@@ -52,7 +52,6 @@ export default {
   "codes.differ": "The words differ",
   "codes.reminder": "If another device still asks for this phone's code, it is: {code}",
   "codes.tries": "This phone has come this far {count} times without finishing. An attacker may be retrying until the codes match, so compare them with special care.",
-  "codes.one-owner": "Confirm only if all of these devices are your own: {names}.",
 
   "pair.waiting.title": "Waiting for the other devices",
   "pair.waiting.lead": "Use the invitation on each of them now. Keep this app open.",

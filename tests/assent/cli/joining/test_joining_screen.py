@@ -72,14 +72,14 @@ def codes_for(participant) -> list[str]:
 
 
 def test_the_right_code_approves_however_it_is_typed(met, monkeypatch):
-    [(name, words)] = met[0].asked
+    [(_, first), (name, words)] = met[0].asked
     for typed in (
         " ".join(words),
         "  ".join(words).upper(),
         ", ".join(words),
         " ".join(word[:4] for word in words),
     ):
-        shown = Screen(monkeypatch, typed)
+        shown = Screen(monkeypatch, " ".join(first), typed)
         assert shown.approves(met[0])
         assert f"shown on {name}" in shown.lines[-1]
         assert " ".join(met[0].own) in shown.text
@@ -87,22 +87,17 @@ def test_the_right_code_approves_however_it_is_typed(met, monkeypatch):
 
 
 def test_any_other_code_rejects(met, monkeypatch):
-    [(_, words)] = met[0].asked
+    [(_, words), _] = met[0].asked
     wrong = (words[:1], reversed(words), met[0].own, (*words, words[0]))
     for typed in ("no", "", "yes", *map(" ".join, wrong)):
         assert not Screen(monkeypatch, typed, typed).approves(met[0])
-    assert Screen(monkeypatch, "dry rose", " ".join(words)).approves(met[0]), "one typo is forgiven"
+    assert Screen(monkeypatch, "dry rose", *codes_for(met[0])).approves(met[0]), "one typo is forgiven"
 
 
-def test_an_owner_who_checks_one_code_is_asked_whether_all_devices_are_their_own(monkeypatch):
-    """Otherwise a malicious first device claims one owner, invents the others, and shows the right code itself."""
-    for set_up, count in (("solo", 1), ("couple", 2)):
-        invitation = fresh_invitation()
-        seats = three(invitation)
-        meet(table(invitation, seats[0], set_up=set_up), *seats)
-        shown = Screen(monkeypatch, *codes_for(seats[2]))
-        assert shown.approves(seats[2])
-        assert ("is not your own, type no" in shown.lines[-count - 1]) == (set_up == "solo")
+def test_the_code_of_the_first_device_alone_approves_nothing(met, monkeypatch):
+    """A malicious first device invents the others, and shows the right code itself."""
+    of_home, _ = codes_for(met[2])
+    assert not Screen(monkeypatch, of_home, of_home, of_home).approves(met[2])
 
 
 def test_a_custom_policy_is_marked_line_by_line_and_asked_about(met, monkeypatch):

@@ -67,7 +67,7 @@ class SetUp:
             record_seed_phrase=lambda name, words: None,
             unlock=unlock,
             review_plan=lambda review: True,
-            confirmation_code=lambda name, is_retry: " ".join(self.phone.own),
+            confirmation_code=lambda name, is_retry: " ".join(getattr(self, name).own),
         )
         return answer_pairing(self.root, None, bundle, owner, self.events.append, 19, takes_name=True)
 
@@ -105,7 +105,7 @@ def test_it_shows_its_code_with_the_plan_and_accepts_only_with_every_approval(se
     assert not set_up.trips(1).opening
     assert not set_up.trips(1).yes
     assert set_up.events[-1] == EarlyCode(
-        set_up.home.words.common, dict(set_up.home.asked)["offline"], ("phone",)
+        set_up.home.words.common, dict(set_up.home.asked)["offline"], ("phone", "home")
     )
     for device in set_up.online[:approving]:
         device.agree()

@@ -26,9 +26,10 @@ def test_every_screen_shows_the_common_words_and_its_own(invitation):
     assert all(shown[name] == words for one in seats for name, words in one.asked)
 
 
-def test_where_owners_differ_each_looks_at_two_screens(invitation):
+@pytest.mark.parametrize("set_up", ["solo", "couple"])
+def test_each_owner_looks_at_two_screens(invitation, set_up):
     seats = three(invitation)
-    meet(table(invitation, seats[0], set_up="couple"), *seats)
+    meet(table(invitation, seats[0], set_up=set_up), *seats)
     assert [[name for name, _ in one.asked] for one in seats] == [
         ["offline", "phone"],
         ["phone", "home"],

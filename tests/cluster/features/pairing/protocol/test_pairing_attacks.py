@@ -163,8 +163,15 @@ def test_a_yes_to_one_plan_is_none_to_another(invitation):
     )
 
 
+def test_each_device_checks_a_code_that_the_first_device_cannot_show(invitation):
+    """A hostile first device invents the third. Only the real third device's code gives that away."""
+    home, _, phone = three(invitation)
+    meet(table(invitation, home, set_up="solo"), home, seat(invitation, "offline"), phone)
+    assert list(dict(phone.asked)) == ["home", "offline"]
+
+
 def test_one_evil_device_deceives_nobody_who_looks_at_another(invitation):
-    """home is malicious and invents the offline laptop. If owners differ, the phone asks for the real laptop's code."""
+    """home is malicious and invents the offline laptop. The phone asks for the real laptop's code."""
     home, offline, phone = three(invitation)
     invented = seat(invitation, "offline")
     meet(table(invitation, home, set_up="couple"), home, invented, phone)
