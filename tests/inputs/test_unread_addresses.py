@@ -120,7 +120,7 @@ def test_the_page_gets_the_warnings_of_a_chosen_file(tmp_path):
     [
         "Address,Currency,Amount,BTC Amount\n@A,USD,100,0.001\n@B,BTC,0.002,\nTotal,,,0.003\n",
         "Address,Currency,Amount,Bitcoin amount\n@A,USD,100,0.001\n@B,EUR,180,0.002\nTotal,,280,0.003\n",
-        "Address;Amount;Sats\n@A;$100;100000\n@B;180,50 EUR;200000\n",
+        "Address;Amount;Amount (sats)\n@A;$100;100000\n@B;180,50 EUR;200000\n",
     ],
 )
 def test_an_amount_in_another_currency_gives_way_to_the_column_in_bitcoin_with_one_warning(text):
@@ -170,7 +170,59 @@ def test_only_a_converted_debt_gives_way_to_the_column_in_bitcoin(row):
 @pytest.mark.parametrize("amount", ["$1,200", "USD 1,200"])
 def test_half_of_a_split_amount_in_another_currency_is_not_paid(amount):
     with raises_code(UsageError, "invalid-batch"):
-        batch(f"Address,Amount,Sats,Note\n@A,{amount},15000\n")
+        batch(f"Address,Amount,Amount (sats),Note\n@A,{amount},15000\n")
+
+
+@pytest.mark.parametrize(("header", "rate"), [("BTC", "97.25"), ("sats", "1030"), ("BTC", "0.0000103")])
+def test_a_column_of_exchange_rates_pays_nobody(header, rate):
+    """Both payees would get the same number of bitcoin, although one is owed 25 times as much as the other."""
+    with raises_code(UsageError, "invalid-batch") as raised:
+        batch(f"address,amount,{header}\n@A,$100,{rate}\n@B,$2500,{rate}\n")
+    assert f"`{header}`" in str(raised.value) and "`amount (BTC)`" in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "address,amount,currency,Bitcoin\n@A,100,USD,97.25\n",
+        "address,amount,BTC value\n@A,$100,97.25\n",
+        "address,amount (USD),sats\n@A,100,1030\n",
+        "address,amount (USD),BTC value\n@A,100,97.25\n",
+        "address,salary,BTC\n@A,100,97.25\n",
+        "address,owed,in sats\n@A,R$ 500,1030\n",
+        "address,owed,sats\n@A,80 euros,1030 sat\n",
+        "address,₹,sats/₹\n@A,8000,12\n",
+        "@A,$100,1030 sat\n",
+        "@A;0.5;300 sat\n",  # an amount and a fee
+        "address,name,hours,amount (BTC)\n@A,Doe, Ada,40,0.01\n",
+        "address,name,rate,amount (BTC),note\n@A,Doe, Ada,97.25,0.01,\n",
+        "address;name;amount (BTC);rate\n@A;0.01;97.25\n",
+    ],
+)
+def test_no_other_column_becomes_the_amount(text):
+    with raises_code(UsageError, "invalid-batch"):
+        batch(text)
+
+
+def test_a_unit_does_not_outrank_another_currency():
+    with raises_code(UsageError, "invalid-amount"):
+        batch("address,amount,currency,unit\n@A,100,USD,BTC\n")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "id,date,name,address,sats\n7,01.05.2026,Ada 2,@A,5000\n",
+        "address,sats,BTC\n@A,5000,0.00005\n",
+        "address,amount,unit,currency\n@A,5000,sat,BTC\n",
+        "address,amount (USD),sats,amount (sat)\n@A,5,1000,5000\n",
+        "address,hours,amount,note\n@A,40,5000 sat\n",
+        "address,name,amount (sat),note\n@A,Ada,5000,May, June\n",
+        "Ada,@A,5000 sat,invoice 17,2026-05-01\n",
+    ],
+)
+def test_an_amount_without_a_rival_is_paid(text):
+    assert batch(text) == ([(ADA, 5000)], [])
 
 
 def test_an_amount_with_its_own_unit_is_paid_whatever_the_other_columns_say():

@@ -26,8 +26,10 @@ MAX_PAYEES = MAX_OUTPUTS - 1
 """The most payees in one payment: the outputs that a node accepts in a request, less the change."""
 
 _MAX_BYTES = 16 * 1024 * 1024
-_AMOUNT_HEADERS = ({"amount"}, {"value", "betrag", "montant"}, {""})
-"""Names of an amount column without its unit, best first. The last is for a header that is only a unit."""
+_CLEAR_HEADERS = {"amount", "betrag", "montant"}
+_AMOUNT_HEADERS = ({"amount"}, {"betrag", "montant"}, {"value"}, {""})
+"""Names of an amount column without its unit, best first. `BTC value` and `sats` may also be exchange rates."""
+_COUNTER_HEADERS = ("#", "no", "no.", "nr", "nr.", "id", "date")
 _NAME_HEADERS = ("name", "payee", "recipient", "label", "full name", "employee", "beneficiary")
 _UNIT_HEADERS = ("unit", "currency")
 _SPLIT_NUMBER = re.compile(r"[0-9]+(\.[0-9]{3})*,[0-9][0-9.]* ?[A-Za-z]*")
@@ -35,6 +37,8 @@ _OTHER_CURRENCY = re.compile(r"[$€£¥]|(?<![A-Za-z])(?!BTC|SAT)[A-Z]{3}(?![A-
 _BITCOIN_NAME = re.compile("btc|xbt|bitcoin|₿|(?<![a-z])(m?sat|bits?)", re.IGNORECASE)
 _DEBT = re.compile(r"[^0-9(−–-]*([0-9][0-9.,' ]*)[^0-9−–-]*")
 """Matches a number that is not negative, with any name of a currency."""
+_SUM = re.compile(r"[^\w#]*(?:[A-Z]{1,3}\W*|[a-z]{3}\W*)?[0-9][0-9.,'’\s]*(?:[^\W\d]{1,8})?\W*")
+"""Matches a number with any sign or name of a currency, such as `100`, `R$ 5,00` or `80 euros`."""
 _ROW_NUMBER = re.compile("#[0-9]+")
 _THOUSANDS = re.compile(r"[0-9]{1,3},[0-9]{3}(?![0-9])")
 
@@ -135,13 +139,15 @@ def _readings(cell: str) -> set[Decimal]:
 class _Columns:
     """The columns of a batch besides the address. `amounts` maps each amount column to its header's unit.
 
-    `in_bitcoin` does the same for all amount columns whose header names bitcoin.
+    `in_bitcoin` does the same for the columns with a header such as `amount (BTC)`. Unless a header clearly names
+    the amounts, `rivals` has the other columns that could hold them.
     """
 
     amounts: dict[int, str]
     name: int | None
-    unit: int | None = None
+    units: tuple[int, ...] = ()
     in_bitcoin: dict[int, str] = field(default_factory=dict)
+    rivals: tuple[int, ...] = ()
 
     @classmethod
     def of_header(cls, header: Row) -> _Columns:
@@ -150,21 +156,26 @@ class _Columns:
         choices = (
             {at: unit for at, (rest, unit) in parsed.items() if rest in known} for known in _AMOUNT_HEADERS
         )
+        amounts: dict[int, str] = next(filter(None, choices), {})
         spelled = enumerate(_split_unit(name.replace("bitcoin", "btc")) for name in names)
+        is_clear = all(parsed[at][0] in _CLEAR_HEADERS for at in amounts)
+        others = (at for at, cell in enumerate(header.cells) if cell.lower() not in _COUNTER_HEADERS)
         return cls(
-            next(filter(None, choices), {}),
+            amounts,
             next((names.index(name) for name in _NAME_HEADERS if name in names), None),
-            next((names.index(name) for name in _UNIT_HEADERS if name in names), None),
-            {
-                at: unit
-                for at, (rest, unit) in spelled
-                if unit and any(rest in known for known in _AMOUNT_HEADERS)
-            },
+            tuple(at for known in _UNIT_HEADERS for at, name in enumerate(names) if name == known),
+            {at: unit for at, (rest, unit) in spelled if unit and rest in _CLEAR_HEADERS},
+            () if is_clear else tuple(at for at in others if at not in amounts),
         )
+
+    def unit(self, row: Row) -> str:
+        """Return the unit that a row names. Another currency in any of these columns outranks bitcoin."""
+        named = [row.cell(at) for at in self.units] or [""]
+        return next((unit for unit in named if unit and not _BITCOIN_NAME.search(unit)), named[0])
 
     def foreign_amounts(self, row: Row) -> list[int]:
         """Return the row's columns with an amount of another currency, if it has one in bitcoin beside them."""
-        is_other_currency = bool(row.cell(self.unit)) and not _BITCOIN_NAME.search(row.cell(self.unit))
+        is_other_currency = bool(self.unit(row)) and not _BITCOIN_NAME.search(self.unit(row))
         beside = list(filter(None, map(row.cell, self.in_bitcoin)))
         cells = {at: row.cell(at) for at in self.amounts if at not in self.in_bitcoin and row.cell(at)}
         foreign = [
@@ -177,7 +188,7 @@ class _Columns:
 
     def only_bitcoin(self) -> _Columns:
         """Return these columns without the amounts of another currency, and without the column that names it."""
-        return replace(self, amounts=self.in_bitcoin, unit=None)
+        return replace(self, amounts=self.in_bitcoin, units=(), rivals=())
 
     @classmethod
     def of_row(cls, row: Row, address_column: int) -> _Columns:
@@ -185,9 +196,8 @@ class _Columns:
         cells = {at: cell for at, cell in enumerate(row.cells) if cell and at != address_column}
         numeric = [at for at, cell in cells.items() if re.match(r"[^\w#]*[0-9]", cell)]
         amounts = [at for at, cell in cells.items() if is_amount(cell)] or numeric
-        return cls(
-            dict.fromkeys(amounts, ""), next((at for at in cells if at not in {*amounts, *numeric}), None)
-        )
+        name = next((at for at in cells if at not in {*amounts, *numeric}), None)
+        return cls(dict.fromkeys(amounts, ""), name, rivals=tuple(at for at in cells if at not in amounts))
 
 
 def _split_unit(name: str) -> tuple[str, str]:
@@ -247,9 +257,12 @@ class _BatchReader:
         return UsageError(f"{self._where(row)}: {problem}", code="invalid-batch")
 
     def _payable_columns(self, row: Row, columns: _Columns) -> _Columns:
-        """Fall back on the columns that name bitcoin if the row's amount is in another currency, and warn once."""
+        """Return the columns such as `amount (BTC)` if the row's amount is in another currency, and warn once."""
         header, foreign = self.table.header, columns.foreign_amounts(row)
-        if header is None or not foreign:
+        if header is None:
+            return columns
+        if not foreign:
+            self._check_no_rate(header, row, columns)
             return columns
         for at in foreign:
             self._check_not_split(row, at, "")
@@ -285,8 +298,11 @@ class _BatchReader:
         for at, header_unit in columns.amounts.items():
             if not (cell := row.cell(at)):
                 continue
-            row_unit = row.cell(columns.unit) if is_number(cell) else ""
+            row_unit = columns.unit(row) if is_number(cell) else ""
             self._check_not_split(row, at, header_unit or row_unit)
+            if row.has_address:
+                self._check_not_shifted(row, at, header_unit or row_unit)
+                self._check_no_rival(row, at, columns)
             # With a unit in the row and in the header, the parser checks that they agree.
             text = f"{cell} {row_unit}".strip()
             yield (
@@ -307,6 +323,46 @@ class _BatchReader:
                     f"`{shown(joined, 40)}` may be one amount or two cells; "
                     "write the amount with its unit and no comma, under a header",
                 )
+
+    def _check_not_shifted(self, row: Row, at: int, unit: str) -> None:
+        """Refuse a row in which a cell too many or too few may have moved another number under the amount's header."""
+        if self.table.header is None or at <= self.table.address_column + 1:
+            return  # the address would have moved too
+        count, expected = len(row.cells), len(self.table.header.cells)
+        shifted = at + count - expected
+        nearby = row.cells[max(min(at, shifted), self.table.address_column + 1) : max(at, shifted) + 1]
+        if sum(is_amount(cell) or (bool(unit) and is_number(cell)) for cell in nearby) > 1:
+            raise self._error(
+                row,
+                f"has {count} cells under {expected} headers, so `{shown(row.cell(at), 40)}` may belong to "
+                "another column; give it one cell for each header, and quote any cell with a comma",
+            )
+
+    def _check_no_rival(self, row: Row, at: int, columns: _Columns) -> None:
+        """Refuse a number that no header calls the amount, if the row has another: it may be a rate or a fee."""
+        rival = next(filter(_SUM.fullmatch, map(row.cell, columns.rivals)), None)
+        if rival is not None:
+            raise self._unclear_amount(row, at, rival)
+
+    def _check_no_rate(self, header: Row, row: Row, columns: _Columns) -> None:
+        """Say how to rename a column such as `sats`, beside an amount in another currency."""
+        cells = [row.cell(at) for at in columns.amounts if row.cell(at) and not columns.amounts[at]]
+        if not cells or any(_BITCOIN_NAME.search(text) for text in (*cells, columns.unit(row))):
+            return
+        for at, name in enumerate(header.cells):
+            rest, unit = _split_unit(words_of(name).replace("bitcoin", "btc"))
+            if unit and rest in {"", "value"} and row.cell(at):
+                raise self._unclear_amount(row, at, cells[0])
+
+    def _unclear_amount(self, row: Row, at: int, rival: str) -> UsageError:
+        doubt = f"`{shown(row.cell(at), 40)}` beside `{shown(rival, 40)}` may be an exchange rate or a fee"
+        if (header := self.table.header) is None:
+            return self._error(row, f"{doubt}; add a header that names the columns address and amount")
+        return self._error(
+            header,
+            f"on line {row.line}, {doubt}; if the column `{shown(header.cell(at), 40)}` has the amounts to pay, "
+            "rename it `amount (BTC)` or `amount (sat)`",
+        )
 
     def _check_total(self, row: Row, columns: _Columns) -> None:
         """Check that a total is the sum of all rows above it, or of those since the previous total."""
