@@ -185,7 +185,7 @@ def backup_check(call: Call, *, file: Path, words: bool, words_file: Path | None
     On a running node, this also records that you have a backup. A new wallet shows no address until the owner
     of every node has run this check.
 
-    On a client that does not have the wallet yet, this imports the wallet from FILE.
+    On a client or an approver's computer that does not have the wallet yet, this imports the wallet from FILE.
 
     \b
     Examples:

@@ -190,7 +190,8 @@ wallet.add_command(refresh)
 def take(call: Call, *, name: str, sure: bool) -> None:
     """Import the cluster's wallets from the coordinators. Run this on a client.
 
-    This imports every wallet that this client lacks, or only the wallet NAME.
+    This imports every wallet that this client lacks, or only the wallet NAME, if most nodes have acknowledged it.
+    Import any other from its backup, with `assent backup check`.
     """
     from assent.cli.wallet_take import take_wallets
 

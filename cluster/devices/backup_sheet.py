@@ -105,7 +105,7 @@ because one stolen device can forge both script and sheet.
 <li>Run <code>python3 leave.py scan.txt</code> and type the seed phrases. It prints two private descriptors.
 <b>Whoever sees them can take the coins.</b>
 <li>Import both into a wallet that accepts Taproot descriptors (only BDK was tested). Check the first address,
-scan from the creation date with a gap limit of 1000, and send all coins to your new wallet.
+scan from January 2026 with a gap limit of 1000, and send all coins to your new wallet.
 If coins are missing, scan again with 20,000. Keep the seed phrases until all coins have arrived.
 </ol>
 <div id="codes">{codes}</div>
@@ -174,7 +174,7 @@ def _first_address(wallet: Wallet) -> str:
 
 def _created(made_ms: int) -> str:
     if not made_ms:
-        return "unknown; scan from November 2021, when Taproot began"
+        return "unknown"
     return datetime.fromtimestamp(made_ms / 1000, UTC).date().isoformat()
 
 

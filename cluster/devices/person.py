@@ -473,6 +473,8 @@ class Person(Device):
                 raise self._unreadable(wallet_id, "wallet-invalid") from None
             if wallet.wallet_id != wallet_id or not wallet.acknowledged(shown.acks):
                 raise self._unreadable(wallet_id, "wallet-acks")
+            if self._is_of_one_node(charter):
+                raise self._unreadable(wallet_id, "wallet-of-one-node")
             at_ms = turn.now.wall_ms
             turn.store(WalletRecord(at_ms, shown.charter, shown.recovery_data), wallet_id)
             turn.store(WalletComplete(at_ms, shown.acks), wallet_id)
@@ -481,6 +483,15 @@ class Person(Device):
             raise BadMessage("wallet-changed", "the charter differs from the stored one with this wallet id")
         used = (min(shown.next_receive, MAX_INDEX), min(shown.next_change, MAX_INDEX))
         self.wallets[wallet_id] = known.with_used(*used)
+
+    def _is_of_one_node(self, charter: Charter) -> bool:
+        """Return True if one of several nodes could have made a wallet alone, with its present and former keys.
+
+        Unlike a client, an approver asks for no majority: she shows no address, and her phone cannot import a backup.
+        """
+        last_in_seat = self.board.history.current.nodes.last_in_seat
+        seats = {last_in_seat(member.identity) for member in charter.members}
+        return len(seats) == 1 and seats != {last_in_seat(node.identity) for node in self.roster.first.nodes}
 
     def _awaited_wallets(self, charter: Charter) -> set[bytes]:
         """Return the ids of other wallets to fetch first, because this charter's recovery scripts use their keys."""

@@ -7,7 +7,7 @@ addresses beyond the range that is watched.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
@@ -27,6 +27,7 @@ from cluster.protocol.messages.kinds import (
 )
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
+from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.backup import VERSION, Backup, BackupError, in_order, others_of, validate_backup
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.used import vouched_indexes
@@ -104,7 +105,22 @@ class WalletSearch:
             case _:
                 pass
 
-    def found(self, known: Mapping[bytes, Wallet]) -> tuple[tuple[Backup, Wallet], ...]:
+    def found(
+        self, known: Mapping[bytes, Wallet], chosen: Collection[bytes] = ()
+    ) -> tuple[tuple[Backup, Wallet], ...]:
+        """Return those of `valid` that a stolen node cannot have made up.
+
+        Most nodes have acknowledged them, or this device has the charter from elsewhere: it is that of a `known`
+        wallet, or its digest is among the `chosen`.
+        """
+        trusted = {*chosen, *(digest(encode(wallet.first_charter)) for wallet in known.values())}
+        return tuple(
+            (backup, wallet)
+            for backup, wallet in self.valid(known)
+            if digest(backup.charter) in trusted or self._is_acknowledged_by_most(wallet)
+        )
+
+    def valid(self, known: Mapping[bytes, Wallet]) -> tuple[tuple[Backup, Wallet], ...]:
         """Return each valid backup that enough members acknowledged, once, with its wallet in its newest epoch.
 
         Each coordinator's replies are validated separately, so one cannot hide another's wallets.
@@ -127,6 +143,14 @@ class WalletSearch:
         return vouched_indexes(charter, self._used)
 
     # Internals.
+
+    def _is_acknowledged_by_most(self, wallet: Wallet) -> bool:
+        """Count in each epoch on its own: the wallet may be older than today's nodes."""
+        signers = {wallet.first_charter.members[index].identity for index in wallet.acked}
+        return any(
+            2 * len(signers & epoch.nodes.present.keys()) > len(epoch.nodes.present)
+            for epoch in self.board.history.current.line()
+        )
 
     def _fetch(self, wallets: Iterable[bytes], coordinator: bytes, turn: Turn) -> None:
         for wallet_id in wallets:

@@ -109,6 +109,7 @@ def _store(party: Party, entry: Proposed, given: LaneGiven) -> None:
         used = entry.wallet.next_indexes
     at_ms = now().wall_ms
     records: list[Body] = [LaneRecord(at_ms, given.slot, given.count, given.start), UsedRecord(at_ms, *used)]
-    if given.made_ms and not entry.made_ms:
+    # A late date from a stolen first client would hide coins from a client that takes over.
+    if party.is_viewer and given.made_ms and not entry.made_ms:
         records.append(WalletCreationTime(at_ms, given.made_ms))
     party.append_records(*records, wallet_id=entry.charter.wallet_id)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -43,8 +42,8 @@ from cluster.protocol.members.effective import chain_of
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.history import History, acknowledgements_last, id_of
 from cluster.protocol.members.share_chain import ShareChain, is_share_link
-from cluster.protocol.records.journal import WalletCreationTime
-from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.journal import WalletRecord
+from cluster.protocol.records.log import Body
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.device_notes import Noted, newest_notes
 from cluster.protocol.roster.roster import match_words
@@ -55,7 +54,7 @@ from cluster.protocol.wallets.backup import (
     Sharing,
     backup_of,
     decode_backup,
-    made_ms_in,
+    every_wallet,
     write_backup,
 )
 from cluster.protocol.wallets.backup_channels import channels_in, settings_in
@@ -66,7 +65,6 @@ __all__ = [
     "BackupShares",
     "ExportedBackup",
     "VerifiedCopy",
-    "birthdays",
     "check_copy",
     "clients_backup",
     "export_backup",
@@ -159,7 +157,8 @@ def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
             )
         entry = wallet_of(book, name)
         swaps = [] if entry.wallet is None else clients_swaps(entry.wallet, datadir)
-        content = write_backup(clients_backup(party, book, entry), entry.made_ms, swaps)
+        made_ms = 0 if party.is_viewer else entry.made_ms  # a viewer has only the first client's claim
+        content = write_backup(clients_backup(party, book, entry), made_ms, swaps)
         return ExportedBackup(
             next(key for key, known in book.wallets.items() if known is entry), entry.stage, content
         )
@@ -170,6 +169,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
 
     On a node, success also tells the other nodes that this node's owner has a backup. On a client, success also
     imports the file's Lightning swaps, and the wallet itself if it is new there.
+    An approver imports the wallet too.
 
     Raises ConfigError if the file is damaged or does not match.
     """
@@ -180,6 +180,8 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     if role in {"client", "viewer"}:
         name, has_present_shares = _import_wallet(datadir, path, copy, wallet, progress)
         give_client(swaps, wallet, datadir)
+    elif role == "person":
+        has_present_shares = _give_approver(datadir, path, copy, wallet, progress)
     else:
         original, _ = open_backup(content := export_backup(datadir, name).content)
         check_copy(path, copy, original)
@@ -245,19 +247,6 @@ def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
         raise ConfigError(f"{path}: {error}", code="invalid-backup") from None
 
 
-def birthdays(paths: Sequence[Path], wallets: Sequence[Wallet], at_ms: int) -> list[Record]:
-    """Read each wallet's creation time from its backup file, and return those times as database records.
-
-    `paths[i]` is the backup of `wallets[i]`. A file that has no creation time is skipped.
-    """
-    created = [made_ms_in(read_user_file(path, max_bytes=MAX_FILE_BYTES)) for path in paths]
-    return [
-        note(WalletCreationTime(at_ms, created_ms), wallet.wallet_id)
-        for created_ms, wallet in zip(created, wallets, strict=True)
-        if created_ms
-    ]
-
-
 def clients_backup(party: Party, book: ClientWallets, entry: Proposed) -> Backup:
     """Build the backup of a wallet from a client's records. Its key generation must have finished."""
     assert entry.wallet is not None
@@ -319,17 +308,10 @@ def _import_wallet(
         for entry in book.wallets.values():
             if entry.charter.wallet_id == wallet.wallet_id:
                 check_copy(path, copy, clients_backup(party, book, entry))
-        if copy.roster != party.roster_exact:
-            raise ConfigError(
-                f"wallet {wallet.charter.name} belongs to another roster than this client",
-                code="backup-wrong-roster",
-            )
+        _check_roster(party, copy, wallet)
         try:
             at_ms = time.time_ns() // 1_000_000
-            records = import_records([(copy, wallet)], book, at_ms, lambda _: (0, 0))
-            if wallet.wallet_id not in book.by_id:
-                records += birthdays([path], [wallet], at_ms)
-            party.store.append(records)
+            party.store.append(import_records([(copy, wallet)], book, at_ms, lambda _: (0, 0)))
         except BackupError as error:
             raise ConfigError(str(error), code="invalid-backup") from None
         _import_links(party, copy, at_ms)
@@ -337,6 +319,38 @@ def _import_wallet(
         entries = wallets_of_client(party).wallets.items()
         name = next(name for name, entry in entries if entry.charter.wallet_id == wallet.wallet_id)
         return name, has_present_shares
+
+
+def _give_approver(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, progress: Progress) -> bool:
+    """Add the wallets and the roster links that an approver lacks. Return `report_epoch`."""
+    from cluster.devices.approver_records import ApproverRecords
+
+    with opened(datadir, "person") as party:
+        party.need_roster()
+        _check_roster(party, copy, wallet)
+        known, at_ms = ApproverRecords.of(party.records).wallets, time.time_ns() // 1_000_000
+        records = []
+        for backup, given in every_wallet([(copy, wallet)]):
+            if (stored := known.get(given.wallet_id)) is None:
+                records.append(
+                    note(WalletRecord(at_ms, backup.charter, backup.recovery_data), given.wallet_id)
+                )
+            elif stored.acknowledgement != given.acknowledgement:
+                raise ConfigError(
+                    f"{path}: wallet {given.charter.name} differs from the stored one with the same id",
+                    code="backup-differs",
+                )
+        _import_links(party, copy, at_ms)
+        party.store.append(records)
+        return report_epoch(path, copy, party.need_board().history, progress)
+
+
+def _check_roster(party: Party, copy: Backup, wallet: Wallet) -> None:
+    if copy.roster != party.roster_exact:
+        raise ConfigError(
+            f"wallet {wallet.charter.name} belongs to another roster than this device",
+            code="backup-wrong-roster",
+        )
 
 
 def _import_links(party: Party, copy: Backup, at_ms: int) -> None:

@@ -95,7 +95,7 @@ def scan_advice(datadir: DataDir, wallet: Wallet) -> str:
     caveat = ""
     if read_config(datadir).is_client_or_viewer:
         with opened(datadir, "client") as party:
-            made_ms = wallet_of(wallets_of_client(party), name).made_ms
+            made_ms = 0 if party.is_viewer else wallet_of(wallets_of_client(party), name).made_ms
         used = used_indexes(datadir, wallet)
     else:
         made_ms = made_ms_in(process_of(datadir).backup(name).file.encode())

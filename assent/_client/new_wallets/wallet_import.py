@@ -28,6 +28,7 @@ __all__ = [
     "WalletAmbiguous",
     "WalletImport",
     "WalletInvalid",
+    "WalletUnproven",
     "complete_wallets",
     "import_wallets",
     "signers_title",
@@ -70,6 +71,20 @@ class WalletAmbiguous(Event, frozen=True):
         )
 
 
+class WalletUnproven(Event, frozen=True):
+    """A wallet was not imported, because so few nodes acknowledged it that a thief may have made it."""
+
+    level: ClassVar[Level] = Level.WARNING
+    title: str
+
+    def describe(self) -> str:
+        """Return the command that imports the wallet from a file."""
+        return (
+            f"{self.title} is left out, because most nodes have not acknowledged it; "
+            "if it is yours, import its backup with `assent backup check FILE`"
+        )
+
+
 @dataclass(frozen=True, slots=True)
 class ImportedWallet:
     """A wallet that a client has just imported, under the local name `name`.
@@ -97,13 +112,16 @@ def import_wallets(
     """Download wallets from the coordinators, and add them to this client.
 
     `name` selects one wallet. If it is empty, all missing wallets are imported, except any with a clashing name
-    or id.
+    or id. A wallet that most nodes have not acknowledged is only reported.
 
     `confirm` is shown the wallets, and must return True only if the user has verified their fingerprints.
     Otherwise colluding nodes could pass off a fake wallet. The data directory is unlocked while `confirm` runs.
     """
     search, missing = _search(client, needs_used=not client.party.is_viewer)
     client.party.load_roster()  # the search may have brought links that name later holders
+    unproven = _unproven(client, search)
+    for wallet in unproven:
+        client.progress(WalletUnproven(signers_title(wallet, client.party.need_roster())))
     chosen = _choose(client, missing, name)
     client.party.leave()
     if chosen and not client.party.receiver and not confirm([wallet for _, wallet in chosen]):
@@ -111,12 +129,13 @@ def import_wallets(
     used = {wallet.wallet_id: search.used(wallet.charter) for _, wallet in chosen}
     names = _store(client, chosen, used)
     fetch_lanes(client)
+    left = [*(wallet for _, wallet in missing if wallet.wallet_id not in used), *unproven]
     return WalletImport(
         tuple(
             ImportedWallet(names[wallet_id], wallet_id, None if indexes is None else indexes[0])
             for wallet_id, indexes in used.items()
         ),
-        tuple(full_name(wallet.first_charter) for _, wallet in missing if wallet.wallet_id not in used),
+        tuple(full_name(wallet.first_charter) for wallet in left),
     )
 
 
@@ -185,7 +204,7 @@ def _search(client: ClientSession, *, needs_used: bool = True) -> tuple[WalletSe
                 code="coordinator-outdated",
             )
         missing = []
-        for backup, wallet in search.found(client.book.by_id):
+        for backup, wallet in search.found(client.book.by_id, _chosen_charters(client)):
             try:
                 if _may_take(client.party, wallet) and lacks(client.book, backup, wallet):
                     missing.append((backup, wallet))
@@ -197,6 +216,23 @@ def _search(client: ClientSession, *, needs_used: bool = True) -> tuple[WalletSe
                 FURTHER_REPLIES_S,
             )
     return search, missing
+
+
+def _chosen_charters(client: ClientSession) -> set[bytes]:
+    """Return the digests of the charters that this client proposed, or that a receiver's link names."""
+    if client.party.receiver:
+        return {client.party.receiver.charter_digest}
+    return {digest(entry.exact) for entry in client.book.proposed.values() if not entry.failed}
+
+
+def _unproven(client: ClientSession, search: WalletSearch) -> list[Wallet]:
+    known = client.book.by_id
+    found = search.found(known, _chosen_charters(client))
+    return [
+        wallet
+        for backup, wallet in search.valid(known)
+        if (backup, wallet) not in found and _may_take(client.party, wallet)
+    ]
 
 
 def _may_take(party: Party, wallet: Wallet) -> bool:

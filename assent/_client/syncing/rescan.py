@@ -9,7 +9,7 @@ from assent.events import Progress
 from cluster.errors import ChainError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.sync import first_block, start_rescan
+from cluster.io.walletdb.sync import start_rescan
 
 __all__ = ["Rescanned", "rescan"]
 
@@ -30,7 +30,7 @@ class Rescanned:
 
 
 def rescan(progress: Progress, datadir: DataDir, known: KnownWallet, from_height: int | None) -> Rescanned:
-    """Scan all blocks from `from_height`, or from the wallet's creation, again.
+    """Scan all blocks from `from_height`, or from the earliest in which any wallet can have coins, again.
 
     If this is interrupted, the next sync of any command continues where it stopped.
 
@@ -64,7 +64,7 @@ def _first_block(wallet: SyncedWallet, from_height: int | None) -> int:
     source = wallet.online()
     assert wallet.tip is not None  # a sync that leaves a connection has found the tip
     if from_height is None:
-        return first_block(wallet.book, source, wallet.known.since_s, wallet.tip.height)
+        return source.first  # the wallet's date may be why coins are missing
     if from_height > wallet.tip.height:
         raise UsageError(
             f"--from {from_height:_} is above the newest block, {wallet.tip.height:_}; give a lower height",

@@ -35,6 +35,7 @@ from cluster.io.walletdb.swaps import StoredSwap, Swaps
 from cluster.io.walletdb.sync import follow
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
+from cluster.protocol.records.journal import MAX_DATE_AHEAD_MS, WalletCreationTime
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import CHANGE
@@ -156,9 +157,20 @@ class SyncedWallet:
 
     def follow_blocks(self) -> None:
         """Do the rest of `sync`: update the swaps and the payments."""
+        self._correct_date()
         self._follow_swaps()
         restore_old_requests(self.ledger, self.known.wallet)
         refresh(self.ledger)
+
+    def _correct_date(self) -> None:
+        """Date the wallet by its first transaction or the newest block, if the clock was ahead at its creation."""
+        if self.source is None or self.tip is None or self.ledger.party is None or not self.known.since_s:
+            return
+        query = "SELECT coalesce(min(at_s), ?) FROM tx WHERE height = ?"
+        first_s = self.book.scalar(query, self.tip.time_s, self.book.first_height)
+        if 1000 * (self.known.since_s - first_s) > MAX_DATE_AHEAD_MS:
+            self.ledger.append([WalletCreationTime(self.ledger.now_ms(), 1000 * first_s)])
+            self.known = replace(self.known, since_s=first_s)
 
     def _follow_swaps(self) -> None:
         restore_swaps(

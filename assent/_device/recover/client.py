@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from assent._client.backups.backups import birthdays
 from assent._client.backups.swaps import give_client, swaps_of_file
 from assent._device.directory.datadir import make_datadir, unused_datadir
 from assent._device.recover.common import (
@@ -81,7 +80,7 @@ def recover_client(
     config = Config(role, entry.name, roster.network)
     part = verified_part(roster, config, seed, entry)
     try:
-        records = client_records(history, backups, options, role) + birthdays(backup_files, wallets, now_ms())
+        records = client_records(history, backups, options, role)
     except BackupError as error:
         raise ConfigError(str(error), code="invalid-backup") from None
     confirm_roster(prompts, roster)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from assent._client.backups.backups import birthdays, report_shares
+from assent._client.backups.backups import report_shares
 from assent._client.backups.swaps import records_of_swaps, swaps_of_file
 from assent._device.directory.anchors import (
     anchor_beside,
@@ -162,11 +162,13 @@ def recover_from_backups(
 def _wallet_records(
     options: RecoveryOptions, backup_files: Sequence[Path], backups: Sequence[Read], progress: Progress
 ) -> list[Record]:
-    """Return the records of each wallet's used addresses, creation time, swaps and notes of channels."""
+    """Return the records of each wallet's used addresses, swaps and notes of channels.
+
+    A file's creation date is left out. Nobody signs it, and a late one would make the scan skip coins.
+    """
     at_ms, wallets = now_ms(), [wallet for _, wallet in backups]
     used = UsedRecord.by_owner(at_ms, options.next_receive, options.next_change)
     records = [note(used, wallet.wallet_id) for _, wallet in every_wallet(backups)]
-    records += birthdays(backup_files, wallets, at_ms)
     for path, wallet in zip(backup_files, wallets, strict=True):
         records += records_of_swaps(swaps_of_file(progress, path), wallet, at_ms)
         if is_channel_wallet(wallet.charter):

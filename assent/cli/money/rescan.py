@@ -23,7 +23,7 @@ __all__ = ["rescan"]
     "from_height",
     type=click.IntRange(min=0),
     metavar="HEIGHT",
-    help="Start at this block (default: two days before the wallet was created).",
+    help="Start at this block (default: the earliest possible one).",
 )
 def rescan(call: Call, *, wallet: str, from_height: int | None) -> None:
     """Scan the chain again for the wallet's transactions.

@@ -44,7 +44,7 @@ def follow(
     # Read this before the tip, so that blocks another command scans meanwhile are not mistaken for a reorg.
     known = max(database.scans.state.reached, database.scalar("SELECT coalesce(max(height), -1) FROM tx"))
     tip = source.follow()
-    first = first_block(database, source, since_s, tip.height)
+    first = _first_block(database, source, since_s, tip.height)
     sync = _Sync(database, source, used, first, tip.height, progress)
     sync.plan(known)
     before_scan(tip)
@@ -53,8 +53,10 @@ def follow(
     return tip
 
 
-def first_block(database: WalletDb, source: Source, since_s: int, tip: int) -> int:
+def _first_block(database: WalletDb, source: Source, since_s: int, tip: int) -> int:
     """Return the height at which a full scan starts: before the wallet's creation and its first transaction."""
+    if since_s - _SLACK_S > source.time_at(tip):  # the clock was ahead, and nobody knows since when
+        return source.first
     created = source.height_at(since_s - _SLACK_S)
     return max(source.first, min(created, database.first_height or tip, tip))
 

@@ -116,8 +116,12 @@ class WalletRecord(Body, frozen=True):
     recovery_data: bytes
 
 
+MAX_DATE_AHEAD_MS = 86_400_000
+"""How far a wallet's creation time may lie after the newest block or its first coin before it is corrected."""
+
+
 class WalletCreationTime(Body, frozen=True):
-    """The creation time of a wallet restored from a backup. None of its UTXOs is older."""
+    """The creation time of a wallet made elsewhere, or while the clock was ahead. None of its UTXOs is older."""
 
     made_ms: Millis
 

@@ -30,7 +30,7 @@ RESHARED_VERSION = 3
 class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """A backup as a JSON file. The `wallet`, `network` and `descriptor` fields are there for human readers.
 
-    `made` is the wallet's creation date, before which no coins exist. Older releases reject a file that has
+    `made` is the wallet's creation date, which no recovery trusts. Older releases reject a file that has
     this field; delete the field to use the file with them. `epoch` and `links` are in versions 2 and 3, and
     `shares` in version 3. Release 6 names the first unknown field before it looks at the version, hence `upgrade`.
     """

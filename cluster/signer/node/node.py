@@ -126,6 +126,7 @@ class Node(Handlers):
         """Handle a report from the node's chain backend, and judge open requests again."""
         turn = self._turn(now, entropy)
         self.chain.receive(news, turn)
+        self.keygen.correct_dates(news, turn)
         self.signing.verdicts.judge_all(turn, quietly=True)
         return self._end(turn)
 

@@ -59,7 +59,7 @@ def test_the_sheet_names_the_wallet_and_has_every_code_and_the_script_beside_it(
     for fact in (
         "“vault” (regtest)",
         wallet.public.address(WalletPath(0, 0)),
-        json.loads(world.files["final"].read_bytes())["made"],
+        "scan from January 2026",
         "3 of these 4 are needed: the seed phrases of node0, node1, node2, office.",
         "<td>2 (shares 2)",
         "If coins are missing, scan again with 20,000",
@@ -76,6 +76,11 @@ def test_a_sheet_says_what_it_lacks_and_shows_no_address_before_every_owner_has_
     assert "does not serve a newcomer" in sheet_html(world.files["linked"].read_bytes(), "")
     early = sheet_html(write_backup(replace(open_backup(world.files["first"].read_bytes())[0], acks=())), "")
     assert "lacks the owners" in early and "bcrt1" not in early
+
+
+def test_a_sheet_shows_the_day_in_its_backup(world):
+    file = world.files["final"].read_bytes()
+    assert json.loads(file)["made"] in sheet_html(file, "")
 
 
 def test_names_stay_text_on_the_sheet(world, monkeypatch):

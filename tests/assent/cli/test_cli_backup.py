@@ -6,7 +6,6 @@ import json
 import subprocess
 from collections.abc import Iterator
 from contextlib import chdir
-from datetime import UTC, datetime
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -155,10 +154,10 @@ def test_a_backup_stands_for_the_file_of_the_roster(
             assert [node["name"] for node in out["nodes"]] == list(home.world.node_names)
 
 
-def test_the_day_of_its_making_comes_back_and_can_be_taken_out(
+def test_a_recovery_trusts_no_day_in_the_file(
     home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Without the creation date, the file has the format of release 1."""
+    """A stolen device can write a late one, which hides coins. Without any, the file has the format of release 1."""
     shown = told("node0", "show", "--wallet", "vault")["backup"]
     [line] = [line for line in shown.splitlines() if '"made"' in line]
     day = line.split('"')[3]
@@ -170,7 +169,7 @@ def test_the_day_of_its_making_comes_back_and_can_be_taken_out(
     seed_phrase, born = tmp_path / "sheet", []
     seed_phrase.write_text(" ".join(unseal_seed(home.datadir, b"correct horse").words()))
     seed_phrase.chmod(0o600)
-    for name, text in (("new", shown), ("old", older)):
+    for name, text in (("late", shown.replace(day, "2099-01-01")), ("old", older)):
         (tmp_path / f"{name}.json").write_text(text)
         words = (
             "--name",
@@ -188,9 +187,7 @@ def test_the_day_of_its_making_comes_back_and_can_be_taken_out(
         with opened(DataDir(tmp_path / name, "regtest"), "node") as party:
             born.append([read(one) for one in party.records if one.kind == "wallet-born"])
     capsys.readouterr()
-    [[entry], nothing] = born
-    assert nothing == []
-    assert datetime.fromtimestamp(entry.made_ms / 1000, UTC).date().isoformat() == day
+    assert born == [[], []]
 
 
 def test_a_node_that_comes_back_without_an_anchor_says_what_to_type(

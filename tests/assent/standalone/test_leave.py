@@ -105,10 +105,7 @@ def test_a_channel_wallet_is_explained_and_others_are_not(kit):
     said = kit.run(file_of("frost"), TWO).stderr
     assert "CHANNEL WALLET" not in said
     assert "If coins are missing, scan again with 20,000" in said
-    assert (
-        f"from {json.loads(file_of('frost'))['made']} with a gap limit of at least {DEFAULT_GAP_LIMIT}"
-        in said
-    )
+    assert f"from January 2026 with a gap limit of at least {DEFAULT_GAP_LIMIT}" in said
 
 
 @pytest.mark.parametrize(

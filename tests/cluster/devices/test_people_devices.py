@@ -132,6 +132,18 @@ def test_a_wallet_without_proof_is_none(fresh: Stage, changes: dict[str, Any], c
     assert not fresh.ann.views
 
 
+@pytest.mark.parametrize(("members", "is_taken"), [(1, False), (2, True)])
+def test_a_wallet_that_one_node_made_alone_is_none(members: int, is_taken: bool) -> None:
+    world = PolicedWorld(TWO, 2, 5, people=PEOPLE)
+    whole = world.charter()
+    world.charter = lambda *_: replace(whole, t=members, members=whole.members[:members])
+    wallet, ann = world.make_wallet(), world.person("ann")
+    world.perform("ann", ann.look(None, world.now, world.entropy()))
+    assert world.run(lambda: ann.is_loaded)
+    assert (wallet.wallet_id in ann.wallets) == is_taken
+    assert ann.unread == ({} if is_taken else {wallet.wallet_id: "wallet-of-one-node"})
+
+
 def test_a_wallet_under_another_id_is_none(fresh: Stage) -> None:
     fresh.tell(Kind.WALLET_SHOWN, fresh.shown(), wallet_id=OTHER)
     assert fresh.ann.trouble.startswith("wallet-acks")

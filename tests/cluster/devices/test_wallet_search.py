@@ -20,6 +20,7 @@ from cluster.devices.wallet_search import MAX_FETCHED, WalletSearch
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message, decode, encode, open_message
 from cluster.protocol.messages.kinds import Kind, Status, WalletShown
+from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.backup import Backup, BackupError
 from cluster.protocol.wallets.charter import Charter, LeafPlan
 from cluster.protocol.wallets.wallet import Wallet, read_wallet
@@ -56,6 +57,12 @@ class Clients(World):
     def shows(self, search: WalletSearch) -> list[tuple[Backup, Wallet]]:
         book = self.other.book
         return [one for one in search.found(book.by_id) if lacks(book, *one)]
+
+    def make_alone(self, monkeypatch: pytest.MonkeyPatch, index: int = 0) -> Wallet:
+        """Have a stolen first node make a 1-of-1 wallet with the usual name."""
+        self.alone = True
+        monkeypatch.setattr(WalletProposals, "consider", lambda plans, exact, wall_ms: decode(exact, Charter))
+        return self.make_wallet(index=index)
 
     def takes(self, read: list[tuple[Backup, Wallet]], search: WalletSearch) -> None:
         """Store the wallet and reload it at the next start, as the command does."""
@@ -220,14 +227,47 @@ def test_enough_acknowledgements_let_it_spend_and_all_show_an_address() -> None:
     assert world.other.book.wallets["vault"].stage == "complete"
 
 
+def test_a_stolen_node_cannot_pass_off_its_own_wallet(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first device, which is a node and the coordinator, shows only a 1-of-1 wallet under the true name."""
+    world = Clients()
+    false = world.make_alone(monkeypatch)
+    search = world.looks()
+    assert [wallet for _, wallet in search.valid({})] == [false]
+    assert world.shows(search) == []
+
+
+def test_the_threshold_of_a_wallet_is_no_majority_of_the_nodes() -> None:
+    """Two stolen nodes of five can name the others as members, but cannot sign for them."""
+    world = Clients(2, 5)
+    wallet = world.make_wallet()
+    acks = world.coordinator.keygen.kept.shown(wallet.wallet_id).acks
+    for count, is_offered in ((2, False), (3, True)):
+        world.hook = lambda envelope, count=count: [
+            resigned(world, envelope, acks=acks[:count]) if envelope.kind is Kind.WALLET_SHOWN else envelope
+        ]
+        search = world.looks()
+        assert (len(search.valid({})), bool(search.found({}))) == (1, is_offered)
+
+
+def test_a_wallet_of_few_nodes_is_found_if_its_charter_came_another_way(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A backup, the client's own proposal or a receiver's link."""
+    world = Clients()
+    small = world.make_alone(monkeypatch)
+    search = world.looks()
+    assert search.found({small.wallet_id: small}) == search.valid({})
+    assert search.found({}, {digest(encode(small.charter))}) == search.valid({})
+    assert not search.found({}, {bytes(32)})
+
+
 def test_of_two_wallets_of_one_name_the_person_chooses(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A malicious node creates a valid wallet on its own and gives it the name of another wallet."""
+    """Malicious nodes create a valid wallet and give it the name of another wallet."""
     world = Clients()
     wallet = world.make_wallet()
-    world.alone = True
     monkeypatch.setattr(WalletProposals, "consider", lambda plans, exact, wall_ms: decode(exact, Charter))
     false = world.make_wallet(index=1)
-    assert (false.charter.name, false.charter.t, false.charter.n) == ("vault", 1, 1)
+    assert false.charter.name == "vault"
     search = world.looks()
     new, book = world.shows(search), world.other.book
     assert len(new) == 2
@@ -252,11 +292,8 @@ def test_a_name_stays_with_the_wallet_that_had_it_first(monkeypatch: pytest.Monk
     world = Clients()
     wallet = world.make_wallet()
     proposed, *finished = (one for one in world.seats["client"].disk if one.wallet_id == wallet.wallet_id)
-    world.alone = True
-    monkeypatch.setattr(WalletProposals, "consider", lambda plans, exact, wall_ms: decode(exact, Charter))
-    other = world.make_wallet(index=1)
-    search = world.looks()
-    [read] = [one for one in world.shows(search) if one[1] == other]
+    other = world.make_alone(monkeypatch, index=1)
+    [read] = [one for one in world.looks().valid({}) if one[1] == other]
     book = ClientWallets.of([proposed])
     assert not unambiguous(book, [read])
     book = ClientWallets.of([proposed, *import_records([read], book, 0, lambda one: (0, 0)), *finished])

@@ -32,12 +32,14 @@ from cluster.protocol.messages.kinds import (
 )
 from cluster.protocol.messages.tails import CHANNEL_TERMS, TAIL_REVISION, ChannelTerms
 from cluster.protocol.records.journal import (
+    MAX_DATE_AHEAD_MS,
     CharterAnswered,
     CharterRecord,
     CopyConfirmed,
     KeygenFailed,
     KeygenSecond,
     WalletComplete,
+    WalletCreationTime,
     WalletRecord,
 )
 from cluster.protocol.records.log import Body
@@ -50,6 +52,7 @@ from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.leaf_locks import ChainPosition, lock_fault
 from cluster.protocol.wallets.scheme import KeygenError
 from cluster.protocol.wallets.wallet import Wallet, known_keys
+from cluster.signer.judge.chain_report import ChainReport
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.vault import Vault
 from cluster.signer.node.wallets.wallet_prompts import prompt_for
@@ -86,6 +89,14 @@ class KeygenHandler:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the proposed wallets and their key generation progress from a new or replayed log record."""
         self._plans.apply(entry, wallet_id)
+
+    def correct_dates(self, news: ChainReport, turn: Turn) -> None:
+        """Date each wallet by its oldest coin or the newest block, if the clock was ahead at its creation."""
+        for wallet_id in news.wallets.keys() & self.wallets.keys():
+            times = (coin.at_ms for coin in news.wallets[wallet_id].coins.values() if coin.at_ms)
+            first_ms = min(times, default=news.tip_ms)
+            if self.plan_of(wallet_id).made_ms - first_ms > MAX_DATE_AHEAD_MS:
+                turn.store(WalletCreationTime(turn.now.wall_ms, first_ms), wallet_id)
 
     # Messages from the coordinator.
 

@@ -43,7 +43,10 @@ def received(board: Board, origin: Origin) -> Received | None:
     dealers = (epoch.parent or epoch).target
     next_receive = _highest_plausible([(copy.next_receive, author) for author, copy in valid], dealers)
     next_change = _highest_plausible([(copy.next_change, author) for author, copy in valid], dealers)
-    return Received(valid[0][1], (next_receive, next_change), min(copy.made_ms for _, copy in valid))
+    # Fewer than t dealers could all be lying, and a late date would make the scan skip coins.
+    is_dated = len({author for author, _ in valid}.intersection(dealers.holders)) >= dealers.t
+    made_ms = min(copy.made_ms for _, copy in valid) if is_dated else 0
+    return Received(valid[0][1], (next_receive, next_change), made_ms)
 
 
 def has_conflict(origin: Origin, plans: Iterable[WalletProposal]) -> bool:

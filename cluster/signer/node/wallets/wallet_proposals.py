@@ -116,7 +116,8 @@ class WalletProposals:
                 self.all[subject].stage, self.all[subject].code = Stage.FAILED, code
             case WalletRecord(charter=exact, recovery_data=sealed):
                 plan = self._take_wallet(exact, sealed, wallet_id)
-                plan.made_ms = entry.at_ms if plan.request else 0
+                # An air-gapped signer's only clock is the coordinator's, and a late date would hide coins.
+                plan.made_ms = entry.at_ms if plan.request and not plan.dealt else 0
             case WalletCreationTime(made_ms=made_ms):
                 self.of_wallet(wallet_id).made_ms = made_ms
             case CopyConfirmed(ack=ack):

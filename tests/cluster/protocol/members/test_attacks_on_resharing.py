@@ -1,5 +1,7 @@
 """Attacks on changes of nodes, each of which must fail."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 from worlds.forging import Forger
@@ -25,6 +27,7 @@ from cluster.protocol.wallets.origin import origin_of
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.members.dealing import DealingHandler, Hold
 from cluster.signer.node.owner_commands import Freeze, MembersAnswered, NothingToAnswer, Thaw
+from cluster.signer.node.wallets.wallet_copies import received
 from frost.reshare import ReshareProposal
 from taproot import FURTHER
 
@@ -379,6 +382,23 @@ def test_a_newcomer_takes_no_other_wallet_and_no_wild_address_index(world):
     world.settle(12_000)
     [held] = world.node("new").keygen.wallets.values()
     assert held.public.descriptor() == world.wallet.public.descriptor() and held.next_change <= FURTHER
+
+
+def test_no_single_dealer_chooses_the_day_from_which_a_newcomer_scans(world):
+    plan = world.node("node2").keygen.plan_of(world.wallet.wallet_id)
+    attempt = linked(world, replacing(world), "node0", "node2")
+    late = WalletCopy(
+        attempt.target.id, plan.exact, world.wallet.recovery_data, plan.acks, 0, 0, 2 * plan.made_ms
+    )
+    copies = [(world.key("node2"), late)]
+    board = SimpleNamespace(
+        history=world.board("node0").history, dealings=SimpleNamespace(copies=lambda _: copies)
+    )
+    assert received(board, attempt.target.origin).made_ms == 0
+    world.admit_node("new", OPEN)
+    world.settle(12_000)
+    dates = {world.node(seat).keygen.plan_of(world.wallet.wallet_id).made_ms for seat in ("node0", "node2")}
+    assert world.node("new").keygen.plan_of(world.wallet.wallet_id).made_ms == min(dates) > 0
 
 
 # Links.
