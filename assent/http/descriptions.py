@@ -28,7 +28,7 @@ ERRORS = {
     429: "Too many requests, or too many queued or unsigned payments. Repeat the request later.",
     431: "The headers are too large.",
     500: "An internal error. The request may have taken effect, so repeat it unchanged.",
-    503: "The service is busy, lacks its chain backend or a channel's host, waits for its state store "
+    503: "The service is busy, lacks its chain backend, a channel's host or a correct clock, waits for its state store "
     "(`store-pending`), or is a standby (`not-writer`). The request may have taken effect, so repeat it unchanged.",
 }
 

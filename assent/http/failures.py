@@ -64,6 +64,7 @@ _CODES_BY_STATUS = {
         "backend-unreachable",
         "channel-host-unreachable",
         "channel-members-asleep",
+        "clock-behind",
         "never-synced",
         "provider-unreachable",
         "scan-unfinished",

@@ -195,7 +195,7 @@ def review_hold(ledger: Ledger) -> HoldReview:
 
 
 def _deadline_ms(payment: Payment) -> int:
-    return max([payment.record.deadline_ms, *(attempt.deadline_ms for attempt in payment.attempts)])
+    return max([payment.deadline_ms, *(attempt.deadline_ms for attempt in payment.attempts)])
 
 
 def _spends(ledger: Ledger, after_number: int) -> Iterator[UnrecordedSpend]:

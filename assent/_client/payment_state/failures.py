@@ -69,7 +69,7 @@ def _failure_in_queue(state: PaymentFacts, payment: Payment) -> tuple[StopReason
         return StopReason.DUPLICATE, ""
     if state.graph.is_current and payment.record.replaces and state.equal_rival(payment):
         return StopReason.CONFLICT, ""
-    if state.now_ms < payment.record.deadline_ms:
+    if state.now_ms < payment.deadline_ms:
         return None
     obstacle = "" if payment.queued is None else payment.queued.obstacle
     return StopReason.EXPIRED, obstacle and f"it could not be drafted in time: {obstacle}"[:MAX_NOTE_CHARS]

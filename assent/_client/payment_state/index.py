@@ -45,7 +45,7 @@ _CACHED, _CACHED_BYTES = 1_024, 4_096
 
 _PAYMENT = f"""
 SELECT p.body, p.number, p.stop, p.settled, {NEXT_INTENT}, p.id IN (SELECT payment FROM payment_doubt),
-    q.body, q.stage, q.batch, t.is_revoked, q.obstacle
+    (SELECT ms FROM deadline_shift WHERE id = p.id), q.body, q.stage, q.batch, t.is_revoked, q.obstacle
 FROM payment_record p LEFT JOIN payment_queue q ON q.payment = p.id LEFT JOIN payment_token t ON t.id = q.token
 WHERE p.id = ?
 """  # noqa: S608
@@ -66,7 +66,7 @@ FROM payment_record p CROSS JOIN payment_attempt a ON a.payment = p.id WHERE NOT
 
 _ATTEMPTS = """
 SELECT a.body, a.number, a.stop, a.raw, a.was_offered, a.was_broadcast, a.has_evidence, a.checked, a.verdicts,
-    a.is_delayed, i.signed, r.id, r.height, r.expires_ms
+    a.is_delayed, (SELECT ms FROM deadline_shift WHERE id = a.txid), i.signed, r.id, r.height, r.expires_ms
 FROM payment_attempt a
 LEFT JOIN payment_intent i ON i.height =
     (SELECT max(height) FROM payment_intent WHERE payment = a.payment AND txid = a.txid)
@@ -92,7 +92,7 @@ class PaymentIndex:
 
     def load(self, payment_id: bytes) -> Payment | None:
         """Return the payment with this id, or None. A member of a batch has no attempts of its own."""
-        for body, number, stop, settled, next_intent, is_doubted, *queued in self._book.rows(
+        for body, number, stop, settled, next_intent, is_doubted, shift_ms, *queued in self._book.rows(
             _PAYMENT, payment_id
         ):
             record = _cached_payment(body) if len(body) <= _CACHED_BYTES else decode(body, PaymentRecord)
@@ -106,6 +106,7 @@ class PaymentIndex:
                 channel=self.channels.load(payment_id) if record.kind is PaymentKind.INVOICE else None,
                 next_intent=next_intent and decode(next_intent, SignedMessage),
                 is_doubted=bool(is_doubted),
+                shift_ms=shift_ms or 0,
             )
         return None
 
@@ -249,6 +250,18 @@ class PaymentIndex:
                 txid, sorted(newest.values(), key=lambda said: said.approver), is_delayed=False
             )
 
+    def shift_deadlines(self, ids: Sequence[bytes], by_ms: int) -> None:
+        """Move the deadlines of the payments and attempts with these ids or txids, never to before the recorded one."""
+        rows = [(id_, by_ms) for id_ in ids]
+        with self._book.writing() as db:
+            db.executemany("INSERT OR IGNORE INTO deadline_shift VALUES (?, 0)", [(id_,) for id_ in ids])
+            db.executemany(
+                "UPDATE payment_queue SET deadline_ms = deadline_ms"
+                " + (SELECT max(-ms, ?2) FROM deadline_shift WHERE id = ?1) WHERE payment = ?1",
+                rows,
+            )
+            db.executemany("UPDATE deadline_shift SET ms = max(0, ms + ?2) WHERE id = ?1", rows)
+
     def reopen(self, payment_ids: Iterable[bytes]) -> None:
         """Store that the result of these payments is no longer final."""
         rows = [(payment_id,) for payment_id in payment_ids]
@@ -298,6 +311,7 @@ def _attempt(row: Sequence[Any]) -> Attempt:
         checked,
         verdicts,
         is_delayed,
+        shift_ms,
         intent,
         *request,
     ) = row
@@ -315,4 +329,5 @@ def _attempt(row: Sequence[Any]) -> Attempt:
         bool(is_delayed),
         intent and decode(intent, SignedMessage),
         OpenRequest(*request) if request[0] and raw else None,
+        shift_ms or 0,
     )

@@ -169,11 +169,21 @@ class Ledger:
         try:
             with self._turns.holding() if self._depth == 1 else nullcontext():
                 self._catch_up(self.party)
+                if self._depth == 1:
+                    self.discount_clock_jump()
                 yield
         finally:
             self._depth -= 1
             if not (self._depth or keep):
                 self.party.leave()
+
+    def discount_clock_jump(self) -> bool:
+        """Move the deadlines and return True if the clock has jumped since the last call. Hold the client's lock."""
+        if self.party is None or not self.party.datadir.control_socket.exists():
+            return False
+        from assent._client.payment_state.clock import discount_jump  # only with the wallet service
+
+        return discount_jump(self.book, self.index, self.party.datadir)
 
     def append(self, bodies: Sequence[Body]) -> None:
         """Store records in the log, all or none, and index them. Unrecorded facts share the commit."""

@@ -152,6 +152,7 @@ class Attempt:
         is_delayed: a node's policy has made its request wait.
         intent: the signed intent that its request carries, if any.
         leftover: a request that is still open although another one got the signature.
+        shift_ms: how far jumps of the clock have moved its deadline.
     """
 
     record: AttemptRecord
@@ -167,6 +168,7 @@ class Attempt:
     is_delayed: bool = False
     intent: SignedMessage | None = None
     leftover: OpenRequest | None = None
+    shift_ms: int = 0
 
     @property
     def txid(self) -> bytes:
@@ -204,7 +206,7 @@ class Attempt:
     def deadline_ms(self) -> int:
         """The time after which the transaction is no longer requested, or broadcast for the first time."""
         extended_ms = self.record.at_ms + LONG_LIFE_MS if self.is_delayed else 0
-        return max(self.record.deadline_ms, extended_ms)
+        return max(self.record.deadline_ms, extended_ms) + self.shift_ms
 
     @property
     def needs_longer_request(self) -> bool:
@@ -212,7 +214,7 @@ class Attempt:
 
         A node's delay runs only while a request is open, so the longer one must arrive before this one expires.
         """
-        enough_ms = self.record.at_ms + LONG_LIFE_MS - _REQUEST_SLACK_MS
+        enough_ms = self.record.at_ms + LONG_LIFE_MS + self.shift_ms - _REQUEST_SLACK_MS
         return self.is_delayed and self.request is not None and self.request.expires_ms < enough_ms
 
 
@@ -241,6 +243,7 @@ class Payment:
     A member of a batch has the attempts of its batches. Those are payments too, and only they are driven.
     A payment through channels has `channel` instead of attempts. `next_intent` is for its next draft.
     `is_doubted` means that it was open when the client was held; see `PaymentState.is_in_doubt`.
+    `shift_ms` is how far jumps of the clock have moved its deadline.
     """
 
     record: PaymentRecord
@@ -253,6 +256,7 @@ class Payment:
     channel: ByChannel | None = None
     next_intent: SignedMessage | None = None
     is_doubted: bool = False
+    shift_ms: int = 0
 
     @property
     def id(self) -> bytes:
@@ -285,6 +289,11 @@ class Payment:
     def life_ms(self) -> int | None:
         """How long the user chose to let the payment wait when it was started, or None."""
         return PAYMENT_LIFE.get(self.record)
+
+    @property
+    def deadline_ms(self) -> int:
+        """The time after which a queued payment is no longer drafted."""
+        return self.record.deadline_ms + self.shift_ms
 
     @property
     def is_waiting(self) -> bool:

@@ -112,7 +112,8 @@ def index_queued(db: Connection, entry: QueuedRecord, body: bytes) -> None:
     sizes = len(payment.outputs), len(entry.members), sum(output.sats for output in payment.outputs)
     terms = entry.token, stage, payment.rate_kvb, entry.within
     db.execute(
-        "REPLACE INTO payment_queue VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL, '')",
+        "REPLACE INTO payment_queue VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?,"
+        " ? + coalesce((SELECT ms FROM deadline_shift WHERE id = ?2), 0), ?, NULL, '')",
         (row[0], payment.id, *terms, *sizes, payment.at_ms, payment.deadline_ms, body),
     )
     db.execute("UPDATE payment_record SET is_closed = 1 WHERE id = ?", (payment.id,))

@@ -35,7 +35,8 @@ def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
         also += tuple(ledger.index.queue.overdue(ledger.now_ms())) if may_expire else ()
         state = ledger.state(*also)
         while stops := _due_stops(state, may_expire_queue=may_expire):
-            ledger.append(stops)
+            if not ledger.discount_clock_jump():  # it may have jumped since the lock was taken
+                ledger.append(stops)
             state = ledger.state(*also)
         move_output_labels(ledger.labels, state)
         _update_unconfirmed(ledger, state)

@@ -15,7 +15,6 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
-from assent._client.payments.driving.rejections import is_stopped_by
 from assent._client.payments.events import BroadcastFailed, RebroadcastFailed
 from assent._client.payments.wording import PAYEE_HAS_SPENT, shown_txid
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
@@ -334,6 +333,8 @@ class Broadcaster:
         self, owners: Mapping[bytes, bytes], faults: Mapping[Attempt, ChainFault], height: int
     ) -> None:
         """Stop each attempt whose first broadcast, at `height`, was rejected for good. Note an error for the others."""
+        from assent._client.payments.driving.rejections import is_stopped_by  # few commands need it
+
         ledger = self._ledger
         stops: list[StopRecord] = []
         with ledger.locked():

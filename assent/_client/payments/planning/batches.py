@@ -161,7 +161,7 @@ def _batch_of(
         reference=batch_id,
         note=first.record.note if len(members) == 1 else f"a batch of {len(members):,} payments",
         replaces=replaces,
-        deadline_ms=min(member.record.deadline_ms for member in members),
+        deadline_ms=min(member.deadline_ms for member in members),
         is_named_retry=False,
     )
     ids = tuple(member.id for member in members)

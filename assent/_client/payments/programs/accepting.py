@@ -237,6 +237,7 @@ class _Intake:
         check_outputs(order)
         if token is not None:
             self.check_token(token, (repeat.replaces or repeat.elsewhere) if order.replaces else None)
+        self._check_clock()
         self._check_funds(order)
         return self._queue(submission, repeat), True
 
@@ -251,6 +252,7 @@ class _Intake:
         channels = self._need_channels()
         if (repeated := channels.repeated(self._wallets, order)) is not None:
             return repeated.payment.id, False
+        self._check_clock()
         if token is not None:
             self.check_token(token, None)
         token_id = b"" if token is None else token.id
@@ -317,6 +319,13 @@ class _Intake:
                 f"this token already has {token.max_queued:,} queued payments; try again when some are drafted",
                 code="too-many-queued",
             )
+
+    def _check_clock(self) -> None:
+        """Raise ChainError if a new payment's deadline would pass as soon as the clock is corrected."""
+        from assent._client.payment_state.clock import check_not_behind  # `assent pay` does not need it
+
+        ledger = self._wallet.ledger
+        check_not_behind(ledger.book, ledger.now_ms(), ledger.synced_s or 0, self._wallet.known.since_s)
 
     def _check_funds(self, order: Order) -> None:
         """Raise ChainError unless the wallet can pay this too, once its coins are confirmed and its change is back."""

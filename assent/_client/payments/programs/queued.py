@@ -80,7 +80,7 @@ class _Drafter:
         terms = AttemptTerms(
             Role.PAY,
             self._rates[fee],
-            record.deadline_ms,
+            payment.deadline_ms,
             intent=verified_intent(wallet, payment.next_intent),
             life_ms=payment.life_ms,
         )

@@ -244,7 +244,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         device=record.device,
         front_end=FRONT_END.get(record) or "",
         created_ms=record.at_ms,
-        deadline_ms=max((attempt.deadline_ms for attempt in payment.paying), default=record.deadline_ms),
+        deadline_ms=max((attempt.deadline_ms for attempt in payment.paying), default=payment.deadline_ms),
         replaces=record.replaces.hex() or None,
         attempts=tuple(_attempt_info(state, payment, attempt) for attempt in payment.attempts),
         approvals=() if newest is None else newest.verdicts,
