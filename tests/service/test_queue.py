@@ -95,7 +95,7 @@ def test_a_payment_that_lacks_coins_says_why_holds_up_no_other_and_expires(make)
 
 
 def test_a_long_chain_of_change_waits_for_a_block(make, monkeypatch):
-    monkeypatch.setattr("assent._client.payments.drafting.chain_limits.MAX_ANCESTORS", 2)
+    monkeypatch.setattr("assent._client.payments.drafting.coins.MAX_ANCESTORS", 2)
     pocket = make(1_000_000)
     pocket.submit(*map(submission, range(1, 6)))
     with pocket.serving():

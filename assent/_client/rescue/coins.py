@@ -10,8 +10,7 @@ from msgspec import Struct
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payment_state.refused_coins import refusal_codes
-from assent._client.payments.drafting.chain_limits import has_room
-from assent._client.payments.drafting.coins import classify
+from assent._client.payments.drafting.coins import classify, has_room
 from assent._client.payments.drafting.drafting import read_payment
 from assent._client.payments.drafting.selection import ancestors_of, fee_shortfall
 from assent._client.payments.driving.broadcasting import FirstBroadcasts

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from assent._client.payment_state.model import Attempt
-from assent._client.payments.drafting.chain_limits import MAX_ANCESTORS
+from assent._client.payments.drafting.coins import MAX_ANCESTORS
 from assent._client.payments.driving.steps import STALL_S, Steps
 from assent._client.payments.driving.waiting import expects_change
 from assent._client.syncing.state import SyncedWallet

@@ -11,7 +11,6 @@ from assent._client.payment_state.loop_outs import kept_coins
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.refused_coins import Objection
-from assent._client.payments.drafting.chain_limits import has_room
 from assent._client.payments.repeats.other_clients import taken_coins
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
@@ -19,7 +18,16 @@ from cluster.io.walletdb.database import Utxo
 from policy.profile.wording import sats
 from taproot import CHANGE, OutPoint
 
-__all__ = ["CoinSet", "Use", "classify", "unfrozen_sats"]
+__all__ = ["MAX_ANCESTORS", "CoinSet", "Use", "classify", "has_room", "unfrozen_sats"]
+
+MAX_ANCESTORS = 24
+"""The most unconfirmed ancestors of a new transaction. Before version 31, Core relays chains of up to 25."""
+
+MAX_CHAIN_VSIZE = 101_000
+"""The most vbytes of a new transaction and its unconfirmed ancestors together."""
+
+_SMALLEST_VSIZE = 111
+"""A key path spend of one coin to one Taproot output."""
 
 _MAX_NAMED = 3
 
@@ -195,6 +203,17 @@ def classify(
     return CoinSet(
         wallet, state, by_use, taken, _objections(wallet, state, utxos), promised, unproven, linking
     )
+
+
+def has_room(state: PaymentState, ancestors: Collection[bytes], vsize: int = _SMALLEST_VSIZE) -> bool:
+    """Return True if a mempool with these unconfirmed transactions takes a descendant of `vsize` vbytes.
+
+    A payee's transactions count too, but the wallet does not see them. A broadcast that they block is repeated later.
+    """
+    if not ancestors:
+        return True
+    ancestors_vsize = sum(attempt.record.vsize for attempt in filter(None, map(state.attempt, ancestors)))
+    return len(ancestors) <= MAX_ANCESTORS and ancestors_vsize + vsize <= MAX_CHAIN_VSIZE
 
 
 def unfrozen_sats(wallet: SyncedWallet) -> int:

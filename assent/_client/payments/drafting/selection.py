@@ -9,8 +9,7 @@ from dataclasses import dataclass, replace
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, Attempt, Payment
 from assent._client.payment_state.refused_coins import Objection, may_be_about_coins
-from assent._client.payments.drafting.chain_limits import has_room
-from assent._client.payments.drafting.coins import CoinSet, Use
+from assent._client.payments.drafting.coins import CoinSet, Use, has_room
 from assent._client.payments.wording import shown_txid
 from cluster.errors import ChainError
 from cluster.io.walletdb.database import Utxo
