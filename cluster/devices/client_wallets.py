@@ -9,6 +9,7 @@ from cluster.protocol.machine.restoring import replaying
 from cluster.protocol.members.board import later_roster
 from cluster.protocol.messages.codec import decode, encode, open_inner
 from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.messages.tails import LANE_UNANNOUNCED
 from cluster.protocol.records.channels import HostNamed
 from cluster.protocol.records.drills import DrillPassed
 from cluster.protocol.records.held import WalletHeld
@@ -63,8 +64,8 @@ class Proposed:
     """A wallet that this client proposed or imported, and its outcome so far.
 
     `charter` is the first charter, and `wallet.charter` has the present members. `failed` is the failure code, if
-    any. `made_ms` is the creation time, or 0 if unknown. `lane` has the address indexes that a later client or viewer
-    was given. `successors` has the ids of the wallets that were chosen to take over its coins, oldest first, and
+    any. `made_ms` is the creation time, or 0 if unknown. `lane` has the address indexes that this party was given, or
+    has kept. `successors` has the ids of the wallets that were chosen to take over its coins, oldest first, and
     `is_moved` is True once one of them has.
     """
 
@@ -79,6 +80,7 @@ class Proposed:
     drilled_ms: int | None = None
     made_ms: int = 0
     lane: Lane | None = None
+    is_lane_unannounced: bool = False
     successors: tuple[bytes, ...] = ()
     is_moved: bool = False
     declared_used: tuple[int, int] = (0, 0)
@@ -89,6 +91,11 @@ class Proposed:
         """The wallet's setup stage: `complete` if every member has confirmed its backup, otherwise `copied`."""
         return "complete" if self.wallet is not None and self.wallet.may_receive else "copied"
 
+    @property
+    def is_imported(self) -> bool:
+        """True if the wallet existed before this client's record log knew of it."""
+        return self.request == NO_REQUEST
+
     def apply(self, entry: AddressRecord | LaneRecord | MoveRecord | DrillPassed) -> None:
         """Update what this client has done with the wallet."""
         match entry:
@@ -96,6 +103,7 @@ class Proposed:
                 self.next_address = max(self.next_address, index + 1)
             case LaneRecord(slot=slot, count=count, start=start):
                 self.lane = Lane(slot, count, start)
+                self.is_lane_unannounced = bool(LANE_UNANNOUNCED.get(entry))
             case MoveRecord(successor=successor, is_finished=is_finished):
                 self.successors += (successor,)
                 self.is_moved |= is_finished

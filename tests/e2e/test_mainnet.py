@@ -12,10 +12,14 @@ from btclib.tx import Tx
 from e2e.joined import QUICK, Devices
 from worlds.mainnet_core import MainnetCore
 from worlds.ports import free_port
+from worlds.waiting import eventually
 
+from assent._client.addresses.lanes import without_lane
+from cluster.devices.client_wallets import Proposed
 from cluster.features.pairing.protocol.mainnet import ACKNOWLEDGEMENT
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
+from cluster.process.party import opened
 from taproot import Network, address_to_script
 
 pytestmark = pytest.mark.slow
@@ -34,7 +38,7 @@ class Owners(Devices):
         return str(self.root / name)
 
     def __call__(self, name: str, *words: str, exits: int = 0) -> dict[str, Any]:
-        if words[0] in {"pay", "drill", "client", "finish"}:
+        if words[0] in {"pay", "drill", "client", "finish", "run", "wallet", "service"}:
             words += ("--passphrase-file", self.secret("passphrase", f"the passphrase of {name}"))
         done = self.run(name, *words, "--json")
         assert done.returncode == exits, done.stderr
@@ -114,6 +118,27 @@ def warns_until_a_copy_is_verified(owners: Owners, name: str) -> None:
         assert (received.stdout[:4], warning in received.stderr) == ("bc1p", warns), received.stderr
 
 
+def shares_the_addresses_once_enabled(owners: Owners) -> None:
+    def indexes(name: str) -> list[int]:
+        return [owners(name, "receive")["index"] for _ in range(2)]
+
+    assert owners("desk", "receive", exits=3)["error"]["code"] == "no-address-lane"
+    assert indexes("home") == [5, 6]
+    owners("desk", "service", "resume", "--next-index", "7", "--forget-keys")
+    assert indexes("desk") == [9, 13]
+    owners("home", "run", "--background")
+    # As its wallet service does by itself, the enabled client tells the first one, which is back after all.
+    eventually(lambda: owners("desk", "wallet", "take", "--yes") and not unannounced(owners, "desk"))
+    assert indexes("home") == [8, 12]
+    assert indexes("desk") == [17, 21]
+    owners("home", "stop")
+
+
+def unannounced(owners: Owners, name: str) -> list[Proposed]:
+    with opened(owners.datadir(name).beside("client"), "client") as party:
+        return without_lane(party)
+
+
 def test_a_mainnet_wallet_receives_pays_and_outlives_the_first_devices_client(owners: Owners) -> None:
     with MainnetCore() as core:
         core.coins[address_to_script(set_up(owners, core), Network.MAINNET)] = 150_000
@@ -139,6 +164,7 @@ def test_a_mainnet_wallet_receives_pays_and_outlives_the_first_devices_client(ow
         assert (listed["status"], listed["device"]) == ("signed", "home-client")
         assert owners("desk", "finish", listed["id"], "--wait", "0s")["txid"] == listed["txid"]
         assert owners("desk", "receive", "--key", "order-1", exits=4)["error"]["code"] == "programs-held"
+        shares_the_addresses_once_enabled(owners)
 
     recover(owners, "home")
     restored = DataDir(owners.root / "new" / "home", "mainnet")

@@ -421,10 +421,6 @@ def test_reserves_on_a_thousand_addresses_take_four_requests(tmp_path, capsys):
             for _ in range(4):  # the client gets every third index, and only payments move its gap limit
                 firm.fund([wallet.new_address(sync=not n).address for n in range(250)], 10_000)
         words = reserves(firm, "thousand")
-        cure = firm.error("prove", *words, code=4)["text"].split("`")[1].split()[1:]
-        for name in firm.cluster.nodes:
-            firm.cluster.run(name, *cure, passphrase=True).need()
-        eventually(lambda: firm.cluster.run(COORDINATOR, "address").need()["index"] == int(cure[2]))
         started = time.monotonic()
         proven = firm.prove(*words, count=4)
         signed = time.monotonic()

@@ -149,11 +149,11 @@ def test_a_program_takes_addresses_until_the_gap_limit_and_the_last_one_is_seen(
         with pytest.raises(assent.UsageError) as refusal:
             orders.extend(till.new_address(key=f"order-{n}", sync=False) for n in range(1_000))
         assert refusal.value.code == "index-beyond-gap"
-        assert len(orders) >= 74
+        assert len(orders) >= 111
         shop.btcd.give(orders[-1].address, 500_000)
         shop.btcd.mine(1)
         assert till.balance().available_sats == 900_000
-        far = [till.new_address(sync=False) for _ in range(60)][-1]
+        far = [till.new_address(sync=False) for _ in range(90)][-1]
     assert far.index > 1_500
     shop.btcd.give(far.address, 600_000)
     shop.btcd.mine(1)

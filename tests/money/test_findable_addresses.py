@@ -11,6 +11,8 @@ from worlds.homely import AT_NODE, PASS, Home
 from worlds.paper_money import Pocket, a_home
 from worlds.spends import STRANGER
 
+from assent._client.addresses import lane_request
+from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent.cli.commands import run
 from assent.node import Node
 from cluster.errors import UsageError
@@ -19,7 +21,7 @@ from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
 from cluster.protocol.messages.tails import ADDRESS_REUSED
 from cluster.protocol.records.journal import AddressRecord, UsedRecord
-from cluster.protocol.requests.wallet_payloads import GetToken, TakeAddress
+from cluster.protocol.requests.wallet_payloads import GetToken, LaneGiven, TakeAddress
 from taproot import OWN_INDEXES, RECEIVE, Coin, OutPoint, Payment, WalletPath, build_psbt
 
 CLIENT = DataDir(Path("client"), "regtest")
@@ -78,6 +80,25 @@ def test_indexes_that_peers_report_neither_move_nor_use_up_a_clients_gap(pocket,
     far = address_of(pocket.wallet, 1_000)
     assert refusal(pocket, "address", far, fails=4) == "foreign-address"
     assert refusal(pocket, "address", far, "--index", "1000", fails=4) == "index-beyond-gap"
+
+
+def take_lane(start, used):
+    with opened(CLIENT) as party:
+        entry = wallet_of(wallets_of_client(party), "")
+        lane_request._store(party, entry, LaneGiven(1, 4, start, used, 0, 0))
+
+
+def test_a_lane_that_starts_far_away_gives_no_address(pocket):
+    take_lane(1_500, 1_501)
+    assert refusal(pocket, "receive") == "index-beyond-gap"
+    pocket("address", "--used", "1500")  # as copied from the first device for a manual start
+    assert refusal(pocket, "receive") == "index-beyond-gap"
+
+
+def test_a_later_answer_of_the_first_client_cannot_end_a_lane(pocket):
+    take_lane(10, 0)
+    take_lane(FAR, 0)
+    assert pocket("receive")["index"] == 13
 
 
 def test_a_deposit_counts_only_if_a_scan_from_the_start_reaches_it(pocket):

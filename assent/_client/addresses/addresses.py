@@ -22,7 +22,7 @@ from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet,
 from assent.events import Progress
 from cluster.admin.facts import address_window, findable_index
 from cluster.admin.replies import AddressWindow
-from cluster.devices.client_wallets import NO_REQUEST, Proposed
+from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError, Refused, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
@@ -108,7 +108,7 @@ def hand_out_address(
         entry = wallets_of_client(party).of_wallet(wallet.known.wallet.wallet_id)
         check_may_hand_out(party, entry)
         # A stored height alone proves little: the first scan may have stopped halfway.
-        is_unknown = _is_imported(entry) and (wallet.book.height < 0 or not entry.next_address)
+        is_unknown = entry.is_imported and (wallet.book.height < 0 or not entry.next_address)
         if strict and wallet.trouble and is_unknown:
             raise ChainError(
                 "this wallet was recovered or imported, and only the chain shows which of its addresses were "
@@ -291,14 +291,9 @@ def check_may_hand_out(party: Party, entry: Proposed) -> None:
         )
 
 
-def _is_imported(entry: Proposed) -> bool:
-    """Return True if the wallet existed before this client's record log knew of it."""
-    return entry.request == NO_REQUEST
-
-
 def _may_skip_sync(party: Party, entry: Proposed, book: WalletDb) -> bool:
     # A first sync with public peers downloads every header, which a new wallet need not wait for.
-    return book.height < 0 and not party.config.chain and not _is_imported(entry)
+    return book.height < 0 and not party.config.chain and not entry.is_imported
 
 
 def _check_key_and_label(key: str, label: str) -> None:
@@ -324,7 +319,7 @@ def _hand_out_for_key(
     entry = wallets.of_wallet(wallet.ledger.wallet_id)
     check_may_hand_out(party, entry)
     never_synced = wallet.ledger.synced_s is None
-    if never_synced and _is_imported(entry):
+    if never_synced and entry.is_imported:
         raise ChainError(
             "this wallet was recovered or imported, and only the chain shows which of its addresses were paid; "
             "sync it with `assent balance` first",

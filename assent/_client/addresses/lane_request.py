@@ -1,4 +1,4 @@
-"""Ask the first device which addresses a client or viewer that was added later may hand out."""
+"""Ask the first device which addresses a client that was added or enabled later, or a viewer, may hand out."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ from cluster.protocol.requests.phone_requests import (
     write_phone_request,
 )
 from cluster.protocol.requests.wallet_payloads import Failed, GetLane, LaneGiven
+from cluster.protocol.wallets.lanes import Lane
 
 __all__ = ["LaneMissing", "fetch_lanes"]
 
@@ -51,7 +52,8 @@ def fetch_lanes(client: ClientSession) -> bool:
         try:
             _store(client.party, entry, _ask(client, entry.charter.wallet_id))
         except ClusterError as error:
-            client.progress(LaneMissing(entry.charter.name, str(error)))
+            if entry.lane is None:
+                client.progress(LaneMissing(entry.charter.name, str(error)))
             is_complete = False
     return is_complete
 
@@ -108,7 +110,10 @@ def _store(party: Party, entry: Proposed, given: LaneGiven) -> None:
     except ValueError:  # too far ahead to believe; the chain shows which addresses are used
         used = entry.wallet.next_indexes
     at_ms = now().wall_ms
-    records: list[Body] = [LaneRecord(at_ms, given.slot, given.count, given.start), UsedRecord(at_ms, *used)]
+    lane = Lane(given.slot, given.count, given.start)
+    if entry.lane and not 0 <= given.start - entry.lane.start < entry.wallet.public.gap_limit // 2:
+        lane = entry.lane  # a stolen first device must not end a lane that the owner has started
+    records: list[Body] = [LaneRecord(at_ms, lane.slot, lane.count, lane.start), UsedRecord(at_ms, *used)]
     # A late date from a stolen first client would hide coins from a client that takes over.
     if party.is_viewer and given.made_ms and not entry.made_ms:
         records.append(WalletCreationTime(at_ms, given.made_ms))

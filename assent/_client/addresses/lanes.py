@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import time
+
 from assent._client.datadir.records import reading_records, wallets_of_client
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import StateError
 from cluster.process.party import Party
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.history import History
-from cluster.protocol.members.lanes import is_first_client, newcomer_lane, own_lane
+from cluster.protocol.members.lanes import is_first_client, is_reserve, kept_lane, newcomer_lane, own_lane
+from cluster.protocol.messages.tails import LANE_UNANNOUNCED, marked
 from cluster.protocol.records.members import LaneRecord
 from cluster.protocol.wallets.lanes import Lane
 
@@ -38,10 +41,16 @@ def receiving_lane(party: Party, entry: Proposed) -> Lane:
             code="no-address-lane",
         )
     history, me = stored_history(party), party.part.identity
-    if lane := own_lane(history, me) or entry.lane:
+    if lane := _lane(history, me, entry):
         return lane
     if newcomer_lane(history, me, 0) is None:
         raise _none_left()
+    if is_reserve(history, me):
+        raise StateError(
+            "this client does not know which addresses the first device has handed out; "
+            "run `assent service resume --next-index N`, with N above the last one's index",
+            code="no-address-lane",
+        )
     raise StateError(
         f"this device has not been given its share of the addresses yet; {LANE_ADVICE}",
         code="no-address-lane",
@@ -49,7 +58,10 @@ def receiving_lane(party: Party, entry: Proposed) -> Lane:
 
 
 def lane_for_newcomer(party: Party, entry: Proposed, newcomer: bytes) -> Lane:
-    """Return a later party's indexes, above all that this client has handed out. Raise StateError if it cannot."""
+    """Return a later party's indexes, above all that this client has handed out. Raise StateError if it cannot.
+
+    No link says that a reserve client is in use, so this client stores that it now keeps to its own quarter.
+    """
     history = stored_history(party)
     if not is_first_client(history, party.part.identity):
         raise StateError(
@@ -57,24 +69,41 @@ def lane_for_newcomer(party: Party, entry: Proposed, newcomer: bytes) -> Lane:
         )
     if (lane := newcomer_lane(history, newcomer, entry.next_address)) is None:
         raise _none_left()
+    if entry.lane is None and is_reserve(history, newcomer):
+        kept = kept_lane(history)
+        record = LaneRecord(time.time_ns() // 1_000_000, kept.slot, kept.count, 0)
+        party.append_records(record, wallet_id=entry.charter.wallet_id)
     return lane
 
 
 def start_lane(party: Party, entry: Proposed, start: int, at_ms: int) -> Lane | None:
     """Give a later party its indexes from `start` on, as its owner says, unless it has some. Return those it has."""
-    lane = None if entry.lane else newcomer_lane(stored_history(party), party.part.identity, start)
-    if lane is not None:
-        party.append_records(
-            LaneRecord(at_ms, lane.slot, lane.count, start), wallet_id=entry.charter.wallet_id
-        )
-    return entry.lane or lane
+    history, me = stored_history(party), party.part.identity
+    if _lane(history, me, entry) or (lane := newcomer_lane(history, me, start)) is None:
+        return entry.lane
+    record = LaneRecord(at_ms, lane.slot, lane.count, start)
+    party.append_records(
+        marked(record, LANE_UNANNOUNCED, is_set=is_reserve(history, me)), wallet_id=entry.charter.wallet_id
+    )
+    return lane
 
 
 def without_lane(party: Party) -> list[Proposed]:
-    """Return the wallets for which this party is still to be given indexes."""
-    if party.roster is None or newcomer_lane(stored_history(party), party.part.identity, 0) is None:
+    """Return the wallets for which this party is still to ask the first client for indexes."""
+    if (
+        party.roster is None
+        or newcomer_lane(history := stored_history(party), party.part.identity, 0) is None
+    ):
         return []
-    return [entry for entry in wallets_of_client(party).wallets.values() if entry.lane is None]
+    return [
+        entry
+        for entry in wallets_of_client(party).wallets.values()
+        if entry.is_lane_unannounced or not _lane(history, party.part.identity, entry)
+    ]
+
+
+def _lane(history: History, identity: bytes, entry: Proposed) -> Lane | None:
+    return entry.lane or own_lane(history, identity, is_proposer=not entry.is_imported)
 
 
 def stored_history(party: Party) -> History:

@@ -9,6 +9,7 @@ from itertools import chain
 from msgspec import Struct
 
 from assent._client.addresses.addresses import gap_start
+from assent._client.addresses.lanes import start_lane, stored_history
 from assent._client.datadir.held_programs import HoldReason, hold_of
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.hold.deciding import Decided, Decisions
@@ -21,6 +22,7 @@ from assent.events import Progress
 from cluster.errors import Refused, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
+from cluster.protocol.members.lanes import is_reserve
 from cluster.protocol.records.journal import AddressRecord
 from cluster.protocol.records.own import ProgramsResumed
 from taproot import RECEIVE
@@ -87,7 +89,10 @@ def resume_programs(
                     "the list of spends and held payments has changed meanwhile; run this command again",
                     code="concurrent-payment",
                 )
-            resumed = _store(wallet, next_index or 0, Decided(wallet.ledger, decisions))
+            decided = Decided(wallet.ledger, decisions)
+            if next_index is not None:
+                _start_reserve_lane(wallet, next_index)
+            resumed = _store(wallet, next_index or 0, decided)
     keep_all(datadir)
     return resumed
 
@@ -111,6 +116,13 @@ def _check_index(wallet: SyncedWallet, next_index: int) -> None:
             f"addresses were handed out, first run `assent address --used {next_index}`",
             code="index-beyond-gap",
         )
+
+
+def _start_reserve_lane(wallet: SyncedWallet, next_index: int) -> None:
+    """Give an enabled client its addresses, since the first client that it would ask is gone."""
+    ledger, party = wallet.ledger, wallet.ledger.party
+    if party is not None and is_reserve(stored_history(party), party.part.identity):
+        start_lane(party, wallets_of_client(party).of_wallet(ledger.wallet_id), next_index, ledger.now_ms())
 
 
 def _store(wallet: SyncedWallet, next_index: int, decided: Decided) -> Resumed:

@@ -56,10 +56,13 @@ def _pass_on(party: Party, old: ConnectionKeys, new: ConnectionKeys) -> None:
 def _lane_records(client: Party) -> list[Record]:
     """Return the records that keep the addresses which the first roster gives only to the old key."""
     history, identity = client.need_board().history, client.part.identity
-    if is_first_client(history, identity) or (lane := own_lane(history, identity)) is None:
+    if is_first_client(history, identity):
         return []
-    record = LaneRecord(now().wall_ms, lane.slot, lane.count, 0)
-    return [note(record, wallet_id) for wallet_id in wallets_of_client(client).by_id]
+    return [
+        note(LaneRecord(now().wall_ms, lane.slot, lane.count, 0), entry.charter.wallet_id)
+        for entry in wallets_of_client(client).wallets.values()
+        if (lane := own_lane(history, identity, is_proposer=not entry.is_imported))
+    ]
 
 
 def _closing_records(client: Party) -> list[Record]:

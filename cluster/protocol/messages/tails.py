@@ -203,6 +203,9 @@ ADDRESS_BELOW = Field(603, "TakeAddress", "below", int)
 ADDRESS_REUSED = Field(605, "AddressTaken", "is_reused", bool)
 """The first index that the asking device would not show, and the mark of an old address that it gets instead."""
 
+LANE_UNANNOUNCED = Field(607, "LaneRecord", "is_unannounced", bool)
+"""Marks a lane that an owner gave to a reserve client, which the first client does not know yet."""
+
 FIELDS: tuple[Field[Any], ...] = (
     SIGNED_ASKED,
     PAYMENT_ASKED,
@@ -253,6 +256,7 @@ FIELDS: tuple[Field[Any], ...] = (
     USED_BY_OWNER,
     ADDRESS_BELOW,
     ADDRESS_REUSED,
+    LANE_UNANNOUNCED,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

@@ -13,6 +13,7 @@ from msgspec import Meta, Struct
 
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.roster.roster import (
+    PAIRED_VERSION,
     ROSTER_VERSION,
     ClientEntry,
     CoordinatorEntry,
@@ -109,9 +110,9 @@ def read_roster_file(data: bytes) -> Roster:
         file = msgspec.json.decode(data, type=_File)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise RosterError(f"not a roster file ({error})") from None
-    if (file.format, file.version) != (FORMAT, ROSTER_VERSION):
+    if file.format != FORMAT or file.version not in (ROSTER_VERSION, PAIRED_VERSION):
         raise RosterError(
-            f"unsupported format {file.format} {file.version}; this program reads {FORMAT} {ROSTER_VERSION}"
+            f"unsupported format {file.format} {file.version}; this program reads {FORMAT} up to {PAIRED_VERSION}"
         )
     try:
         roster = decode(encode(_roster(file)), Roster)

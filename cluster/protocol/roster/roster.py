@@ -28,6 +28,9 @@ else:
 ROSTER_VERSION = 1
 """The format version of the roster and of members' public key files."""
 
+PAIRED_VERSION = 2
+"""The version of a roster from `assent start`. Only its first client is in use; the others wait to be enabled."""
+
 WORDS_MEMORY_BYTES = 256 * 1024 * 1024
 """The Argon2id memory cost of a fingerprint. The time cost is 3."""
 
@@ -329,9 +332,9 @@ class LaterRoster(Roster, frozen=True):
 
 def check_roster(roster: Roster, *, is_nodes_checked: bool = False) -> None:
     """Raise RosterError unless the version is supported, names and keys are unique, and all entries are consistent."""
-    if roster.version != ROSTER_VERSION:
+    if roster.version not in (ROSTER_VERSION, PAIRED_VERSION):
         raise RosterError(
-            f"unsupported roster version {roster.version}; this program reads version {ROSTER_VERSION}"
+            f"unsupported roster version {roster.version}; this program reads up to version {PAIRED_VERSION}"
         )
     distinct("name", (entry.name for entry in roster.everyone))
     distinct("identity key", (entry.identity for entry in roster.everyone))

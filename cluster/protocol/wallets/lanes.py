@@ -34,4 +34,8 @@ class Lane:
 
     def quarter(self, number: int) -> Lane:
         """Return every fourth index of this lane, beginning with its index `number` (0 to 3)."""
-        return Lane(self.slot + number * self.count, 4 * self.count, self.start)
+        return self.part(number, 4)
+
+    def part(self, number: int, parts: int) -> Lane:
+        """Return one of `parts` equal shares of this lane, which begins with its index `number`."""
+        return Lane(self.slot + number * self.count, parts * self.count, self.start)

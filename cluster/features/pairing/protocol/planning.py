@@ -24,7 +24,7 @@ from cluster.features.pairing.protocol.set_ups import (
 from cluster.features.pairing.protocol.tiers import TIERS, Tiers, with_tiers
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.public_part import PublicPart, own_entry, roster_of
-from cluster.protocol.roster.roster import ROSTER_VERSION, Roster, RosterError
+from cluster.protocol.roster.roster import PAIRED_VERSION, ROSTER_VERSION, Roster, RosterError
 from cluster.protocol.wallets.charter import FROST_SCHEME, Charter, CharterMember
 from cluster.protocol.wallets.scheme_table import spec_of
 
@@ -123,7 +123,8 @@ def make_plan(
     roster = roster_of((*parts, *beside), cluster_id)
     # The first device's client comes first, so that the first address, which set-up shows, is one of its own.
     first = {part.identity for part in beside}
-    roster = replace(roster, clients=tuple(sorted(roster.clients, key=lambda c: c.identity not in first)))
+    clients = tuple(sorted(roster.clients, key=lambda client: client.identity not in first))
+    roster = replace(roster, version=PAIRED_VERSION, clients=clients)
     last = [part.name for part in parts if part.role == "node"][-1]
     policies = _policies(wish, last, roster, profiles)
     charter = _charter(wish, roster, wallet_id)

@@ -1,19 +1,22 @@
 """No two parties hand out the same address, whatever they know of the changes of members."""
 
+import dataclasses
 from dataclasses import dataclass
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
+from worlds.started import NODES, StartedWorld
 from worlds.world import TestIdentity as Identity
 from worlds.world import World
 
 from cluster.protocol.members.history import History, id_of
-from cluster.protocol.members.lanes import is_first_client, newcomer_lane, own_lane
-from cluster.protocol.members.statements import Edits, Member, Proposal, Signatures
+from cluster.protocol.members.lanes import is_first_client, is_reserve, kept_lane, newcomer_lane, own_lane
+from cluster.protocol.members.statements import Edits, Member, NewNode, NodeEdits, Proposal, Signatures
 from cluster.protocol.messages.members import Link
-from cluster.protocol.roster.roster import ClientEntry
+from cluster.protocol.roster.roster import PAIRED_VERSION, ROSTER_VERSION, ClientEntry
 from cluster.protocol.wallets.lanes import Lane
 from curve import tagged_hash
 
@@ -25,9 +28,9 @@ def key(name):
     return tagged_hash("test/key", name.encode())
 
 
-def history_of(count, links=()):
+def history_of(count, links=(), version=ROSTER_VERSION):
     clients = tuple(ClientEntry(f"c{n}", key(f"c{n}"), key(f"t{n}")) for n in range(count))
-    history = History(replace(WORLD.roster, clients=clients), bytes(32))
+    history = History(replace(WORLD.roster, version=version, clients=clients), bytes(32))
     for link in links:
         history.add(link)
     return history
@@ -57,11 +60,11 @@ class Party:
 ACTIONS = ("add", "rival", "replace", "remove", "learn", "learn", "ask", "ask", "pay", *["hand out"] * 6)
 
 
-@given(st.integers(1, 4), st.integers(0, 2**32))
-def test_no_address_is_handed_out_twice(count, seed):
+@given(st.integers(1, 4), st.sampled_from([ROSTER_VERSION, PAIRED_VERSION]), st.integers(0, 2**32))
+def test_no_address_is_handed_out_twice(count, version, seed):
     random = Random(seed)
-    everything, links, handed_out, paid = history_of(count), [], {}, 0
-    parties = {key(f"c{n}"): Party(history_of(count)) for n in range(count)}
+    everything, links, handed_out, paid = history_of(count, (), version), [], {}, 0
+    parties = {key(f"c{n}"): Party(history_of(count, (), version)) for n in range(count)}
     first = parties[key("c0")]
 
     def change(action, name):
@@ -72,7 +75,7 @@ def test_no_address_is_handed_out_twice(count, seed):
         edits = Edits(() if old and action == "remove" else (new,), (old.identity,) if old else ())
         links.append(link_to(everything, edits, parent))
         if edits.added:
-            parties[new.identity] = Party(history_of(count, links))
+            parties[new.identity] = Party(history_of(count, links, version))
 
     for step in range(150):
         action, identity = random.choice(ACTIONS), random.choice([key("c0"), *parties])
@@ -83,10 +86,12 @@ def test_no_address_is_handed_out_twice(count, seed):
                 known.add(link)
         elif action == "ask":
             party.given = party.given or newcomer_lane(first.history, identity, first.next_address)
+            if is_reserve(first.history, identity):
+                first.given = kept_lane(first.history)
         elif action == "pay":
             paid = max(paid, random.choice([-1, *handed_out]) + 1)
         elif action == "hand out":
-            if lane := own_lane(party.history, identity) or party.given:
+            if lane := party.given or own_lane(party.history, identity, is_proposer=party is first):
                 index = lane.first(max(party.next_address, paid))
                 assert handed_out.setdefault(index, identity) == identity
                 party.next_address = index + 1
@@ -119,3 +124,45 @@ def test_the_first_clients_successor_takes_over_its_addresses():
     assert is_first_client(history, key("heir"))
     assert own_lane(history, key("heir")) == Lane(0, 8)
     assert newcomer_lane(history, key("till"), 0) == Lane(2, 8)
+
+
+@pytest.mark.parametrize("set_up", NODES)
+def test_the_first_client_of_a_ready_set_up_has_every_index(set_up):
+    roster = StartedWorld(set_up).roster
+    history, (first, *others) = History(roster, bytes(32)), roster.clients
+    assert own_lane(history, first.identity, is_proposer=True) == Lane(0, 1)
+    assert {own_lane(history, client.identity) for client in others} == {None}
+
+
+def test_a_client_that_lacks_the_wallets_early_records_leaves_room_for_the_other():
+    history = history_of(3, (), PAIRED_VERSION)
+    assert (own_lane(history, key("c0")), own_lane(history, key("c2"))) == (Lane(0, 4), None)
+    assert own_lane(history, key("c2"), is_proposer=True) == Lane(5, 8)
+    assert own_lane(history_of(1, (), PAIRED_VERSION), key("c0")) == Lane(0, 1)
+
+
+@pytest.mark.parametrize("count", range(1, 9))
+def test_reserve_clients_leave_newcomers_no_fewer_and_no_thinner_lanes(count):
+    old, new = history_of(count), history_of(count, (), PAIRED_VERSION)
+    names = [f"n{n}" for n in range(12)]
+    for history in (old, new):
+        for name in names:
+            link_to(history, Edits((member(name),)))
+    lanes = [newcomer_lane(new, key(name), 0) for name in names]
+    assert lanes.index(None) == 11
+    for name, lane in zip(names, lanes, strict=True):
+        before = newcomer_lane(old, key(name), 0)
+        assert before is None or lane.count <= before.count
+    lanes[11:] = [own_lane(new, key(f"c{n}"), is_proposer=True) for n in range(count)]
+    indexes = [index for lane in lanes for index in range(lane.slot, 5_000, lane.count)]
+    assert len(indexes) == len(set(indexes))
+
+
+def test_the_client_of_a_later_computer_takes_no_share_either():
+    history = history_of(2, (), PAIRED_VERSION)
+    node = replace(WORLD.roster.nodes[0], name="desk", identity=key("desk"))
+    edits = NodeEdits((member("desk-client", "client"),), nodes=(NewNode(node, bytes(32)),))
+    history.epochs[key("link")] = dataclasses.replace(history.current, edits=edits)
+    assert own_lane(history, key("c0"), is_proposer=True) == Lane(0, 1)
+    assert is_reserve(history, key("desk-client"))
+    assert newcomer_lane(history, key("desk-client"), 5) == Lane(2, 8, 5)

@@ -34,7 +34,7 @@ FIRST = ROSTER.nodes[0]
 @pytest.mark.parametrize(
     ("roster", "what"),
     [
-        (replace(ROSTER, version=2), "version 2"),
+        (replace(ROSTER, version=3), "version 3"),
         (twice(ROSTER, name=FIRST.name), "name"),
         (twice(ROSTER, name="coord"), "name"),
         (twice(ROSTER, identity=FIRST.identity), "identity key"),

@@ -14,7 +14,7 @@ from cluster.protocol.roster.public_part import (
     roster_of,
     write_public_part,
 )
-from cluster.protocol.roster.roster import RosterError
+from cluster.protocol.roster.roster import PAIRED_VERSION, RosterError
 from curve import Point
 
 
@@ -29,7 +29,7 @@ COORDINATOR = part_of("coordinator", endpoint="tcp://127.0.0.1:5555")
 ROSTER = roster_of((NODE, COORDINATOR), bytes(32))
 
 
-@pytest.mark.parametrize("change", [{"format": "assent-other"}, {"version": 2}], ids=str)
+@pytest.mark.parametrize("change", [{"format": "assent-other"}, {"version": 3}], ids=str)
 @pytest.mark.parametrize(
     ("read", "data"),
     [
@@ -75,3 +75,8 @@ def test_a_member_accepts_only_a_roster_with_its_network_and_its_exact_entry(ros
     assert own_entry(ROSTER, NODE) == ROSTER.nodes[0]
     with pytest.raises(RosterError, match=reason):
         own_entry(roster, NODE)
+
+
+def test_the_file_of_a_paired_roster_keeps_its_version():
+    paired = replace(ROSTER, version=PAIRED_VERSION)
+    assert read_roster_file(write_roster_file(paired)) == paired
