@@ -528,12 +528,17 @@ class Wallet(WalletAccess):
         intent: str | None = None,
         sign_intent: bool = False,
         wait_s: float = 0,
+        from_amount: bool = False,
     ) -> PaymentResult:
-        """Raise the fee of the unconfirmed payment with this key or id (RBF). Give `fee` to make a repeat harmless."""
+        """Raise the fee of the unconfirmed payment with this key or id (RBF). Give `fee` to make a repeat harmless.
+
+        A payment of all funds needs `from_amount`, because its payee then gets less.
+        """
         check_type(str, payment=payment)
+        check_type(bool, from_amount=from_amount)
         wanted_fee, intending = fee_of(fee, within), intending_of(intent, signs=sign_intent)
         with self._paying(wait_s) as own, at_named(own, payment) as (command, payment_id):
-            plan = start_bump(command, payment_id, wanted_fee, intending)
+            plan = start_bump(command, payment_id, wanted_fee, intending, from_amount=from_amount)
             return command.settle(plan, until_confirmed=False)
 
     def cancel(

@@ -35,6 +35,7 @@ PARTS = (
     "store",
     "takeover",
     "wallet",
+    "selection",
     "swaps",
     "routes",
     "channels",

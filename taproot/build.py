@@ -5,7 +5,8 @@ A node does not trust this code: it validates every PSBT with `read_spend`, rega
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 from msgspec import Struct
@@ -55,6 +56,11 @@ class Payment(Struct, frozen=True):
     def to_address(cls, address: str, amount_sats: int, network: Network) -> Payment:
         """Return a payment to `address`. Raise ValueError if the address is invalid or for another network."""
         return cls(address_to_script(address, network), amount_sats)
+
+
+def by_amount(coins: Iterable[Coin]) -> list[Coin]:
+    """Return the coins from the smallest to the largest, and equal ones by outpoint."""
+    return sorted(coins, key=attrgetter("amount_sats", "outpoint.txid", "outpoint.vout"))
 
 
 def least_sats(script: bytes) -> int:

@@ -3,21 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache, cached_property
+from typing import TYPE_CHECKING
 
-from taproot.build import DUST_SATS, REPLACEABLE, Coin, Payment, build_psbt
+from taproot.build import DUST_SATS, REPLACEABLE, Coin, Payment, build_psbt, by_amount
 from taproot.framing import MAX_INPUTS
 from taproot.leaves import Leaf
 from taproot.spend import SIGHASH_DEFAULT, WalletPath
 from taproot.wallet import PublicWallet
 from taproot.weights import leaf_witnesses, most_witnesses
 
-_LONG_TERM_RATE_KVB = 10_000
-"""The long-term fee rate (sat/kvB) that coin selection weighs against the current rate."""
-
-_CANDIDATE_LIMIT = 2_000
-"""The maximum number of candidate coins. Beyond it, only the largest and those closest to the amount are used."""
+if TYPE_CHECKING:
+    from taproot.coin_search import LabelsOf
 
 _INPUT_BYTES = 41
 
@@ -41,7 +39,7 @@ class Draft:
     vsize: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Terms:
     """The settings for drafting a transaction: fee rate (sat/kvB), change address path and optional recovery leaf."""
 
@@ -53,10 +51,8 @@ class Terms:
     """The nLockTime of a normal spend. A recovery leaf sets its own."""
     extra_sats: int = 0
     """An addition to the fee, which pays for unconfirmed ancestors that have a lower fee rate."""
-    first_candidates: int = _CANDIDATE_LIMIT
-    """How many coins the selection considers first. Few are much faster, and less often avoid a change output."""
 
-    @property
+    @cached_property
     def witness_bytes(self) -> int:
         """The maximum witness size of one input, whichever quorum signs."""
         if self.leaf is not None:
@@ -79,20 +75,25 @@ class Terms:
         return [coin for coin in coins if coin.amount_sats > cost]
 
 
-def pay(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Draft:
-    """Select coins for `payments` and return the draft.
+def _no_labels(coins: Sequence[Coin]) -> list[str]:
+    return [""] * len(coins)
 
-    Selection is randomised, so store the PSBT before requesting any signature.
+
+def pay(
+    terms: Terms,
+    coins: Sequence[Coin],
+    payments: Sequence[Payment],
+    required: Sequence[Coin] = (),
+    labels_of: LabelsOf = _no_labels,
+) -> Draft:
+    """Return a draft that spends `required`, and those of `coins` that it needs.
+
+    It joins as few labels as it can, and then pays the lowest fee. The same arguments give the same draft.
 
     Raises:
         NotEnough: all the coins together do not cover the payments and the fee.
     """
-    wanted_sats = sum(payment.amount_sats for payment in payments)
-    if terms.first_candidates < min(len(coins), _CANDIDATE_LIMIT):
-        with suppress(NotEnough):
-            few = _candidates(coins, wanted_sats, terms.first_candidates)
-            return spend(terms, _select(terms, few, payments), payments)
-    return spend(terms, _select(terms, _candidates(coins, wanted_sats, _CANDIDATE_LIMIT), payments), payments)
+    return spend(terms, [*required, *_select(terms, coins, payments, required, labels_of)], payments)
 
 
 def spend(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Draft:
@@ -108,24 +109,6 @@ def spend(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> D
     return _draft(
         terms, coins, payments, fee_with_change if has_change else surplus_sats, has_change=has_change
     )
-
-
-def spend_with(
-    terms: Terms, coins: Sequence[Coin], spare: Sequence[Coin], payments: Sequence[Payment]
-) -> Draft:
-    """Return a draft that spends `coins`, adding `spare` coins as needed, largest first.
-
-    Raises:
-        NotEnough: the payments and the fee cannot be covered.
-    """
-    selected, remaining = list(coins), sorted(terms.worth(spare), key=lambda coin: coin.amount_sats)
-    while True:
-        try:
-            return spend(terms, selected, payments)
-        except NotEnough:
-            if not remaining or len(selected) >= MAX_INPUTS:
-                raise
-            selected.append(remaining.pop())
 
 
 def send_all(terms: Terms, coins: Sequence[Coin], script: bytes) -> Draft:
@@ -160,57 +143,28 @@ def _draft(
     )
 
 
-def _candidates(coins: Sequence[Coin], wanted_sats: int, limit: int) -> Sequence[Coin]:
-    """Return at most `limit` coins, preferring the largest and those closest to `wanted_sats`."""
-    if len(coins) <= limit:
-        return coins
-    near = sorted(coins, key=lambda coin: abs(coin.amount_sats - wanted_sats))[: limit // 2]
-    largest = sorted(coins, key=lambda coin: -coin.amount_sats)[: limit // 2]
-    return list(dict.fromkeys([*near, *largest]))
+def _select(
+    terms: Terms,
+    coins: Sequence[Coin],
+    payments: Sequence[Payment],
+    required: Sequence[Coin],
+    labels_of: LabelsOf,
+) -> Sequence[Coin]:
+    """Return the coins to add to `required`. If none suffice, return the largest, which show what is missing."""
+    from taproot.coin_search import Target, cheapest  # imported late: few commands select coins
 
-
-def _select(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Sequence[Coin]:
-    from btclib.exceptions import BTClibException
-    from btclib.fee import FeeRate
-    from btclib.tx import OutPoint as LibOutPoint
-    from btclib.tx import TxOut
-    from btclib_wallet.coin_selection import Candidate, select_coins
-
-    weight = 4 * _INPUT_BYTES + terms.witness_bytes
-    by_point = {LibOutPoint(item.outpoint.txid[::-1], item.outpoint.vout): item for item in coins}
-    change_script = terms.wallet.script(terms.change)
-    pool = [
-        Candidate(
-            point, TxOut(item.amount_sats, change_script, check_validity=False), weight, check_validity=False
-        )
-        for point, item in by_point.items()
-    ]
-    try:
-        selection = select_coins(
-            pool,
-            [TxOut(item.amount_sats, item.script) for item in payments],
-            FeeRate(sats_per_kvbyte=terms.rate_kvb),
-            FeeRate(sats_per_kvbyte=_LONG_TERM_RATE_KVB),
-            change_script,
-            weight,
-        )
-    except BTClibException:
-        return _largest_first(terms, coins, payments)
-    chosen = [by_point[item.outpoint] for item in selection.selected]
-    return chosen if len(chosen) <= MAX_INPUTS else _largest_first(terms, coins, payments)
-
-
-def _largest_first(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Sequence[Coin]:
-    """Select coins, largest first, until they cover the payments and fee. The result may still fall short."""
-    selected: list[Coin] = []
-    scripts = [item.script for item in payments]
-    surplus_sats = -sum(item.amount_sats for item in payments)
-    for coin in sorted(terms.worth(coins), key=lambda item: -item.amount_sats)[:MAX_INPUTS]:
-        if surplus_sats >= terms.fee(len(selected), scripts):
-            break
-        selected.append(coin)
-        surplus_sats += coin.amount_sats
-    return selected
+    scripts = [payment.script for payment in payments]
+    with_change = [*scripts, terms.wallet.script(terms.change)]
+    target = Target(
+        required,
+        sum(payment.amount_sats for payment in payments) - sum(coin.amount_sats for coin in required),
+        cache(lambda count: terms.fee(len(required) + count, scripts)),
+        cache(lambda count: terms.fee(len(required) + count, with_change)),
+    )
+    if target.missing_sats + target.fee(0) <= 0:
+        return []
+    worth = terms.worth(coins)
+    return cheapest(target, worth, labels_of) or by_amount(worth)[::-1][: MAX_INPUTS - len(required)]
 
 
 def _varint_size(number: int) -> int:

@@ -10,8 +10,11 @@ from cluster.errors import one_line
 from cluster.protocol.records.payments import PaymentOutput
 from policy.profile.lock_words import UNKNOWN, Present
 from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines, total_lines
-from policy.profile.wording import fee_words, place, rate, remaining, sats
+from policy.profile.wording import counted, fee_words, place, rate, remaining, sats
 from taproot import OWN_INDEXES, Spend
+
+SHOWN_LABELS = 4
+"""How many labels of its coins a draft names."""
 
 _STEPS = {
     Step.HEADERS: "downloading block headers",
@@ -158,6 +161,21 @@ def _take_name(payees: list[PaymentOutput], script: bytes) -> str:
     """Remove the first payee with this script from the list, and return its name. Several may share an address."""
     index = next((index for index, payee in enumerate(payees) if payee.script == script), None)
     return "" if index is None else payees.pop(index).name
+
+
+class CoinsSpent(Event, frozen=True):
+    """How many coins a draft spends, and their different labels. `more_labels` counts any that are not listed."""
+
+    count: int
+    labels: tuple[str, ...] = ()
+    more_labels: int = 0
+
+    def describe(self) -> str:
+        """Return a line with the number of coins and the first labels."""
+        named = ", ".join(f'"{one_line(label)}"' for label in self.labels[:SHOWN_LABELS])
+        more = self.more_labels + len(self.labels[SHOWN_LABELS:])
+        labelled = f", labelled {named}" + (f" and {more:,} more" if more else "") if named else ""
+        return f"spends {counted(self.count, 'coin')}{labelled}"
 
 
 class PaymentTotals(Event, frozen=True):

@@ -109,13 +109,26 @@ def _previewed_plan(command: PaymentCommand, order: Order) -> Plan:
     return planner()
 
 
-def start_bump(command: PaymentCommand, name: str, fee: Fee, intent: Intending | None = None) -> Plan:
+def start_bump(
+    command: PaymentCommand,
+    name: str,
+    fee: Fee,
+    intent: Intending | None = None,
+    *,
+    from_amount: bool = False,
+) -> Plan:
     """Sync, and store a fee bump of the payment that `payment_to_bump` finds."""
     command.sync()
     command.payment_id = payment_to_bump(command.wallet, name)
-    return command.instruct(
-        ReplacementPlanner(command.wallet, command.payment_id, Role.BUMP, fee, intent=intent or Intending())
+    planner = ReplacementPlanner(
+        command.wallet,
+        command.payment_id,
+        Role.BUMP,
+        fee,
+        intent=intent or Intending(),
+        from_amount=from_amount,
     )
+    return command.instruct(planner)
 
 
 def start_cancel(

@@ -21,6 +21,7 @@ _HINTS = {
     "ambiguous-wallet": "choose a wallet with --wallet",
     "backend-needed": "name a chain backend with --chain URL",
     "broadcast-uncertain": _FEE,
+    "bump-lowers-amount": "--from-amount accepts that",
     "channel-capacity": _SWAP,
     "fee-below-relay-minimum": _FEE,
     "fee-estimate-too-high": _FEE,

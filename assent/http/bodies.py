@@ -144,6 +144,7 @@ class BumpRequest(_Strict, frozen=True):
 
     fee_rate: _FeeRate
     intent: _Intent | None = None
+    from_amount: bool = False
 
 
 class CancelRequest(_Strict, frozen=True):

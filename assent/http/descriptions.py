@@ -122,7 +122,8 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "ready_sats": "Confirmed coins and own change, including reserved and frozen ones.",
         "waiting_sats": "All other coins.",
         "available_sats": "What can be spent now. Queued payments will take from this.",
-        "reserved_sats": "The inputs of payments that wait for their signature.",
+        "reserved_sats": "The inputs of payments that wait for their signature, and `channel_reserve_sats`.",
+        "channel_reserve_sats": "Coins that must stay in the wallet to close its channels by force.",
         "unconfirmed_sats": "Coins that need more confirmations.",
         "frozen_sats": "Coins that the owner has frozen.",
         "in_swaps_sats": "Sent for Lightning invoices that are neither paid nor refunded.",
@@ -130,7 +131,12 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "leaf_warnings": "The recovery leaves that can spend coins now, or within 30 days.",
         **_SYNC,
     },
-    "BumpRequest": {"": "A higher fee.", "fee_rate": _FEE["fee_rate"], **_INTENT},
+    "BumpRequest": {
+        "": "A higher fee.",
+        "fee_rate": _FEE["fee_rate"],
+        "from_amount": "If the payment sends all funds, let its payee get less. Otherwise that bump is refused.",
+        **_INTENT,
+    },
     "CancelRequest": {
         "": "How to cancel.",
         "fee_rate": "The fee rate in sat/vB of a cancelling transaction. The default is an estimate that can replace.",
@@ -327,6 +333,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
     "Preview": {
         "": "A draft of a payment.",
         "coins": "The coins that it would spend, as `txid:vout`.",
+        "labels": "The different labels of those coins. Empty unless the token also has the scope `read`.",
         "fee_sats": "Its fee.",
         "change_sats": "Its change.",
         "vsize": "Its size in vB.",

@@ -56,7 +56,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.payments import Origin, Role
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.tokens import Scope, TokenRecord
 from cluster.protocol.wallets.channel_wallet import TRUSTED
 
 if TYPE_CHECKING:
@@ -260,7 +260,13 @@ class Handlers:
 
     async def bump_payment(self, call: Call[bodies.BumpRequest]) -> Reply:
         """Store a replacement at a higher fee rate."""
-        return await self._change(call, Role.BUMP, fee_of(call.given.fee_rate), call.given.intent)
+        return await self._change(
+            call,
+            Role.BUMP,
+            fee_of(call.given.fee_rate),
+            call.given.intent,
+            from_amount=call.given.from_amount,
+        )
 
     async def cancel_payment(self, call: Call[bodies.CancelRequest]) -> Reply:
         """Withdraw a payment, or store its cancellation."""
@@ -269,13 +275,26 @@ class Handlers:
         )
 
     async def _change(
-        self, call: Call[_Input], role: Role, fee: Fee, intent: str | None, *, on_chain: bool = False
+        self,
+        call: Call[_Input],
+        role: Role,
+        fee: Fee,
+        intent: str | None,
+        *,
+        on_chain: bool = False,
+        from_amount: bool = False,
     ) -> Reply:
         """Try without the chain backend first, so that a withdrawal works while the backend hangs."""
 
         def change(wallet: SyncedWallet) -> PaymentInfo:
             planner = ReplacementPlanner(
-                wallet, call.payment_id, role, fee, on_chain, intent=intending_of(intent)
+                wallet,
+                call.payment_id,
+                role,
+                fee,
+                on_chain,
+                intent=intending_of(intent),
+                from_amount=from_amount,
             )
             return change_payment(planner, self._client.authority(wallet), call.token)
 
@@ -300,7 +319,8 @@ class Handlers:
         def preview(wallet: SyncedWallet) -> Preview:
             order = preview_order(wallet, call.given)
             plan = PaymentPlanner(self._client.synced(wallet), order)()
-            return preview_plan(self._client.session(wallet), wallet, plan)
+            draft = preview_plan(self._client.session(wallet), wallet, plan)
+            return draft if Scope.READ in call.token.scopes else msgspec.structs.replace(draft, labels=())
 
         return Reply(await self._chain.run(call.wallet, call.token, preview))
 

@@ -159,7 +159,7 @@ ROUTES = (
         Scope.PAY,
         "Preview a payment",
         "Drafts a payment from the coins that are free now, and asks the nodes what they would decide. Nothing is "
-        "stored or reserved, so the real payment may differ.",
+        "stored or reserved, so the real payment differs if the coins or the fee estimate change.",
         Preview,
         {200: "The draft."},
         errors=(422,),

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 
 from msgspec import structs
 
+from assent._client.events import SHOWN_LABELS
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment
 from assent._client.parsing.payees import Payee as ParsedPayee
@@ -16,6 +17,7 @@ from assent._client.payment_state.model import OPEN, fingerprint
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.other_half import check_invoice_half, check_keeps_way
+from assent._client.payments.drafting.drafting import coins_spent
 from assent._client.payments.driving.broadcasting import Broadcaster
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order
@@ -35,7 +37,7 @@ from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.protocol.inputs.destinations import read_destination
 from cluster.protocol.inputs.sources import linked_source, names_source, read_source
-from cluster.protocol.messages.tails import DRAFT_DAYS
+from cluster.protocol.messages.tails import COIN_LABELS, DRAFT_DAYS, TAIL_REVISION
 from cluster.protocol.records.payments import Origin, PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import (
     Accepted,
@@ -59,6 +61,7 @@ MAX_OPEN = 20
 """How many unsigned payments one device may have, so that a stolen one cannot use up the client's requests."""
 
 _DAY_MS = 24 * 3_600_000
+_LABEL_BYTES = 48
 _CANCEL_PREFIX = b"stop"
 
 
@@ -185,7 +188,16 @@ class DeviceInstructions:
             deadline_s=0 if attempt is None else attempt.deadline_ms // 1000,
             notices=tuple(short(notice.describe()) for notice in plan.notices),
         )
+        if attempt is not None:
+            drafted = _with_labels(drafted, coins_spent(wallet, attempt).labels)
         return described(drafted, plan.order)
+
+
+def _with_labels(drafted: Drafted, labels: Sequence[str]) -> Drafted:
+    """Add as much of the coins' labels as fits into a tail."""
+    starts = [label.encode()[:_LABEL_BYTES].decode(errors="ignore") for label in labels[:SHOWN_LABELS]]
+    named = tuple(start if start in labels else f"{start}…" for start in starts)
+    return COIN_LABELS.put(drafted, (named, len(labels) - len(named)), [TAIL_REVISION]) if labels else drafted
 
 
 def _repeats(planner: PaymentPlanner) -> bool:
@@ -231,7 +243,8 @@ def _replacement_planner(
 ) -> ReplacementPlanner:
     fee = Fee(wish.rate_kvb or None, wish.within)
     if isinstance(wish, DraftBump):
-        return ReplacementPlanner(wallet, payment_id, Role.BUMP, fee, raises_estimate=True)
+        # The device checks what the payee would lose, and has its owner ask for that before it confirms.
+        return ReplacementPlanner(wallet, payment_id, Role.BUMP, fee, raises_estimate=True, from_amount=True)
     return ReplacementPlanner(wallet, payment_id, Role.CANCEL, fee, wish.on_chain)
 
 

@@ -26,7 +26,7 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import HAS_PAYEE_TEXTS, PAID_RATE, TAIL_REVISION, marked
+from cluster.protocol.messages.tails import CHANNEL_RESERVE, HAS_PAYEE_TEXTS, PAID_RATE, TAIL_REVISION, marked
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.journal import FinalRecord
@@ -134,6 +134,8 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
     glance_at_own_node(wallet)
     balance = holdings.balance(wallet)
     funds = convert(balance, payloads.Funds, from_attributes=True)
+    if balance.channel_reserve_sats:
+        funds = CHANNEL_RESERVE.put(funds, balance.channel_reserve_sats, [TAIL_REVISION])
     funds = with_warnings(funds, wallet.known.wallet.charter, balance.leaf_warnings)
     fresh = holdings.freshness(wallet)
     history = holdings.history(wallet, limit) if limit else History((), (), frozenset(), {})

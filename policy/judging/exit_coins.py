@@ -43,6 +43,12 @@ def htlcs_cost_sats(incoming: int, outgoing: int, fee_rate: int) -> int:
     return -(-weight * fee_rate // 4_000)
 
 
+def exits_cost_sats(max_htlcs: Sequence[int], fee_rate: int, incoming: int, outgoing: int) -> int:
+    """Return what a wallet must keep for the exits of its channels, and for this many HTLCs in all of them."""
+    commitments_sats = sum(exit_cost_sats(count, fee_rate) for count in max_htlcs)
+    return commitments_sats + htlcs_cost_sats(incoming, outgoing, fee_rate)
+
+
 def receiving_cost_sats(max_htlcs: int, fee_rate: int) -> int:
     """Return the cost of one channel's exit, and of claiming all that its peer may add."""
     return exit_cost_sats(max_htlcs, fee_rate) + htlcs_cost_sats(max_htlcs, 0, fee_rate)
@@ -80,8 +86,7 @@ def exit_violations(
     `incoming` and `outgoing` count the HTLCs of all channels that we may have to claim or time out.
     """
     fee_rate = exit_rate(profile)
-    needed = sum(exit_cost_sats(count, fee_rate) for count in max_htlcs)
-    needed += htlcs_cost_sats(incoming, outgoing, fee_rate)
+    needed = exits_cost_sats(max_htlcs, fee_rate, incoming, outgoing)
     largest = nlargest(FEE_COINS, coins_sats)
     if missing := missing_coin_sats(needed, largest):
         text = (

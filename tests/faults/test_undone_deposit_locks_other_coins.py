@@ -16,7 +16,7 @@ def test_the_old_coin_can_be_spent_again(tmp_path, monkeypatch, capsys):
     theirs = node.tx([], [(STRANGER, 21_000)])
     node.confirm(theirs)
     node.confirm(node.tx([OutPoint(theirs.txid, 0)], [(pocket.own(1), 20_000)]))
-    pocket("consolidate", "--fee", "2sat/vB")
+    pocket("consolidate", "--below", "2BTC", "--fee", "2sat/vB")
 
     node.undo(1)
     node.confirm(node.tx([OutPoint(theirs.txid, 0)], [(STRANGER, 20_000)]))

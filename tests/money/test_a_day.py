@@ -162,7 +162,7 @@ def test_small_coins_become_one(day: Day) -> None:
     before = day("coins")["coins"]
     ready = [one for one in before if one["ready"]]
     assert len(ready) > 1
-    joined = day("consolidate", "--fee", "1sat/vB", "--wait", "1s")
+    joined = day("consolidate", "--below", "1000BTC", "--fee", "1sat/vB", "--wait", "1s")
     assert day.held() == sum(one["sats"] for one in ready) - int(str(joined["fee_sats"]))
     assert len([one for one in day("coins")["coins"] if one["ready"]]) == 1
 

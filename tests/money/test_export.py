@@ -273,7 +273,7 @@ def test_a_node_that_only_watches_the_wallet_has_the_same_amounts(pocket, monkey
         ("pay", MINER, "9000sat"),
         ("consolidate",),
     ):
-        pocket.earn(30_000)  # the random selection may have merged all the others
+        pocket.earn(30_000)  # a consolidation needs a second coin
         pocket(*words, *FAST)
         mine(pocket)
     columns = "txid", "kind", "address", "sats", "fee", "balance"

@@ -140,7 +140,9 @@ def test_the_partner_is_told_which_commands_need_the_first_device(partner):
 def test_the_partner_raises_the_fee_of_its_own_payment(partner, pay):
     assert partner("bump", fails=2)["error"]["code"] == "no-unconfirmed-payment"
     paid = partner(*pay, "--fee", "2sat/vB")
-    bumped = partner("bump", "--fee", "9sat/vB")
+    if "--all" in pay:
+        assert partner("bump", "--fee", "9sat/vB", fails=2)["error"]["code"] == "bump-lowers-amount"
+    bumped = partner("bump", "--fee", "9sat/vB", "--from-amount")
     assert bumped["fee_sats"] > 4 * paid["fee_sats"]
     assert partner("bump", paid["payment"]["id"][:12], "--fee", "9sat/vB")["txid"] == bumped["txid"]
     assert [txid[::-1].hex() for txid in partner.pocket.node.pool] == [bumped["txid"]]

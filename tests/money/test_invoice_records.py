@@ -179,7 +179,7 @@ def test_no_command_broadcasts_the_lockup_of_an_expired_invoice(pocket, provider
 
 def test_a_redrafted_lockup_keeps_its_proof(pocket, provider):
     text = fresh()
-    pocket("consolidate")
+    pocket("consolidate", "--below", "1000BTC")
     unsigned(pocket, "pay", text, "--provider", provider.url)
     pocket("bump", "--fee", "9sat/vB")
     attempts = pocket("pay", text, fails=5)["payment"]["attempts"]

@@ -26,8 +26,8 @@ def pocket(tmp_path, monkeypatch, capsys):
 
 @pytest.fixture
 def greedy(monkeypatch):
-    """Make the random selection as bad as it can be."""
-    monkeypatch.setattr("taproot.choose._select", lambda terms, coins, payments: coins)
+    """Make the selection take every coin that it is offered."""
+    monkeypatch.setattr("taproot.choose._select", lambda terms, coins, *_: coins)
 
 
 def is_spent(pocket):

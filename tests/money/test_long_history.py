@@ -25,7 +25,6 @@ from cluster.io.walletdb.sqlite_file import SqliteFile
 from cluster.process import device_snapshots
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.keys.sealed import passphrase_bytes
-from taproot import choose
 
 TERMS = ("--fee", "2sat/vB", "--wait", "0s")
 RENT = ("pay", MINER, f"{RENT_SATS}sat", *TERMS)
@@ -104,9 +103,6 @@ def extend(pocket, history, numbers):
 
 
 def test_no_command_does_more_after_more_payments(pocket, monkeypatch, steps):
-    # Random selection varies the number of inputs, and each input costs queries. Selection itself makes none.
-    monkeypatch.setattr(choose, "_select", choose._largest_first)
-
     def work(key):
         done = {}
         for name, words in {

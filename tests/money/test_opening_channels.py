@@ -482,10 +482,13 @@ def test_a_certified_close_needs_no_request(host):
 
 
 def test_the_funding_spends_the_coins_whose_fee_the_user_was_shown(host, monkeypatch):
-    """Coin selection is random, so a second selection may cost more although no coin has changed."""
+    """A second selection may cost more, as after a change of labels."""
     host.pocket.earn(COIN_SATS)
     counts = iter((1, 2))
-    monkeypatch.setattr("taproot.choose._select", lambda terms, coins, payments: coins[: next(counts)])
+    monkeypatch.setattr(
+        "taproot.choose._select",
+        lambda terms, coins, _, required, __: [] if required else coins[: next(counts)],
+    )
     host.open("--wait", "0s")
     assert_funded_once(host)
     assert len(host.log.channel.funding_inputs) == 1

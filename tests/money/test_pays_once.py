@@ -175,7 +175,7 @@ def test_a_bump_pays_no_less(pocket: Pocket) -> None:
     assert paid(pocket) == [held - 600]
     pocket.earn(70_000)
     pocket("pay", "--all", MINER, "--fee", "1sat/vB")
-    pocket("bump", "--fee", "9sat/vB")
+    pocket("bump", "--fee", "9sat/vB", "--from-amount")
     assert 68_000 < paid(pocket)[-1] < 70_000
 
 

@@ -163,9 +163,9 @@ def test_a_failed_broadcast_does_not_undo_what_another_process_learned(pocket, w
 
 def test_a_repeated_consolidation_names_no_option_that_it_lacks(pocket):
     pocket.earn(500_000)
-    pocket("consolidate", *NOW)
+    pocket("consolidate", "--below", "1BTC", *NOW)
     mine(pocket, 6)
-    assert "--" not in pocket("consolidate", *NOW, fails=11)["error"]["text"]
+    assert "--" not in pocket("consolidate", "--below", "1BTC", *NOW, fails=11)["error"]["text"]
     assert pocket("consolidate", "--fee", "much", fails=2)["outcome"] == "not_paid"
 
 

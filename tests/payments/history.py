@@ -26,7 +26,7 @@ from assent._client.hold.review import held_payments
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.fees import Fee
-from assent._client.payments.order import Order
+from assent._client.payments.order import Merging, Order
 from assent._client.payments.planning.plan import commit
 from assent._client.payments.planning.replacing import ReplacementPlanner
 from assent._client.payments.planning.starting import PaymentPlanner
@@ -135,7 +135,13 @@ class History:
     def sweep(self, env=GOOD, *, who=0, merge=False, rate=None, coin=None) -> Told:
         """Send all coins, or one, to a payee; or `merge` them."""
         order = self._order(who, "sweep", fee=Fee(rate), coins=self._coins(coin))
-        return self._pay(who, env, Order(PaymentKind.CONSOLIDATE, fee=Fee(rate)) if merge else order)
+        return self._pay(
+            who,
+            env,
+            Order(PaymentKind.CONSOLIDATE, fee=Fee(rate), merging=Merging(below_sats=2**62))
+            if merge
+            else order,
+        )
 
     def pay_and_hesitate(self, meanwhile="rent", env=GOOD, *, who=0) -> Told:
         """Pay the rent, and confirm the summary only after another command has paid, or a block has been mined."""
@@ -434,7 +440,9 @@ class History:
         def instruct(command: PaymentCommand):
             command.sync()
             command.payment_id = payment.record.id
-            planner = ReplacementPlanner(command.wallet, command.payment_id, role, fee, on_chain)
+            planner = ReplacementPlanner(
+                command.wallet, command.payment_id, role, fee, on_chain, from_amount=True
+            )
             self.oracle.is_owner_typing = True
             try:
                 plan = command.instruct(planner)

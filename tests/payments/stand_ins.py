@@ -27,11 +27,12 @@ from cluster.protocol.records.log import Head, Record
 from cluster.protocol.records.table import note
 from cluster.protocol.requests.subject import Signed, Subject
 from cluster.protocol.wallets.wallet import Wallet
-from taproot import Coin, Network, Payment, Spend, WalletPath, choose, script_to_address
+from taproot import Coin, Network, Spend, WalletPath, choose, script_to_address
 from taproot.spend import SpendInput, SpendOutput
 
 CONFIG = Config("client", "client", "regtest")
 
+_SELECT = choose._select
 _SMALL_GAP = 40
 
 _CLOCK_READERS = (
@@ -107,7 +108,6 @@ class Setting:
             patch.setattr(
                 f"assent._client.payments.{module}.os", SimpleNamespace(urandom=self.random.randbytes)
             )
-        patch.setattr("btclib_wallet.coin_selection.random", SimpleNamespace(Random=lambda: self.random))
         patch.setattr("cluster.devices.client_wallets.read_wallet", lambda *_: self.wallet)
         patch.setattr("assent._client.syncing.state.read_config", lambda _: CONFIG)
         patch.setattr(
@@ -161,12 +161,13 @@ class Setting:
             self._databases[datadir.path] = _ReusedDatabase(datadir, wallet)
         yield self._databases[datadir.path].book
 
-    def _select(
-        self, terms: choose.Terms, coins: Sequence[Coin], payments: Sequence[Payment]
-    ) -> Sequence[Coin]:
+    def _select(self, terms, coins, payments, required, labels_of) -> Sequence[Coin]:
+        """Take any coin that suffices, so that histories also cover what other amounts and labels would choose."""
         needed_sats = sum(payment.amount_sats for payment in payments) + terms.fee(1, [bytes(34)] * 2)
-        enough = [coin for coin in coins if coin.amount_sats >= needed_sats]
-        return [self.random.choice(enough)] if enough else choose._largest_first(terms, coins, payments)
+        enough = [] if required else [coin for coin in coins if coin.amount_sats >= needed_sats]
+        return (
+            [self.random.choice(enough)] if enough else _SELECT(terms, coins, payments, required, labels_of)
+        )
 
 
 class _ReusedDatabase:

@@ -18,7 +18,7 @@ FEES = {2: 465, 6: 310, 144: 233}
 DRAFT = {
     "spend": "ef" * 32, "wallet": "savings", "payments": [{"to": MINER, "amount_sats": 600_000, "is_first": True}],
     "invoices": [], "sent_sats": 600_000, "fee_sats": 310, "change_sats": 99_690, "warnings": [], "notices": [],
-    "paid_s": 0, "note": "Rent", "earlier": None,
+    "paid_s": 0, "note": "Rent", "earlier": None, "coins": 7, "labels": ["old savings", "exchange"], "more_labels": 3,
     "needs": {"nodes": 2, "others": ["home", "offline"], "people": [], "people_needed": 0, "own": "approve"},
 }  # fmt: skip
 HISTORY = (
@@ -165,6 +165,30 @@ def test_a_payment_is_sent_at_the_chosen_speed_then_sped_up_and_cancelled(at, lo
     at.phone.press("Cancel the payment")
     at.phone.sees("Being cancelled")
     assert [one["spend"] for one in said(at, "pay")] == ["2", "bump", "cancel"]
+
+
+def test_a_review_names_the_coins_and_a_bump_says_what_the_payee_loses(at, looked):
+    bump = {"spend": "bump", "fee_sats": 620, "earlier_fee_sats": 310, "from_amount": True}
+    shown = reports.shown(BROADCAST)
+    at.worker.acts |= {
+        "payees": lambda **_: {"payees": [{"to": MINER, "name": "Landlord"}]},
+        "pay": lambda **_: {"id": "", "payment": BROADCAST.id},
+        "payment": lambda **_: shown,
+        "draft-bump": lambda **_: {**DRAFT, "earlier": shown, **bump},
+    }
+    at.phone.press("Send")
+    at.phone.unfold("Known payees")
+    at.phone.press("Landlord")
+    at.phone.type("Amount", "600000")
+    at.phone.press("Continue")
+    at.phone.reads("233")
+    assert "Coinsspent7Theirlabels“oldsavings”,“exchange”and3more" in squeezed(at)
+    looked(at.phone, "review-coins")
+    at.phone.press("Send")
+    at.phone.press("Speed up")
+    at.phone.reads("This payment sends all funds, so the payee gets")
+    looked(at.phone, "bump-from-amount")
+    at.phone.press("Take the fee from the payee")
 
 
 def test_above_the_highest_estimate_the_owner_types_a_rate(at, looked):

@@ -14,13 +14,14 @@ from worlds.spends import RESCUE
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.refused_coins import Objection
 from assent._client.payments.driving.driver import Driver
+from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.programs.queued import draft_next
 from assent.service.requests import _Link
 from chain.source import ChainFault, ChainTx, NoEvidence, NotTaken
 from cluster.devices.client import Client
 from cluster.io.storage.store import Store
 from cluster.io.walletdb.database import WalletDb
-from taproot import Network, script_to_address
+from taproot import Network, OutPoint, script_to_address
 
 ASKING = POLICY.replace("then: approve", "then: ask")
 
@@ -129,11 +130,25 @@ def test_a_round_finds_coins_for_each_amount_without_loading_all(make):
     with spy(WalletDb, "coins") as all_coins, spy(WalletDb, "coins_among") as some:
         drafted(pocket, submission(1, sats=110_000), submission(2, sats=180_000))
         _, loaded = some.call_args.args
-        [large] = drafted(pocket, submission(3, sats=5_000_000))
     with pocket.program() as (wallet, _):
         amounts = {wallet.book.coin(point).amount_sats for point in loaded}
-    assert {109_000, 111_000, 179_000, 181_000, 249_000} <= amounts and len(amounts) < 60
-    assert sum(large) > 5_000_000 and not all_coins.called
+    assert {111_000, 181_000} <= amounts and len(amounts) < 60
+    assert not all_coins.called
+
+
+@pytest.mark.parametrize("sats", [20_000, 110_000, 110_790, 248_500, 300_000, 5_000_000])
+def test_a_round_takes_the_coins_that_a_dry_run_shows(make, sats):
+    pocket, given = make(*MANY_COINS), submission(1, sats=sats)
+    with pocket.program() as (wallet, _):
+        for held in wallet.book.coins():
+            amount_sats, is_frozen = held.coin.amount_sats, held.coin.amount_sats < 110_000
+            wallet.labels.put(
+                "output", str(held.coin.outpoint), f"{amount_sats % 7}", spendable=not is_frozen
+            )
+        wallet.sync()
+        inputs = PaymentPlanner(wallet, given.order)().attempt.inputs
+        shown = sorted(wallet.book.coin(OutPoint(*point)).amount_sats for point in inputs)
+    assert drafted(pocket, given) == [shown]
 
 
 @pytest.mark.parametrize("payee", [1, 2], ids=["retry", "another payment"])

@@ -64,12 +64,13 @@ class Balance(Struct, frozen=True):
         ready_sats: the coins that are confirmed, or are our own change, whether or not they are reserved or frozen.
         waiting_sats: the other coins, which need more confirmations.
         available_sats: what a new payment can spend.
-        reserved_sats: the inputs of payments that wait for their signature.
+        reserved_sats: the inputs of payments that wait for their signature, and `channel_reserve_sats`.
         unconfirmed_sats: coins that need a confirmation before they can be spent.
         frozen_sats: coins that the user has frozen, or that the nodes are known to refuse.
         in_swaps_sats: sent for Lightning invoices that are neither paid nor refunded, confirmed or not.
         in_channels: what is ours in the wallet's channels, besides the coins; None if no channel is known.
         leaf_warnings: the recovery leaves that can spend coins now, or within 30 days.
+        channel_reserve_sats: the coins that must stay in the wallet to close its channels by force.
     """
 
     wallet: str
@@ -82,6 +83,7 @@ class Balance(Struct, frozen=True):
     in_swaps_sats: int
     in_channels: ChannelFunds | None = None
     leaf_warnings: tuple[LeafWarning, ...] = ()
+    channel_reserve_sats: int = 0
 
 
 class Utxo(Struct, frozen=True):
@@ -194,6 +196,7 @@ def balance(wallet: SyncedWallet) -> Balance:
         in_swaps_sats=wallet.swaps.locked_sats() + unconfirmed_lockup_sats(wallet.book, wallet.swaps),
         in_channels=in_channels,
         leaf_warnings=leaf_warnings,
+        channel_reserve_sats=coins.exit_reserve_sats,
     )
 
 

@@ -6,7 +6,12 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from assent._client.payment_state.channel_accounts import read_accounts, write_accounts
+from assent._client.payment_state.channel_accounts import (
+    ExitTerms,
+    read_accounts,
+    write_accounts,
+    write_exit_terms,
+)
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import unbooked_loops
 from cluster.features.channels.protocol.accounts import ChannelDates, Settlement, as_it_stands, held_msat
@@ -14,6 +19,7 @@ from cluster.features.channels.protocol.requests import HostedChannel, Phase, St
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord, MovementRecord
 from cluster.protocol.records.payments import InvoicePaidRecord
+from lightning.forward_duties import undecided
 from lightning.log.state import Channel, Stage, State
 from lightning.views import Ending
 
@@ -29,8 +35,19 @@ def store_accounts(ledger: Ledger, status: Status, asked_ms: int | None = None) 
         status = replace(status, state=_with_booked(ledger, status.state, now_ms))
         accounts = _dated(_accounts(status, known), status, known, now_ms)
         write_accounts(ledger, accounts, known)
+        write_exit_terms(ledger, _exit_terms(status))
         _note_loop_outs(ledger, status.state)
         _note_forwards(ledger, status, now_ms)
+
+
+def _exit_terms(status: Status) -> ExitTerms:
+    state = status.state
+    heights = {
+        it.channel: it.view.closing_height for it in status.channels if it.view and it.view.closing_height
+    }
+    heights |= {channel.id: 0 for channel in state.channels if channel.stage is Stage.CLOSED}
+    outgoing = sum(len(payment.parts) for payment in state.payments) + len(undecided(state))
+    return ExitTerms(status.exit_rate, outgoing, frozenset(channel.id for channel in state.channels), heights)
 
 
 def _note_forwards(ledger: Ledger, status: Status, now_ms: int) -> None:

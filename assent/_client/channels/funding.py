@@ -47,7 +47,7 @@ def exit_coins_sats(coins: CoinSet, without: Collection[Coin] = ()) -> list[int]
     """Return the amounts of the coins that can pay for a forced close, as far as this client knows."""
     spent = {coin.outpoint for coin in without}
     # Members pay with a frozen coin too, but never with unconfirmed change.
-    unused = (*coins.by_use[Use.AVAILABLE], *coins.by_use[Use.FROZEN], *coins.unproven)
+    unused = (*coins.by_use[Use.AVAILABLE], *coins.by_use[Use.FROZEN], *coins.unproven, *coins.exit_reserve)
     return [it.coin.amount_sats for it in unused if it.height and it.ripe and it.coin.outpoint not in spent]
 
 
@@ -243,7 +243,7 @@ class Funding:
         line = self.wallet.ledger.state(replaced)
         # Nobody can have signed a funding that never had its instruction.
         guards = [a for a in line.guards(line.payments[replaced]) if a.record.instruction] if replaced else []
-        # Selection is random, so choosing again could cost more than the user agreed to.
+        # Coins may have come or gone, so choosing again could cost more than the user agreed to.
         kept = [coin.outpoint for coin in shown]
         inputs = selector.conflicting(guards, kept if selector.candidates.keys() >= set(kept) else ())
         required = [selector.candidates[outpoint].coin for outpoint in inputs]
@@ -274,7 +274,7 @@ class Funding:
         return draft, left_sats
 
     def _selector(self, state: PaymentState, rate_kvb: int, closing_index: int | None) -> Selector:
-        selector = selector_for(self.wallet, state, AttemptTerms(Role.PAY, rate_kvb, 0), ())
+        selector = selector_for(self.wallet, state, AttemptTerms(Role.PAY, rate_kvb, 0), (), is_funding=True)
         change_index = self.wallet.next_change(state, [closing_index])
         self.wallet.book.prepare_payment(change_index)
         confirmed = {outpoint: held for outpoint, held in selector.candidates.items() if held.height}

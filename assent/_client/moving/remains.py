@@ -78,6 +78,8 @@ def remains_of(wallet: SyncedWallet, terms: Terms, script: bytes, refused: Colle
 def _unavailable(coins: CoinSet, locked: str) -> Iterator[str]:
     if unconfirmed_sats := coins.total_sats(Use.UNCONFIRMED):
         yield f"{sats(unconfirmed_sats)} is waiting for confirmations"
+    if coins.exit_reserve:
+        yield f"{sats(coins.exit_reserve_sats)} is kept to close the channels by force"
     if locked:
         yield locked
     if taken := [held.coin for held in coins.by_use[Use.RESERVED] if held.coin.outpoint in coins.taken]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from msgspec import Struct, field, msgpack
+
 from assent._client.payment_state.channel_tables import index_channel_record
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import claim_txids
@@ -13,7 +15,17 @@ from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
 
-__all__ = ["ClosingTx", "closing_txs", "read_accounts", "revert_removed_closes", "write_accounts"]
+__all__ = [
+    "ClosingTx",
+    "ExitTerms",
+    "closing_txs",
+    "has_accounts",
+    "read_accounts",
+    "read_exit_terms",
+    "revert_removed_closes",
+    "write_accounts",
+    "write_exit_terms",
+]
 
 _OF_CLOSES = """
 t.fee IS NULL AND NOT t.minted AND t.raw <> x'' AND t.txid NOT IN (SELECT txid FROM payment_attempt)
@@ -49,6 +61,37 @@ class ClosingTx(NamedTuple):
     def change_sats(self) -> int:
         """Its effect on the coins, which is negative if they paid its fee."""
         return self.received_sats - self.spent_sats
+
+
+class ExitTerms(Struct, frozen=True):
+    """What the host last showed of the cost of forced closes. `rate_kvb` is 0 if that is unknown.
+
+    `channels` has the ids of those in the log, or is None if the host was never asked.
+    `closing_heights` has, by channel id, the block of each mined close, or 0 once the members have certified it.
+    """
+
+    rate_kvb: int = 0
+    outgoing_htlcs: int = 0
+    channels: frozenset[bytes] | None = None
+    closing_heights: dict[bytes, int] = field(default_factory=dict)
+
+
+def read_exit_terms(ledger: Ledger) -> ExitTerms:
+    """Return the stored terms, or the defaults."""
+    rows = ledger.book.rows("SELECT body FROM channel_exit_terms")
+    return msgpack.decode(rows[0][0], type=ExitTerms) if rows else ExitTerms()
+
+
+def write_exit_terms(ledger: Ledger, terms: ExitTerms) -> None:
+    """Store the terms, if they have changed."""
+    if terms != read_exit_terms(ledger):
+        with ledger.book.writing() as db:
+            db.execute("REPLACE INTO channel_exit_terms VALUES (1, ?)", (msgpack.encode(terms),))
+
+
+def has_accounts(ledger: Ledger) -> bool:
+    """Return True if the wallet has, or has had, a channel."""
+    return bool(ledger.book.rows("SELECT 1 FROM channel_account LIMIT 1"))
 
 
 def read_accounts(ledger: Ledger) -> dict[bytes, ChannelAccountRecord]:

@@ -82,6 +82,7 @@ CREATE TABLE IF NOT EXISTS channel_account (channel BLOB PRIMARY KEY, body BLOB)
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
     receivable_msat INTEGER, at_ms INTEGER) STRICT;
 CREATE TABLE IF NOT EXISTS channel_totals (only INTEGER PRIMARY KEY CHECK (only = 1), body BLOB) STRICT;
+CREATE TABLE IF NOT EXISTS channel_exit_terms (only INTEGER PRIMARY KEY CHECK (only = 1), body BLOB) STRICT;
 CREATE TABLE IF NOT EXISTS side_record (since_ms INTEGER, height INTEGER, PRIMARY KEY (since_ms, height))
     STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS untold_booking (number INTEGER PRIMARY KEY, at_ms INTEGER, is_invoice INTEGER, id BLOB)

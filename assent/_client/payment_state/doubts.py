@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable
 from sqlite3 import Connection
 
-from assent._client.payment_state.model import SWEEPING
+from assent._client.payment_state.model import SWEEPING, is_move
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.own import MissedSpend, PaymentReleased
@@ -68,9 +68,8 @@ def _bills(bodies: Iterable[bytes]) -> list[PaymentRecord]:
 def _can_pay_twice(record: PaymentRecord) -> bool:
     """Return False for what pays the owner: a rescue, refund, consolidation, channel's funding or part of a move."""
     is_funding = record.kind is PaymentKind.PAY and record.reference not in (b"", record.id)
-    is_move = record.again and record.key.startswith("move-") and record.origin is Origin.TERMINAL
     is_bill = record.kind in (PaymentKind.PAY, PaymentKind.SWEEP, PaymentKind.INVOICE)
-    return is_bill and not (is_funding or is_move or record.origin is Origin.CHAIN)
+    return is_bill and not (is_funding or is_move(record) or record.origin is Origin.CHAIN)
 
 
 def owed_outputs(record: PaymentRecord, outputs: Outputs) -> Counter[tuple[bytes, int]]:

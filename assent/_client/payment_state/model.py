@@ -43,6 +43,7 @@ __all__ = [
     "Queued",
     "Status",
     "fingerprint",
+    "is_move",
     "life_ms",
 ]
 
@@ -376,6 +377,11 @@ def fingerprint(kind: PaymentKind, outputs: Iterable[PaymentOutput], reference: 
     parts = sorted((output.script, 0 if kind in SWEEPING else output.sats) for output in outputs)
     paid = "" if reference else " ".join(f"{script.hex()}:{sats}" for script, sats in parts)
     return tagged_hash("assent/payment/outputs", f"{kind} {reference.hex()} {paid}".encode())
+
+
+def is_move(record: PaymentRecord) -> bool:
+    """Return True for a part of a wallet move."""
+    return record.again and record.key.startswith("move-") and record.origin is Origin.TERMINAL
 
 
 def life_ms(*, offline: bool) -> int:

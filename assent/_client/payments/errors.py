@@ -18,6 +18,7 @@ from cluster.protocol.records.payments import StopReason, StopRecord
 from policy.profile.wording import shown
 
 __all__ = [
+    "bump_lowers_amount",
     "already_paid",
     "channel_failure",
     "check_no_equal_rival",
@@ -154,3 +155,11 @@ def trouble_error(tag: str, text: str) -> ClusterError:
             return NoQuorum(text, code="channel-members-asleep")
         case _:
             return Refused(text, code="channel-refused")
+
+
+def bump_lowers_amount(short_id: str) -> UsageError:
+    """Return the error for a bump that would take its fee from the payee, although nobody has asked for that."""
+    return UsageError(
+        f"payment {short_id} sends all funds, so a higher fee would lower what its payee gets",
+        code="bump-lowers-amount",
+    )

@@ -29,7 +29,7 @@ from cluster.protocol.records.payments import (
 )
 from taproot import MAX_INPUTS, Invoice, Network, OutPoint
 
-__all__ = ["Intending", "Link", "Order", "output_of"]
+__all__ = ["Intending", "Link", "Merging", "Order", "output_of"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +39,14 @@ class Link:
     script: bytes
     sats: int
     invoice: Invoice
+
+
+@dataclass(frozen=True, slots=True)
+class Merging:
+    """Which coins a consolidation merges: the smallest `most` of those below `below_sats`."""
+
+    most: int = MAX_INPUTS
+    below_sats: int = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +78,7 @@ class Order:
         replaces: the id or key of a stopped payment that this one retries.
         device: the name of the phone or computer that asks, if it is not this one.
         expires_ms: a time by which the payment must be broadcast, if earlier than the usual deadline.
-        most: the most coins that a consolidation merges.
+        merging: the coins that a consolidation may take.
         invoice: the invoice to pay through channels; None for any other payment, also one by a swap.
         max_fee_msat: the most that its routing may cost, or None for the default.
         swapped: the invoice to pay by a swap, if any.
@@ -102,7 +110,7 @@ class Order:
     origin: Origin = Origin.TERMINAL
     device: str = ""
     expires_ms: int | None = None
-    most: int = MAX_INPUTS
+    merging: Merging = field(default_factory=Merging)
     invoice: Invoice | None = None
     max_fee_msat: int | None = None
     swapped: Invoice | None = None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 
+from assent._client.payments.errors import bump_lowers_amount
 from assent.node import Node
 from cluster.admin.draft_needs import WeighDraft
 from cluster.errors import Misbehaviour, PeerError, Refused, Waiting, one_line
@@ -15,7 +16,7 @@ from taproot import Invoice, Payment, Spend
 __all__ = ["check_lockup", "check_receipt", "check_relayed_bump"]
 
 
-def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted) -> None:
+def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted, *, from_amount: bool) -> None:
     """Act as `check_bump`, with the transaction that `node` has seen signed. A device without a node has none."""
     payment = drafted.payment
     if node is None or payment is None or not payment.txid:
@@ -24,8 +25,11 @@ def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted) ->
             "raise the fee on the first device",
             code="bump-unverified",
         )
+    is_sweep = payment.kind == "sweep"
+    if is_sweep and not from_amount:
+        raise bump_lowers_amount(payment.id[:12])
     name = subject.wallet.charter.name
-    node._call(WeighDraft(name, drafted.psbt, subject.client, payment.txid, payment.kind == "sweep"))
+    node._call(WeighDraft(name, drafted.psbt, subject.client, payment.txid, is_sweep))
 
 
 def check_lockup(spend: Spend, invoice: Invoice | None) -> Invoice:

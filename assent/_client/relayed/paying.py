@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from assent._client.events import ConfirmationAwaited, report_payment
+from assent._client.events import CoinsSpent, ConfirmationAwaited, report_payment
 from assent._client.pauses import pause_after
 from assent._client.payment_state.model import HOLDING, Status
 from assent._client.payment_state.payee_texts import PayeeTexts
@@ -40,7 +40,7 @@ from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Wai
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.tails import PAYEE_DESCRIPTION
+from cluster.protocol.messages.tails import COIN_LABELS, PAYEE_DESCRIPTION
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
@@ -117,6 +117,7 @@ class RelayedCommand:
     may_be_stored: bool = False
     source: Source | None = None
     _invoice: Invoice | None = None
+    _from_amount: bool = False
     _is_new_bill: bool = False
     _was_broadcast: bool = True
     _confirmed: str = ""
@@ -139,7 +140,8 @@ class RelayedCommand:
         coins = tuple(str(coin.outpoint) for coin in spend.inputs)
         change_sats = sum(out.amount_sats for out in spend.outputs if out.path and out.path.branch == CHANGE)
         trouble = "only the first device can ask the nodes"
-        return Preview(coins, spend.fee_sats, change_sats, spend.signed_vsize, (), trouble)
+        labels, _ = COIN_LABELS.get(drafted) or ((), 0)
+        return Preview(coins, spend.fee_sats, change_sats, spend.signed_vsize, (), trouble, labels=labels)
 
     def pay(self, order: Order) -> PaymentResult:
         """Start or continue the payment `order`, and wait for it. Raises as `PaymentCommand.settle` does."""
@@ -168,8 +170,9 @@ class RelayedCommand:
             self.may_be_stored = False
             raise
 
-    def bump(self, wish: DraftBump) -> PaymentResult:
+    def bump(self, wish: DraftBump, *, from_amount: bool = False) -> PaymentResult:
         """Raise the fee of a signed payment that this device started, and wait for the replacement."""
+        self._from_amount = from_amount
         subject = self._instruct(wish, None)
         return self._follow(GetStanding(self._payment_id(), "bump", _txid(subject)))
 
@@ -263,24 +266,25 @@ class RelayedCommand:
             elif order is not None:
                 _check(subject, order)
             elif isinstance(wish, DraftBump):
-                check_relayed_bump(self.service.node, subject, drafted)
+                check_relayed_bump(self.service.node, subject, drafted, from_amount=self._from_amount)
             else:
                 check_relayed_cancel(self.service.node, subject, drafted)
             if order is None or drafted.payment is None or drafted.payment.status != "signed":
                 check_fee(subject.spend, wish.rate_kvb)
             if description := PAYEE_DESCRIPTION.get(drafted):
                 self.progress(InvoiceDescribed(description))
-            self._show(subject, order, drafted.psbt)
+            self._show(subject, order, drafted)
         elif drafted.payment is None:
             raise PeerError("the first device sent an empty draft", code="invalid-draft")
         for notice in drafted.notices:
             self.progress(FirstDeviceNotice(notice))
         return drafted, subject
 
-    def _show(self, subject: Subject, order: Order | None, psbt: bytes) -> None:
+    def _show(self, subject: Subject, order: Order | None, drafted: Drafted) -> None:
         report_payment(self.progress, subject.spend, order)
+        self.progress(CoinsSpent(len(subject.spend.inputs), *(COIN_LABELS.get(drafted) or ((), 0))))
         if self.is_attended:
-            report_needs(self.progress, self.service.node, self.service.roster, subject, psbt)
+            report_needs(self.progress, self.service.node, self.service.roster, subject, drafted.psbt)
 
     def _follow(self, wish: GetStanding, invoice: Invoice | None = None) -> PaymentResult:
         changed_s = time.monotonic()

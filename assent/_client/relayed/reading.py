@@ -14,7 +14,7 @@ from assent._client.payments.results.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.views import fetch_texts, info_of
 from cluster.errors import PeerError, UsageError, one_line
-from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, ADDRESS_REUSED, named_fields
+from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, ADDRESS_REUSED, CHANNEL_RESERVE, named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.leaf_tails import openings_in, warnings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinShown, CoinsShown, GetCoins
@@ -84,7 +84,10 @@ def fetch_report(service: Reader, *, with_history: bool) -> WalletReport:
     freshness = Freshness(said.height, said.tip_s or None, said.synced_s or None, said.trouble)
     charter = service.wallet.charter
     balance = Balance(
-        charter.name, **named_fields(said.funds), leaf_warnings=warnings_in(said.funds, charter)
+        charter.name,
+        **named_fields(said.funds),
+        channel_reserve_sats=CHANNEL_RESERVE.get(said.funds) or 0,
+        leaf_warnings=warnings_in(said.funds, charter),
     )
     return WalletReport(balance, freshness, history, said.left_out)
 

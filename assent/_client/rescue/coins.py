@@ -43,7 +43,7 @@ class Group(IntEnum):
     SUSPECTED = auto()
     """Like FREE, but a node may refuse it."""
     REFUSED = auto()
-    """The nodes have refused it before. It is tried, because the policies may have changed."""
+    """The nodes have refused it before, or channels need it. It is tried, because that may have changed."""
 
 
 class SentPayment(Struct, frozen=True):
@@ -223,7 +223,7 @@ class RescueCoins:
 
     def _group(self, held: Utxo) -> Group:
         outpoint = held.coin.outpoint
-        if self._coins.is_refused(outpoint):
+        if self._coins.is_refused(outpoint) or held in self._coins.exit_reserve:
             return Group.REFUSED
         if outpoint in self._contested:
             return Group.CONTESTED if held.height else Group.CONTESTED_CHANGE

@@ -23,7 +23,7 @@ __all__ = ["reset_derived"]
 
 _STALE_TABLES = (
     *("label", "unrecorded_label", "refused_coin", "examined_refusal", "asked_in", "swap_awaited"),
-    *("channel_capacity", "channel_totals", "signer_log", "request_signer"),
+    *("channel_capacity", "channel_totals", "channel_exit_terms", "signer_log", "request_signer"),
     *("delivery_position", "delivery_postponed"),
 )
 """What indexing a log from its start would keep, although it may contradict that log."""

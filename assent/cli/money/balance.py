@@ -289,7 +289,8 @@ def _age(time_s: int) -> str:
 def _parts(funds: Balance) -> dict[str, int]:
     """Return the available sum, and the other sums that are not 0, by name."""
     others = {
-        "reserved by payments": funds.reserved_sats,
+        "reserved by payments": funds.reserved_sats - funds.channel_reserve_sats,
+        "kept to close channels": funds.channel_reserve_sats,
         "unconfirmed": funds.unconfirmed_sats,
         "frozen": funds.frozen_sats,
         "in swaps": funds.in_swaps_sats,

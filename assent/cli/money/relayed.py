@@ -150,14 +150,16 @@ def _check_options(service: ServiceConnection, order: Order, *, has_route: bool)
         )
 
 
-def bump_relayed(call: Call, wallet: str, name: str, fee: Fee, *, wait_s: int, yes: bool) -> None:
+def bump_relayed(
+    call: Call, wallet: str, name: str, fee: Fee, *, from_amount: bool, wait_s: int, yes: bool
+) -> None:
     """Run `assent bump` through the first device."""
     with (
         _command(call, wallet, wait_s, may_ask=not yes) as command,
         command.reporting_outcome(needs_payment=True),
     ):
         wish = DraftBump(name or newest_signed(command.service), fee.rate_kvb or 0, fee.within)
-        print_payment(call.output, command.bump(wish))
+        print_payment(call.output, command.bump(wish, from_amount=from_amount))
 
 
 def cancel_relayed(call: Call, wallet: str, wish: DraftCancel, *, wait_s: int, yes: bool) -> None:

@@ -6,14 +6,21 @@ from pathlib import Path
 
 import click
 
-from assent._client.parsing.values import duration_s
-from assent._client.paying import settle_cancel, start_bump, start_cancel, start_finish, start_payment
-from assent._client.payments.order import Order
+from assent._client.parsing.values import amount_sats, duration_s
+from assent._client.paying import (
+    preview_order,
+    settle_cancel,
+    start_bump,
+    start_cancel,
+    start_finish,
+    start_payment,
+)
+from assent._client.payments.order import Merging, Order
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
-from assent.cli.money.results import print_payment
+from assent.cli.money.results import print_payment, print_preview
 from cluster.protocol.records.payments import PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import DraftCancel
 
@@ -26,6 +33,11 @@ __all__ = ["bump", "cancel", "consolidate", "finish"]
 @click.argument("txid", default="", metavar="[ID]")
 @wallet_option
 @fee_options(within=2)
+@click.option(
+    "--from-amount",
+    is_flag=True,
+    help="For a payment of all funds: take the higher fee from what the payee gets.",
+)
 @intent_options
 @wait_option
 @yes_option
@@ -36,6 +48,7 @@ def bump(
     wallet: str,
     fee: str,
     within: int,
+    from_amount: bool,
     intent: Path | None,
     sign_intent: bool,
     wait: str,
@@ -55,7 +68,8 @@ def bump(
     if is_relayed(call) and not intending:
         from assent.cli.money.relayed import bump_relayed
 
-        bump_relayed(call, wallet, txid, wanted_fee, wait_s=duration_s(wait, "--wait", zero=True), yes=yes)
+        wait_s = duration_s(wait, "--wait", zero=True)
+        bump_relayed(call, wallet, txid, wanted_fee, from_amount=from_amount, wait_s=wait_s, yes=yes)
         return
     with (
         paying(
@@ -69,7 +83,8 @@ def bump(
         ) as command,
         advising_on_intents(command, Role.BUMP),
     ):
-        print_payment(call.output, command.settle(start_bump(command, txid, wanted_fee, intending)))
+        plan = start_bump(command, txid, wanted_fee, intending, from_amount=from_amount)
+        print_payment(call.output, command.settle(plan))
 
 
 @click.command()
@@ -178,6 +193,16 @@ def finish(call: Call, *, name: str, wallet: str, again: bool, wait: str, yes: b
     metavar="N",
     help="Maximum number of UTXOs to merge, smallest first.",
 )
+@click.option(
+    "--below",
+    default="0.01BTC",
+    show_default=True,
+    metavar="AMOUNT",
+    help="Merge only UTXOs that are smaller than this.",
+)
+@click.option(
+    "--dry-run", is_flag=True, help="Show the coins, the fee and each node's verdict, and merge nothing."
+)
 @fee_options(within=144)
 @intent_options
 @wait_option
@@ -187,6 +212,8 @@ def consolidate(
     *,
     wallet: str,
     most: int,
+    below: str,
+    dry_run: bool,
     fee: str,
     within: int,
     intent: Path | None,
@@ -196,22 +223,28 @@ def consolidate(
 ) -> None:
     """Merge small UTXOs into one.
 
-    Do this while fees are low, so that later payments need fewer inputs and cost less.
+    Do this while fees are low, so that later payments need fewer inputs and cost less. Anybody can then see that
+    the merged coins had one owner.
 
     \b
     Examples:
       assent consolidate --fee 1sat/vB
+      assent consolidate --below 50000sat --dry-run
     """
     with unpaid_on_usage_error():
         wait_s = duration_s(wait, "--wait", zero=True)
         order = Order(
             PaymentKind.CONSOLIDATE,
             fee=fee_of(fee, within),
-            most=most,
+            merging=Merging(most, amount_sats(below, "--below")),
             intent=intending_of(intent, signs=sign_intent),
         )
+    confirms, signs = not yes and not dry_run, sign_intent and not dry_run
     with (
-        paying(call, wallet, wait_s=wait_s, confirms=not yes, needs_passphrase=sign_intent) as command,
+        paying(call, wallet, wait_s=wait_s, confirms=confirms, needs_passphrase=signs) as command,
         advising_on_intents(command, Role.PAY),
     ):
-        print_payment(call.output, command.settle(start_payment(command, order)))
+        if dry_run:
+            print_preview(call.output, preview_order(command, order))
+        else:
+            print_payment(call.output, command.settle(start_payment(command, order)))

@@ -7,14 +7,14 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from sqlite3 import Connection
-from typing import Protocol
+from typing import Any, Protocol
 
 from msgspec import Struct
 
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord
-from taproot import address_to_script
+from taproot import Coin, address_to_script, script_to_address
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS label
@@ -40,6 +40,9 @@ MAX_LABEL_CHARS = 255
 """The length at which BIP 329 suggests to cut a label."""
 
 _MAX_REF_CHARS = 1_000
+
+_VALUES_AT_ONCE = 5_000
+"""SQLite takes at most 32,766 values in one statement."""
 
 _TXID = re.compile(r"[0-9a-f]{64}", re.IGNORECASE)
 _OUTPOINT = re.compile(r"([0-9a-f]{64}):([0-9]{1,10})", re.IGNORECASE)
@@ -219,6 +222,30 @@ class Labels:
         """Return the label of one address, outpoint or txid, or "" if it has none."""
         rows = self._database.rows("SELECT label FROM label WHERE kind = ? AND ref = ?", kind, ref)
         return str(rows[0][0]) if rows else ""
+
+    def of_coins(self, coins: Sequence[Coin]) -> list[str]:
+        """Return each coin's label, or else that of its address, or else ""."""
+        if not coins or not self._has_any():
+            return [""] * len(coins)
+        network = self._database.wallet.network
+        addresses: dict[tuple[int, int], str | None] = {}
+        for branch in {coin.path.branch for coin in coins}:
+            places = list({coin.path.index for coin in coins if coin.path.branch == branch})
+            rows = self._among("SELECT place, script FROM script WHERE branch = ? AND place", branch, places)
+            addresses |= {(branch, place): script_to_address(script, network) for place, script in rows}
+        outpoints = [str(coin.outpoint) for coin in coins]
+        query = "SELECT ref, label FROM label WHERE kind = ? AND ref"
+        of_output = dict(self._among(query, "output", outpoints))
+        of_address = dict(self._among(query, "addr", list(addresses.values())))
+        return [
+            of_output.get(outpoint) or of_address.get(addresses.get((coin.path.branch, coin.path.index)), "")
+            for coin, outpoint in zip(coins, outpoints, strict=True)
+        ]
+
+    def _among(self, query: str, first: object, values: Sequence[object]) -> Iterator[tuple[Any, Any]]:
+        for start in range(0, len(values), _VALUES_AT_ONCE):
+            part = values[start : start + _VALUES_AT_ONCE]
+            yield from self._database.rows(f"{query} IN ({', '.join('?' * len(part))})", first, *part)
 
     def addresses_named(self, name: str) -> list[str]:
         """Return the addresses that have this label. The wallet's own count only if no payee has it."""

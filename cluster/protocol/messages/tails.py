@@ -196,6 +196,11 @@ RECEIVED_AT = Field(521, "InvoicePaidRecord", "moved_ms", int)
 SENT_AT = Field(523, "ChannelResultRecord", "moved_ms", int)
 """When the money moved, by the host's account, if that was before the client learned of it."""
 
+CHANNEL_RESERVE = Field(561, "Funds", "channel_reserve_sats", int)
+"""The part of `reserved_sats` that must stay to close the wallet's channels by force."""
+COIN_LABELS = Field(563, "Drafted", "coin_labels", tuple[tuple[str, ...], int])
+"""The start of the first labels of a draft's coins, and how many other labels they have."""
+
 USED_BY_OWNER = Field(601, "UsedRecord", "by_owner", bool)
 """Marks indexes that this device's owner gave. Others come from peers, and only widen the scan."""
 
@@ -253,6 +258,8 @@ FIELDS: tuple[Field[Any], ...] = (
     SEAT_RECEIVES,
     RECEIVED_AT,
     SENT_AT,
+    CHANNEL_RESERVE,
+    COIN_LABELS,
     USED_BY_OWNER,
     ADDRESS_BELOW,
     ADDRESS_REUSED,

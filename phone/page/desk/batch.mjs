@@ -6,7 +6,7 @@ import { t } from "../text.mjs";
 import { chosenDays, expiry, expiryChoice } from "../views/expiry.mjs";
 import { MAX_FILE_BYTES, inBase64 } from "../views/files.mjs";
 import { notices, redraft, sendButton, speeds, whoApproves } from "../views/review.mjs";
-import { claim, detailRows, feeRows, totalRow, warnings } from "../views/spend.mjs";
+import { claim, coinRows, detailRows, feeRows, totalRow, warnings } from "../views/spend.mjs";
 import { stageOfPayment } from "../views/stages.mjs";
 import { firstDevice, grouped, moment, visible } from "../words.mjs";
 import { table } from "./table.mjs";
@@ -86,7 +86,7 @@ export async function batchReview(app, one) {
       warnings(one),
       card(el("h2", {}, el("bdi", {}, visible(one.order.file_name))), claim("spend.note", one.note), rowsOf(one)),
       card(
-        facts([[t("desk.nav.payees"), grouped(one.rows.length)], [t("desk.batch.sum"), money(one.sent_sats)], ...feeRows(one), totalRow(one)]),
+        facts([[t("desk.nav.payees"), grouped(one.rows.length)], [t("desk.batch.sum"), money(one.sent_sats)], ...feeRows(one), ...coinRows(one), totalRow(one)]),
         value && el("small", {}, value),
         expiry(one),
         !one.earlier && speeds(app, one)),

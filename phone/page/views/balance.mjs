@@ -21,8 +21,10 @@ export function sums(held) {
   const deposits = held.history.filter((one) => one.sats > 0 && one.state === "waiting").reduce((sum, one) => sum + one.sats, 0);
   const mayLackDeposits = held.left_out > 0 && held.history.at(-1)?.state !== "confirmed";
   const incoming = mayLackDeposits ? unconfirmed : Math.min(unconfirmed, deposits), total = available + reserved + frozen + unconfirmed - incoming;
+  const forChannels = held.channel_reserve_sats ?? 0;
   const parts = [
-    ["balance.reserved", reserved], ["balance.confirming", unconfirmed - incoming], ["balance.frozen", frozen],
+    ["balance.reserved", reserved - forChannels], ["balance.channel-reserve", forChannels],
+    ["balance.confirming", unconfirmed - incoming], ["balance.frozen", frozen],
     ["balance.incoming", incoming, "+"], ["balance.in-swaps", held.in_swaps_sats],
   ].filter(([, sats]) => sats > 0);
   return { total, parts: total === available ? parts : [["balance.available", available], ...parts] };

@@ -1,10 +1,10 @@
 // Speeding a payment up, and cancelling it. Both replace its transaction, so both are drafts that need approvals.
 import { money } from "../amounts.mjs";
-import { button, card, details, facts } from "../dom.mjs";
+import { button, card, details, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { ownRate, rateCard, withAnyRate } from "./own-rate.mjs";
 import { confirm, notices, whoApproves } from "./review.mjs";
-import { detailRows, payees, totalRow, warnings } from "./spend.mjs";
+import { coinRows, detailRows, payees, totalRow, warnings } from "./spend.mjs";
 
 const bumpAt = async (app, { wallet, earlier }, rate) =>
   app.go("bump", { ...(await app.phone.act("draft-bump", { wallet, payment: earlier.id, rate })), rate }, { replace: true });
@@ -31,14 +31,15 @@ const bumpReview = (app, one) => ({
   lead: t("bump.lead"),
   back: app.back,
   body: [
+    one.from_amount && notice("warn", t("bump.from-amount", { amount: money(one.fee_sats - one.earlier_fee_sats) })),
     notices(one),
     warnings(one),
-    card(payees({ ...one, payments: one.payments.map((paid) => ({ ...paid, is_first: false })) }), facts([[t("bump.old-fee"), money(one.earlier_fee_sats)], [t("bump.new-fee"), money(one.fee_sats)], totalRow(one)]),
+    card(payees({ ...one, payments: one.payments.map((paid) => ({ ...paid, is_first: false })) }), facts([[t("bump.old-fee"), money(one.earlier_fee_sats)], [t("bump.new-fee"), money(one.fee_sats)], ...coinRows(one), totalRow(one)]),
       ownRate(app, one, one.rate, (rate) => bumpAt(app, one, rate))),
     whoApproves(one),
     details(facts(detailRows(one))),
   ],
-  acts: [button(t("bump.confirm"), () => confirm(app, one), "key"), button(t("bump.keep"), app.back, "no")],
+  acts: [button(t(one.from_amount ? "bump.confirm.from-amount" : "bump.confirm"), () => confirm(app, one), "key"), button(t("bump.keep"), app.back, "no")],
 });
 
 export const bump = (app, one) => (one.payments ? bumpReview(app, one) : rateForm(app, one));
@@ -53,7 +54,7 @@ export function cancel(app, one) {
     body: [
       notices(one),
       warnings(one),
-      card(payees({ ...one.earlier, payments }), facts([[t("cancel.fee"), one.on_chain && money(one.fee_sats)]])),
+      card(payees({ ...one.earlier, payments }), facts([[t("cancel.fee"), one.on_chain && money(one.fee_sats)], ...coinRows(one)])),
       one.on_chain && whoApproves(one),
     ],
     acts: [button(t("cancel.confirm"), () => confirm(app, one), "wrong key"), button(t("cancel.keep"), app.back, "no")],

@@ -10,7 +10,7 @@ import { checkRateIsUsed, ownRate } from "./own-rate.mjs";
 import { forgetPayment } from "./payment-facts.mjs";
 import { lacksIntent, whyRefused } from "./reasons.mjs";
 import { isRefusedElsewhere, overruling } from "./refusing.mjs";
-import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
+import { claim, coinRows, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
 import { stageOfPayment } from "./stages.mjs";
 import { awaitsChain } from "./stages.mjs";
 import { budgetLine } from "./still.mjs";
@@ -125,7 +125,7 @@ export async function review(app, one) {
       notices(one),
       warnings(one),
       card(payees(named, [one.note !== one.invoices[0]?.words && claim("spend.note", one.note), invoiceClaims(one)])),
-      card(isInvoice || one.earlier ? facts(feeRows(one)) : speeds(app, one), facts([one.order.rate && !one.earlier && feeRows(one).at(-1), totalRow(one)]), value && el("small", {}, value), expiry(one)),
+      card(isInvoice || one.earlier ? facts(feeRows(one)) : speeds(app, one), facts([one.order.rate && !one.earlier && feeRows(one).at(-1), ...coinRows(one), totalRow(one)]), value && el("small", {}, value), expiry(one)),
       !doubt && whoApproves(one),
       details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),
     ],

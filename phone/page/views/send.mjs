@@ -69,7 +69,7 @@ function payeeCard(app, { wallet, to }, known) {
 // Max holds as long as the field shows what it wrote.
 const isMax = () => input("amount").dataset.max === typedAmount();
 
-const isHeld = (held) => held.reserved_sats > 0 || held.unconfirmed_sats > 0;
+const isHeld = (held) => held.reserved_sats > (held.channel_reserve_sats ?? 0) || held.unconfirmed_sats > 0;
 
 const FRESH_MS = 60_000;
 

@@ -45,6 +45,15 @@ export function feeRows({ fee_sats: fee, sent_sats: sent, invoices, channel_paym
 
 export const totalRow = (one) => [t(one.channel_payment ? "lightning.total.most" : "spend.total"), money(one.sent_sats + one.fee_sats)];
 
+// The labels come from the first device. This device has counted the coins itself.
+export function coinRows({ coins, labels = [], more_labels: more }) {
+  const named = labels.map((label, at) => [at > 0 && ", ", el("bdi", {}, quoted(label))]);
+  return [
+    [t("spend.coins"), coins > 0 && grouped(coins)],
+    [t("spend.labels"), labels.length > 0 && el("span", {}, named, more > 0 && ` ${t("spend.labels.more", { count: more })}`)],
+  ];
+}
+
 export const detailRows = (one) => [
   [t("spend.change"), one.change_sats > 0 && [money(one.change_sats), el("span", { class: "own" }, icon("check"), t("spend.change.verified"))]],
   ...(one.invoices ?? []).flatMap((invoice) => [

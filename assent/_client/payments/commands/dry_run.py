@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from assent._client.events import SpendPrepared
-from assent._client.payments.drafting.drafting import read_payment
+from assent._client.payments.drafting.drafting import coins_spent, read_payment
 from assent._client.payments.planning.plan import Plan
 from assent._client.session import ClientSession
 from assent._client.signing.forecasts import Forecast, forecast
@@ -20,7 +20,7 @@ class Preview(Struct, frozen=True):
     """The result of a payment's dry run: its coins, its fee, and each node's expected verdict.
 
     `trouble` is the error message if the nodes could not be asked, and is otherwise empty. `refused` means
-    that so many would refuse that the others cannot sign.
+    that so many would refuse that the others cannot sign. `labels` has the different labels of the coins.
     """
 
     coins: tuple[str, ...]
@@ -30,6 +30,7 @@ class Preview(Struct, frozen=True):
     verdicts: tuple[Forecast, ...]
     trouble: str
     refused: bool = False
+    labels: tuple[str, ...] = ()
 
 
 def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Preview:
@@ -43,7 +44,8 @@ def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Pre
             "this payment has already started, so it cannot be previewed", code="already-started"
         )
     subject = read_payment(wallet, attempt.psbt, attempt.leaf, intent=plan.intent.given)
-    for event in (SpendPrepared(subject.spend), *plan.notices):
+    spent = coins_spent(wallet, attempt)
+    for event in (SpendPrepared(subject.spend), spent, *plan.notices):
         client.progress(event)
     forecasts, trouble = forecast(client, subject)
     spend = subject.spend
@@ -57,7 +59,9 @@ def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Pre
         if said.decision == "refuse" and not (plan.intent.signs and lacks_only_intent(said))
     )
     refused = not subject.possible_without(refusing)
-    return Preview(coins, attempt.fee_sats, change_sats, attempt.vsize, forecasts, trouble, refused)
+    return Preview(
+        coins, attempt.fee_sats, change_sats, attempt.vsize, forecasts, trouble, refused, spent.labels
+    )
 
 
 def lacks_only_intent(said: Forecast) -> bool:

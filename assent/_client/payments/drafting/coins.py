@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from enum import Enum
 
+from assent._client.payment_state.channel_accounts import has_accounts
 from assent._client.payment_state.intents import promised_coins
 from assent._client.payment_state.loop_outs import kept_coins
 from assent._client.payment_state.machine import PaymentState
@@ -52,6 +53,7 @@ class CoinSet:
     the coins that the nodes may refuse. These keep their use, because a policy can have changed, but are tried last.
     So are the coins that are `promised` to an unused intent. `unproven` has the reserved coins of loop outs.
     `linking` has the small coins at addresses that were spent from, which would link a payment to earlier ones.
+    `exit_reserve` has the reserved coins that must stay for the forced close of the wallet's channels.
     `locked` describes the available coins that the payment's recovery leaf cannot spend yet.
     """
 
@@ -63,6 +65,7 @@ class CoinSet:
     promised: set[OutPoint]
     unproven: list[Utxo]
     linking: set[OutPoint]
+    exit_reserve: list[Utxo]
     locked: str = ""
 
     @property
@@ -95,6 +98,11 @@ class CoinSet:
         coins = (held.coin for held in self.by_use[Use.AVAILABLE]) if self.objections else ()
         return sum(coin.amount_sats for coin in coins if self.is_refused(coin.outpoint))
 
+    @property
+    def exit_reserve_sats(self) -> int:
+        """The sum of the coins that stay for forced closes."""
+        return sum(held.coin.amount_sats for held in self.exit_reserve)
+
     def total_sats(self, use: Use) -> int:
         """Return the sum of the coins with this use."""
         return sum(held.coin.amount_sats for held in self.by_use[use])
@@ -116,10 +124,8 @@ class CoinSet:
             more = f" and {len(holders) - _MAX_NAMED:,} more" if len(holders) > _MAX_NAMED else ""
             verb = "channel close" if all(payment.is_funding for payment in holders) else "cancel"
             command = f"assent {verb} {holders[0].short_id if len(holders) == 1 else 'ID'}"
-            parts.append(
-                f"{sats(self.total_sats(Use.RESERVED) - taken_sats - unproven_sats)} is reserved by {named}{more}, "
-                f"until `{command}`"
-            )
+            held_sats = self.total_sats(Use.RESERVED) - taken_sats - unproven_sats - self.exit_reserve_sats
+            parts.append(f"{sats(held_sats)} is reserved by {named}{more}, until `{command}`")
         if taken:
             clients = ", ".join(sorted(set(self.taken.values())))
             points = ",".join(str(coin.outpoint) for coin in taken[:_MAX_NAMED]) + ",..." * (
@@ -133,6 +139,11 @@ class CoinSet:
             parts.append(
                 f"{sats(unproven_sats)} is kept until the members have seen a loop out return; `--coins "
                 f"{self.unproven[0].coin.outpoint}` takes it anyway, and they may then lend less"
+            )
+        if self.exit_reserve:
+            parts.append(
+                f"{sats(self.exit_reserve_sats)} is kept, in whole coins, to close the channels by force; "
+                "that ends once `assent channel list` shows them closed, or a smaller coin can take its place"
             )
         if frozen_sats := self.total_sats(Use.FROZEN):
             parts.append(f"{sats(frozen_sats)} is frozen, until `assent label COIN --thaw`")
@@ -161,12 +172,15 @@ def classify(
     released: Collection[Payment] = (),
     chosen: Collection[OutPoint] = (),
     among: Collection[OutPoint] | None = None,
+    *,
+    is_funding: bool = False,
 ) -> CoinSet:
     """Sort the wallet's UTXOs by whether they can be spent now. Whatever selects or counts spendable coins asks this.
 
     The payments `released` are about to be replaced or withdrawn. Their inputs count as unspent, and their change, with
     all that descends from it, does not count at all. No other client can reserve those inputs, or the coins that
     the user has `chosen`. With `among`, all other UTXOs are left out, so the sums are not the wallet's.
+    With `is_funding`, no coin is set aside for forced closes, because a channel's funding works out its own reserve.
     """
     gone = state.graph.with_descendants(
         attempt.txid
@@ -198,11 +212,21 @@ def classify(
             unproven.append(held)
         else:
             by_use[Use.AVAILABLE if _is_ready(state, held) else Use.UNCONFIRMED].append(held)
+    reserve = []
+    if not is_funding and has_accounts(wallet.ledger):
+        # The nodes count no coin of a signed transaction, even if its payment was stopped.
+        signed = (attempt for payment in state.driven for attempt in payment.attempts if attempt.raw)
+        used = kept.union(*(attempt.inputs for attempt in signed if not state.graph.rivals(attempt.txid)))
+        unused = (*by_use[Use.AVAILABLE], *by_use[Use.UNCONFIRMED])
+        spendable = [held for held in unused if held.coin.outpoint not in used]
+        points = _exit_reserve(wallet, spendable, [*by_use[Use.FROZEN], *unproven])
+        reserve = [held for held in by_use[Use.AVAILABLE] if held.coin.outpoint in points]
+        by_use[Use.AVAILABLE] = [held for held in by_use[Use.AVAILABLE] if held.coin.outpoint not in points]
+        by_use[Use.RESERVED] += reserve
     promised = promised_coins(wallet.book, state.now_ms) & utxos.keys()
     linking = _linking(wallet, by_use[Use.AVAILABLE]) - kept
-    return CoinSet(
-        wallet, state, by_use, taken, _objections(wallet, state, utxos), promised, unproven, linking
-    )
+    objections = _objections(wallet, state, utxos)
+    return CoinSet(wallet, state, by_use, taken, objections, promised, unproven, linking, reserve)
 
 
 def has_room(state: PaymentState, ancestors: Collection[bytes], vsize: int = _SMALLEST_VSIZE) -> bool:
@@ -217,12 +241,24 @@ def has_room(state: PaymentState, ancestors: Collection[bytes], vsize: int = _SM
 
 
 def unfrozen_sats(wallet: SyncedWallet) -> int:
-    """Return the balance without the coins that a label or the policies freeze. This loads no payment."""
+    """Return the balance without frozen coins, and without those kept for forced closes. This loads no payment."""
     book, labelled, refused = wallet.book, wallet.labels.frozen(), wallet.ledger.refused.certain()
-    if not labelled and not refused:
+    has_channels = has_accounts(wallet.ledger)
+    if not labelled and not refused and not has_channels:
         return book.held_sats()
-    coins = (held.coin for held in book.coins() if held.coin.outpoint not in refused)
-    return sum(coin.amount_sats for coin in coins if str(coin.outpoint) not in labelled)
+    spendable, frozen = list[Utxo](), list[Utxo]()
+    for held in book.coins():
+        is_frozen = held.coin.outpoint in refused or str(held.coin.outpoint) in labelled
+        (frozen if is_frozen else spendable).append(held)
+    reserve = _exit_reserve(wallet, spendable, frozen) if has_channels else set()
+    return sum(held.coin.amount_sats for held in spendable if held.coin.outpoint not in reserve)
+
+
+def _exit_reserve(wallet: SyncedWallet, spendable: list[Utxo], idle: list[Utxo]) -> set[OutPoint]:
+    # Imported late, since few wallets have channels.
+    from assent._client.payments.drafting.exit_reserve import exit_reserve
+
+    return exit_reserve(wallet, spendable, idle)
 
 
 def _linking(wallet: SyncedWallet, utxos: Iterable[Utxo]) -> set[OutPoint]:

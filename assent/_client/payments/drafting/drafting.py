@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
+from assent._client.events import CoinsSpent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payments.drafting.coins import classify
@@ -13,6 +14,7 @@ from assent._client.payments.drafting.intending import check_fits, intent_coin
 from assent._client.payments.drafting.retry_coins import for_retry
 from assent._client.payments.drafting.selection import Selector, unlocked_coins
 from assent._client.payments.fees import terms_of
+from assent._client.payments.order import Merging
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, UsageError
 from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
@@ -21,11 +23,21 @@ from cluster.protocol.records.payments import AttemptRecord, IntentRecord, Payme
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent
 from cluster.protocol.requests.subject import Subject, read_once
+from policy.profile.wording import sats
 from taproot import CHANGE, Coin, OutPoint
 from taproot import Payment as Output
+from taproot.build import by_amount
 from taproot.choose import Draft
 
-__all__ = ["AttemptTerms", "as_usage_error", "draft_payment", "read_payment", "record_of", "selector_for"]
+__all__ = [
+    "AttemptTerms",
+    "as_usage_error",
+    "coins_spent",
+    "draft_payment",
+    "read_payment",
+    "record_of",
+    "selector_for",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,15 +74,20 @@ class AttemptTerms:
 
 
 def selector_for(
-    wallet: SyncedWallet, state: PaymentState, terms: AttemptTerms, released: Collection[Payment]
+    wallet: SyncedWallet,
+    state: PaymentState,
+    terms: AttemptTerms,
+    released: Collection[Payment],
+    *,
+    is_funding: bool = False,
 ) -> Selector:
-    """Return a selector over the coins that an attempt may spend. See `classify` for `released`.
+    """Return a selector over the coins that an attempt may spend. See `classify` for the other arguments.
 
     Raise UsageError if one of the coins that the user chose cannot be spent now, and ChainError if a timelock
     blocks all coins.
     """
     building = terms_of(wallet, terms.rate_kvb, wallet.next_change(state), terms.leaf, offline=terms.offline)
-    coins = classify(wallet, state, released, terms.coins)
+    coins = classify(wallet, state, released, terms.coins, is_funding=is_funding)
     if building.leaf is not None and coins.available:
         wallet.online()  # only the backend has the times of the coins' blocks
     candidates, locked = unlocked_coins(coins, building.leaf)
@@ -85,36 +102,42 @@ def selector_for(
 
 
 def draft_payment(
-    selector: Selector, payment: PaymentRecord, terms: AttemptTerms, guards: Sequence[Attempt], most: int
+    selector: Selector,
+    payment: PaymentRecord,
+    terms: AttemptTerms,
+    guards: Sequence[Attempt],
+    merging: Merging | None = None,
 ) -> Draft:
-    """Build a transaction for `payment` that conflicts with all `guards`. A consolidation merges up to `most` coins."""
+    """Build a transaction for `payment` that conflicts with all `guards`. `merging` limits a consolidation."""
     required = [*sorted(terms.coins), *intent_coin(selector, terms.intent, terms.coins)]
     if payment.kind is PaymentKind.CONSOLIDATE:
         named = [] if terms.coins else _coins(selector, required)
-        return _consolidation(selector if terms.coins else selector.without_refused(), named, most)
+        return _consolidation(selector if terms.coins else selector.without_refused(), named, merging)
     selector, required = for_retry(selector, payment, guards, required, may_add=not terms.coins)
     required = selector.conflicting(guards, required)
+    inputs = _coins(selector, required)
     if payment.kind is PaymentKind.SWEEP:
         allowed = selector.without_refused().candidates
         spare = [held.coin for outpoint, held in allowed.items() if outpoint not in required]
-        return selector.sweep(_coins(selector, required), spare, payment.outputs[0].script)
-    if not terms.coins:
-        required += selector.settling(required)
-    return selector.pay(_coins(selector, required), [Output(o.script, o.sats) for o in payment.outputs])
+        return selector.sweep(inputs, spare, payment.outputs[0].script)
+    outputs = [Output(output.script, output.sats) for output in payment.outputs]
+    return selector.settling(selector.pay(inputs, outputs), inputs, outputs)
 
 
-def _consolidation(selector: Selector, required: Sequence[Coin], most: int) -> Draft:
+def _consolidation(selector: Selector, required: Sequence[Coin], merging: Merging | None) -> Draft:
     economical = selector.terms.worth([held.coin for held in selector.candidates.values()])
-    others = (coin for coin in economical if coin not in required)
-    smallest = sorted(others, key=lambda coin: coin.amount_sats)[: most - len(required)]
+    smallest = by_amount(coin for coin in economical if coin not in required)
+    if merging is not None:
+        small = [coin for coin in smallest if coin.amount_sats < merging.below_sats]
+        smallest = small[: merging.most - len(required)]
     if len(required) + len(smallest) < 2:
-        problem = (
-            "nothing to consolidate: fewer than two spendable coins are worth more than the fee to spend them"
+        size = "" if merging is None else f" below {sats(merging.below_sats)}"
+        parts = (
+            f"nothing to consolidate: fewer than two spendable coins{size} are worth more than the fee to spend them",
+            "a higher `--below` merges larger coins" if len(economical) >= 2 else "",
+            selector.coins.explain_unavailable(),
         )
-        raise UsageError(
-            "; ".join(filter(None, (problem, selector.coins.explain_unavailable()))),
-            code="nothing-to-consolidate",
-        )
+        raise UsageError("; ".join(filter(None, parts)), code="nothing-to-consolidate")
     return selector.sweep(required, smallest, selector.terms.wallet.script(selector.terms.change))
 
 
@@ -148,6 +171,13 @@ def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: Attem
         instruction=None,
     )
     return record if terms.life_ms is None else ATTEMPT_LIFE.put(record, terms.life_ms, [TAIL_REVISION])
+
+
+def coins_spent(wallet: SyncedWallet, attempt: AttemptRecord) -> CoinsSpent:
+    """Return the number and the labels of an attempt's coins, with the label of the largest coin first."""
+    coins = by_amount(filter(None, (wallet.book.coin(OutPoint(*point)) for point in attempt.inputs)))
+    labels = dict.fromkeys(filter(None, wallet.labels.of_coins(coins[::-1])))
+    return CoinsSpent(len(attempt.inputs), tuple(labels))
 
 
 def read_payment(

@@ -17,7 +17,7 @@ from cluster.protocol.records.payments import StopReason
 from policy.profile.wording import sats
 from taproot import MAX_INPUTS, Coin, OutPoint
 from taproot import Payment as Output
-from taproot.choose import Draft, NotEnough, Terms, pay, send_all, spend_with
+from taproot.choose import Draft, NotEnough, Terms, pay, send_all, spend
 from taproot.leaves import Leaf
 
 __all__ = ["Selector", "ancestors_of", "fee_shortfall", "unlocked_coins"]
@@ -53,18 +53,30 @@ class Selector:
             required.append(max(fitting, key=self._preference))
         return required
 
-    def settling(self, required: Collection[OutPoint]) -> list[OutPoint]:
-        """Return at most one confirmed coin of a stopped payment. Spending it makes that payment final at no cost."""
-        state = self.coins.state
-        if not (abandoned := list(_abandoned(state))):
-            return []
-        busy = {*required, *state.reserved}
+    def settling(self, draft: Draft, required: Collection[Coin], outputs: Sequence[Output]) -> Draft:
+        """Exchange a coin of `draft` for one of a stopped payment, which makes that payment final.
+
+        Return `draft` itself if that would raise the fee or join another label.
+        """
+        state, labels_of = self.coins.state, self.coins.wallet.labels.of_coins
+        chosen = [coin for coin in draft.coins if coin not in required]
+        if not chosen or not (abandoned := list(_abandoned(state))):
+            return draft
+        busy = {*(coin.outpoint for coin in draft.coins), *state.reserved}
         worth = {coin.outpoint for coin in self.terms.worth(self._confirmed())} - self.coins.avoided
+        smallest = min(chosen, key=lambda coin: coin.amount_sats)
+        kept = [coin for coin in draft.coins if coin != smallest]
         for attempt in abandoned:
             fitting = (attempt.inputs & worth) - self.coins.linking
-            if fitting and not state.graph.conflicting(attempt.txid, busy):
-                return [max(fitting, key=self._preference)]
-        return []
+            if not fitting or state.graph.conflicting(attempt.txid, busy):
+                continue
+            inputs = [*kept, self.candidates[max(fitting, key=self._preference)].coin]
+            with suppress(NotEnough):
+                other = spend(self._terms_for(inputs), inputs, outputs)
+                joins_more = len(set(labels_of(inputs))) > len(set(labels_of(draft.coins)))
+                if other.fee_sats <= draft.fee_sats and not joins_more:
+                    return other
+        return draft
 
     def pay(
         self, required: Sequence[Coin], outputs: Sequence[Output], *, confirmed_only: bool = False
@@ -114,7 +126,9 @@ class Selector:
     def _fund(self, required: Sequence[Coin], outputs: Sequence[Output], *, confirmed_only: bool) -> Draft:
         inputs, taken = list(required), {coin.outpoint for coin in required}
         confirmed = [coin for coin in self._confirmed() if coin.outpoint not in taken]
-        change = [] if confirmed_only else self._change(taken, sum(output.amount_sats for output in outputs))
+        fee_sats = self.terms.fee(len(inputs) + 1, [output.script for output in outputs])
+        wanted_sats = sum(output.amount_sats for output in outputs) + fee_sats
+        change = [] if confirmed_only else self._change(taken, wanted_sats)
         scripts = [*(output.script for output in outputs), self.terms.wallet.script(self.terms.change)]
         waiting = [coin for coin in change if not self._fits([*inputs, coin], scripts)]
         change = [coin for coin in change if coin not in waiting]
@@ -136,9 +150,7 @@ class Selector:
             return send_all(self._terms_for(inputs), inputs, script)
 
     def _pay(self, inputs: Sequence[Coin], spare: Sequence[Coin], outputs: Sequence[Output]) -> Draft:
-        if inputs:
-            return spend_with(self._terms_for(inputs), inputs, spare, outputs)
-        return pay(self.terms, spare, outputs)
+        return pay(self._terms_for(inputs), spare, outputs, inputs, self.coins.wallet.labels.of_coins)
 
     def _terms_for(self, inputs: Sequence[Coin]) -> Terms:
         """Return the terms with the extra fee that lifts the unconfirmed ancestors of `inputs` to the same rate."""
@@ -156,7 +168,7 @@ class Selector:
         """Return the unconfirmed candidates: those that suffice, shortest chain first, and then the largest."""
 
         def rank(coin: Coin) -> tuple[bool, int]:
-            if coin.amount_sats > wanted_sats:
+            if coin.amount_sats >= wanted_sats:
                 return False, len(self.coins.state.graph.pending(coin.outpoint.txid))
             return True, -coin.amount_sats
 

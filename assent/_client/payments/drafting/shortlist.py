@@ -1,79 +1,72 @@
-"""Chooses the few coins of a large wallet that a round of drafts loads first."""
+"""Spares a round of drafts from loading every coin of a large wallet, where one coin is enough for a payment."""
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator
 from itertools import islice
-from operator import itemgetter
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
 from assent._client.syncing.state import SyncedWallet
 from taproot import OutPoint
+from taproot.build import DUST_SATS
+from taproot.choose import Terms
 
-__all__ = ["shortlist"]
+__all__ = ["Shortlist"]
 
 _FEW_COINS = 100
 """A wallet with no more coins than this loads all."""
 
 _SPARE = 8
-"""How many coins each payment adds on either side of its amount, and from the largest."""
-
-_SATS = itemgetter(0)
+"""How many coins each payment adds for either of its two amounts."""
 
 
-def shortlist(wallet: SyncedWallet, state: PaymentState, payments: Sequence[Payment]) -> set[OutPoint] | None:
-    """Return the coins that selection prefers for these payments, or None if all coins must be loaded.
+class Shortlist:
+    """The coins that selection would take from the whole wallet, so that the service pays what a dry run shows.
 
-    Those are the largest, and those near each payment's amount. The inputs of stopped payments are added, because
-    spending one makes that payment final, and so are refused coins, which cast doubt on others of their address.
+    Where one coin is enough, selection takes the smallest that pays without change, or else the smallest that leaves
+    change. `points` also has the inputs of stopped payments, because spending one makes that payment final, and
+    refused coins, which cast doubt on others of their address.
     """
-    if any(state.guards(payment) or payment.next_intent for payment in payments):
-        return None  # only certain coins will do
-    rows = wallet.book.amounts()
-    if len(rows) <= _FEW_COINS:
-        return None
-    picker = _Picker(
-        rows, wallet.book.pending_points() | {(point.txid, point.vout) for point in state.reserved}
-    )
-    amounts = [sum(output.sats for output in payment.record.outputs) for payment in payments]
-    picker.pick_largest(sum(amounts), _SPARE * len(payments))
-    for sats in amounts:
-        picker.pick_near(sats)
-    stopped = (attempt for payment in state.driven if payment.stop for attempt in payment.attempts)
-    return {
-        *picker.picked,
-        *(point for attempt in stopped for point in attempt.inputs),
-        *wallet.ledger.refused.objections(state),
-    }
 
+    def __init__(self, wallet: SyncedWallet, state: PaymentState) -> None:
+        self._rows = sorted(wallet.book.amounts())
+        self._busy = wallet.book.pending_points() | {(point.txid, point.vout) for point in state.reserved}
+        stopped = (attempt for payment in state.driven if payment.stop for attempt in payment.attempts)
+        self.points = {point for attempt in stopped for point in attempt.inputs}
+        self.points.update(wallet.ledger.refused.objections(state))
 
-class _Picker:
-    """Picks coins that are not `busy`, each once, so that equal payments get different ones."""
+    @property
+    def is_useful(self) -> bool:
+        """False if the wallet has so few coins that it can load all."""
+        return len(self._rows) > _FEW_COINS
 
-    def __init__(self, rows: list[tuple[int, bytes, int]], busy: set[tuple[bytes, int]]) -> None:
-        self._rows = sorted(rows, key=_SATS)
-        self._busy = busy
-        self.picked: set[OutPoint] = set()
+    def add(self, payment: Payment, terms: Terms) -> None:
+        """Add coins for a payment. Equal payments get different ones."""
+        for sats in _amounts(payment, terms):
+            new = (point for point in self._from(sats) if point not in self.points)
+            self.points.update(islice(new, _SPARE))
 
-    def pick_largest(self, missing_sats: int, spare: int) -> None:
-        largest = self._free(range(len(self._rows))[::-1])
-        for sats, point in largest:
-            self.picked.add(point)
-            missing_sats -= sats
-            if missing_sats < 0:
-                break
-        self.picked |= {point for _, point in islice(largest, spare)}
+    def serves(self, payment: Payment, terms: Terms, usable: Collection[OutPoint]) -> bool:
+        """Return True if no other coin would be preferred to the `usable` ones of the list."""
 
-    def pick_near(self, sats: int) -> None:
-        position = bisect_left(self._rows, sats, key=_SATS)
-        for side in (range(position, len(self._rows)), range(position)[::-1]):
-            self.picked |= {point for _, point in islice(self._free(side), _SPARE)}
+        def first_from(sats: int) -> OutPoint | None:
+            return next((it for it in self._from(sats) if it in usable or it not in self.points), None)
 
-    def _free(self, positions: range) -> Iterator[tuple[int, OutPoint]]:
-        for position in positions:
-            sats, txid, vout = self._rows[position]
+        without_change, with_change = map(first_from, _amounts(payment, terms))
+        return without_change in usable and with_change in usable
+
+    def _from(self, sats: int) -> Iterator[OutPoint]:
+        for position in range(bisect_left(self._rows, (sats,)), len(self._rows)):
+            _, txid, vout = self._rows[position]
             if (txid, vout) not in self._busy:
-                self._busy.add((txid, vout))
-                yield sats, OutPoint(txid, vout)
+                yield OutPoint(txid, vout)
+
+
+def _amounts(payment: Payment, terms: Terms) -> tuple[int, int]:
+    """Return the smallest coin that pays without change, and the smallest that leaves change."""
+    scripts = [output.script for output in payment.record.outputs]
+    sats = sum(output.sats for output in payment.record.outputs)
+    with_change = [*scripts, terms.wallet.script(terms.change)]
+    return sats + terms.fee(1, scripts), sats + terms.fee(1, with_change) + DUST_SATS

@@ -130,7 +130,7 @@ class Driver:
             selector = replace(
                 selector, candidates={point: selector.candidates[point] for point in sorted(related)}
             )
-        return draft_payment(selector, payment.record, terms, state.guards(payment), len(selector.candidates))
+        return draft_payment(selector, payment.record, terms, state.guards(payment))
 
     def request(self, state: PaymentState, payment: Payment) -> None:
         """Request the signature that a payment needs, if any. `state` must have been loaded under its lock."""

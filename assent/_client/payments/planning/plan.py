@@ -13,7 +13,7 @@ from assent._client.payment_state.model import Attempt, Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
-from assent._client.payments.drafting.drafting import read_payment
+from assent._client.payments.drafting.drafting import coins_spent, read_payment
 from assent._client.payments.drafting.intending import intent_for
 from assent._client.payments.drafting.selection import ancestors_of, fee_shortfall
 from assent._client.payments.events import AncestorsUsed, PaymentWithdrawn, WithdrawnByRescue
@@ -149,14 +149,15 @@ def commit(
 
     Raises:
         StalePlan: the new plan differs from the one that the user `was_shown`. Nothing was stored. With
-            `only_summary`, the user saw no coins, so a payment may have others.
+            `only_summary`, the user saw only the number and labels of the coins, so a payment may have others.
     """
     ledger = wallet.ledger
     with ledger.locked():
         refresh(ledger)
         if plan.revision != ledger.revision:
             shown, plan = plan, planner(plan)
-            if was_shown and not (plan.has_summary_of if only_summary else plan.has_effect_of)(shown):
+            is_alike = only_summary and plan.has_summary_of(shown) and _spends_no_more(wallet, plan, shown)
+            if was_shown and not (is_alike or plan.has_effect_of(shown)):
                 raise StalePlan("the wallet has changed since this draft was made; review it and try again")
         records: list[Body] = [plan.payment] if plan.is_new else []
         if plan.order is not None:  # the revision does not show the payments of other wallets
@@ -179,6 +180,14 @@ def commit(
             ledger.append(records)
             refresh(ledger)
     return plan
+
+
+def _spends_no_more(wallet: SyncedWallet, plan: Plan, shown: Plan) -> bool:
+    """Return True if a plan has no more coins than the one that was shown, and no other label."""
+    if plan.attempt is None or shown.attempt is None:
+        return False
+    new, old = coins_spent(wallet, plan.attempt), coins_spent(wallet, shown.attempt)
+    return new.count <= old.count and set(new.labels) <= set(old.labels)
 
 
 def queue_stops(wallet: SyncedWallet, plan: Plan) -> list[StopRecord]:

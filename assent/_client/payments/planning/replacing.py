@@ -8,13 +8,13 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import SWEEPING, Attempt, Payment, life_ms
+from assent._client.payment_state.model import SWEEPING, Attempt, Payment, is_move, life_ms
 from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payments.authority import conforms
 from assent._client.payments.drafting.drafting import AttemptTerms, read_payment, record_of, selector_for
 from assent._client.payments.drafting.intending import intent_coin, outdates, verified_intent
 from assent._client.payments.drafting.selection import Selector
-from assent._client.payments.errors import already_paid
+from assent._client.payments.errors import already_paid, bump_lowers_amount
 from assent._client.payments.events import AttemptSuperseded
 from assent._client.payments.fees import Fee, choose_rate
 from assent._client.payments.order import Intending
@@ -77,6 +77,7 @@ class ReplacementPlanner:
     With `on_chain`, even an unsigned or stopped payment is cancelled by a transaction, which makes the result final.
     A bump ignores it.
     With `raises_estimate`, a bump pays the least that replaces the payment if the estimate is lower.
+    Only with `from_amount` does a bump lower what a payee gets, except in a rescue or a move.
     A channel's funding can only be cancelled, and only once it is overdue.
     """
 
@@ -87,6 +88,7 @@ class ReplacementPlanner:
     on_chain: bool = False
     raises_estimate: bool = False
     intent: Intending = field(default_factory=Intending)
+    from_amount: bool = False
     _rate_kvb: int | None = None
 
     def __call__(self, earlier: Plan | None = None) -> Plan:
@@ -213,6 +215,9 @@ class ReplacementPlanner:
         terms, draft = outbidding(
             evicted, terms, partial(self._draft, state, payment, original), may_raise=may_raise
         )
+        is_sweep = payment.record.kind is PaymentKind.SWEEP and not is_move(payment.record)
+        if plan.role is Role.BUMP and is_sweep and not self.from_amount:
+            raise bump_lowers_amount(payment.short_id)
         attempt = record_of(self.wallet, payment.id, self.wallet.psbt_of(draft), terms)
         superseded = [a for a in state.wanted(payment) if not a.raw and a.record.role is plan.role]
         notices = (

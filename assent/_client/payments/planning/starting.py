@@ -104,7 +104,7 @@ class PaymentPlanner:
         if self.order.replaces is not None:
             return "nothing more was paid"
         if self.order.kind is PaymentKind.CONSOLIDATE:
-            return "fewer than two coins can be spent now, so there is nothing more to merge"
+            return "fewer than two small coins can be spent now, so there is nothing more to merge"
         if self.order.again:
             return "that payment was itself made with --again, so to pay once more, give a new --key"
         return "nothing was paid now; to pay the same again, add --again or a new --key"
@@ -113,9 +113,10 @@ class PaymentPlanner:
         if self.order.coins:  # they may be reserved or frozen, which the plan then resolves or reports
             return any(held.coin.outpoint in self.order.coins for held in self.wallet.book.coins())
         available = classify(self.wallet, state).available
-        worth = {outpoint for outpoint, held in available.items() if held.coin.amount_sats > 2 * DUST_SATS}
-        least = 2 if self.order.kind is PaymentKind.CONSOLIDATE else 1
-        return len(worth) >= least
+        amounts = [held.coin.amount_sats for held in available.values()]
+        if self.order.kind is PaymentKind.CONSOLIDATE:
+            return sum(2 * DUST_SATS < sats < self.order.merging.below_sats for sats in amounts) >= 2
+        return any(sats > 2 * DUST_SATS for sats in amounts)
 
     def _start(self, repeat: Repeat, revision: int, earlier: Plan | None) -> Plan:
         state, replaced = repeat.state, repeat.replaces
@@ -231,7 +232,7 @@ class PaymentPlanner:
         selector = selector_for(wallet, state, terms, [*own, *displaced])
         kept = None if earlier is None else earlier.attempt
         if kept is None or kept.payments != (payment.id,) or not _still_fits(selector, kept, guards):
-            draft = draft_payment(selector, payment, terms, guards, self.order.most)
+            draft = draft_payment(selector, payment, terms, guards, self.order.merging)
             kept = record_of(wallet, payment.id, wallet.psbt_of(draft), terms)
         notices: list[Event] = [*plan.notices, *ancestor_notices(state, kept)]
         if terms.intent is not None and terms.life_ms is not None:

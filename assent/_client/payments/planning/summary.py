@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from assent._client.events import report_payment
 from assent._client.payment_state.model import Payment
-from assent._client.payments.drafting.drafting import read_payment
+from assent._client.payments.drafting.drafting import coins_spent, read_payment
 from assent._client.payments.events import WithdrawalPlanned
 from assent._client.payments.planning.plan import Plan
 from assent._client.payments.wording import summarise
@@ -16,15 +16,16 @@ __all__ = ["report_plan"]
 
 
 def report_plan(wallet: SyncedWallet, plan: Plan, *, with_approvers: bool) -> None:
-    """Report a plan's payees, amounts and fee, what else it does, and optionally the nodes that must approve it."""
+    """Report a plan's payees, amounts, fee and coins, what else it does, and optionally who must approve it."""
     progress, record, party = wallet.progress, plan.transaction, wallet.ledger.party
     subject = read_payment(wallet, record.psbt, record.leaf) if record and record.psbt else None
     if plan.role is Role.CANCEL:
         summary = summarise(Payment(plan.payment), wallet.book.wallet.network)
         progress(WithdrawalPlanned(summary, on_chain=record is not None))
-    if subject is not None:
+    if record is not None and subject is not None:
         present = Present(None if wallet.tip is None else wallet.tip.height, wallet.ledger.now_ms())
         report_payment(progress, subject.spend, None if plan.role is Role.CANCEL else plan.payment, present)
+        progress(coins_spent(wallet, record))
     for notice in plan.notices:
         progress(notice)
     if with_approvers and subject is not None and party is not None and plan.attempt is not None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Collection, Iterator
-from dataclasses import replace
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice, zip_longest
 
+from assent._client.payment_state.channel_accounts import has_accounts
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
@@ -17,7 +18,7 @@ from assent._client.payments.drafting.coins import classify
 from assent._client.payments.drafting.drafting import AttemptTerms, draft_payment, record_of
 from assent._client.payments.drafting.intending import verified_intent
 from assent._client.payments.drafting.selection import Selector
-from assent._client.payments.drafting.shortlist import shortlist
+from assent._client.payments.drafting.shortlist import Shortlist
 from assent._client.payments.fees import Fee, choose_rate, terms_of
 from assent._client.payments.programs.request_share import RequestShare
 from assent._client.payments.repeats.other_clients import equal_notices, spends_elsewhere
@@ -25,14 +26,12 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, ClusterError
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import AttemptRecord, Role
-from taproot import MAX_INPUTS, OutPoint
+from taproot import CHANGE, OutPoint, WalletPath
+from taproot.choose import Terms
 
 __all__ = ["draft_next", "draft_one", "next_to_draft"]
 
 _MOST_AT_ONCE = 40
-
-_FIRST_CANDIDATES = 8
-"""A search among 1,000 coins takes a quarter of a second, ten times as long as all the rest of a payment."""
 
 _MOST_S = 1.0
 """How long one call goes on drafting. It holds the client's lock, for which commands and new payments wait."""
@@ -46,27 +45,54 @@ class _Drafter:
         wallet: SyncedWallet,
         authority: Authority,
         state: PaymentState,
-        among: set[OutPoint] | None = None,
+        payments: Sequence[Payment] = (),
     ) -> None:
+        """Create a drafter. If `payments` are given, it starts with a shortlist of the coins for them."""
         self._wallet, self._authority, self._state = wallet, authority, state
-        self._coins = classify(wallet, state, among=among)
-        self._candidates = self._coins.available
-        if among is not None:  # the coins that were left out must be tried before these
-            for point in self._coins.avoided | self._coins.linking:
-                self._candidates.pop(point, None)
-        if (
-            wallet.ledger.extent is Extent.ACTIVE
-        ):  # this state cannot tell which unconfirmed change is safe to spend
-            self._candidates = {point: held for point, held in self._candidates.items() if held.height}
         self._elsewhere = spends_elsewhere(wallet)
         self._share = RequestShare(wallet.ledger)
         self._rates: dict[Fee, int] = {}
         self.drafted: list[AttemptRecord] = []
         self.records: list[Body] = []
+        self._load(self._shortlist_for(payments))
+
+    def _shortlist_for(self, payments: Sequence[Payment]) -> Shortlist | None:
+        if not payments or any(self._state.guards(payment) or payment.next_intent for payment in payments):
+            return None  # only certain coins will do
+        shortlist = Shortlist(self._wallet, self._state)
+        if not shortlist.is_useful or has_accounts(self._wallet.ledger):
+            return None  # the reserve of channels depends on all coins
+        for payment in payments:
+            with suppress(ClusterError):  # `draft` reports it
+                terms = Terms(self._wallet.book.wallet, self._rate_kvb(payment), WalletPath(CHANGE, 0))
+                shortlist.add(payment, terms)
+        return shortlist
+
+    def _load(self, shortlist: Shortlist | None) -> None:
+        self._shortlist = shortlist
+        self._coins = classify(
+            self._wallet, self._state, among=None if shortlist is None else shortlist.points
+        )
+        self._candidates = self._coins.available
+        if shortlist is not None:  # the coins that were left out must be tried before these
+            for point in self._coins.avoided | self._coins.linking:
+                self._candidates.pop(point, None)
+        if self._wallet.ledger.extent is Extent.ACTIVE:
+            # This state cannot tell which unconfirmed change is safe to spend.
+            self._candidates = {point: held for point, held in self._candidates.items() if held.height}
+        for attempt in self.drafted:
+            self._take(OutPoint(*point) for point in attempt.inputs)
+
+    def _rate_kvb(self, payment: Payment) -> int:
+        assert payment.queued is not None
+        fee = Fee(payment.record.rate_kvb or None, payment.queued.record.within)
+        if fee not in self._rates:
+            self._rates[fee] = choose_rate(self._wallet, fee)
+        return self._rates[fee]
 
     @property
     def has_taken_all_coins(self) -> bool:
-        return bool(self.drafted) and not self._candidates
+        return bool(self.drafted) and not self._candidates and self._shortlist is None
 
     def draft(self, payment: Payment) -> None:
         """Add a signed attempt to `drafted` and `records`. Raise ClusterError if the payment cannot be drafted now."""
@@ -74,21 +100,20 @@ class _Drafter:
         assert payment.queued is not None
         self._authority.check(payment, payment.queued.record)
         self._share.check(payment.token)
-        fee = Fee(record.rate_kvb or None, payment.queued.record.within)
-        if fee not in self._rates:
-            self._rates[fee] = choose_rate(wallet, fee)
         terms = AttemptTerms(
             Role.PAY,
-            self._rates[fee],
+            self._rate_kvb(payment),
             payment.deadline_ms,
             intent=verified_intent(wallet, payment.next_intent),
             life_ms=payment.life_ms,
         )
         change_index = wallet.next_change(state, [attempt.change_index for attempt in self.drafted])
-        building = replace(terms_of(wallet, terms.rate_kvb, change_index), first_candidates=_FIRST_CANDIDATES)
+        building = terms_of(wallet, terms.rate_kvb, change_index)
+        if self._shortlist is not None and not self._shortlist.serves(payment, building, self._candidates):
+            self._load(None)
         selector = Selector(self._coins, building, self._candidates)
         try:
-            draft = draft_payment(selector, record, terms, state.guards(payment), MAX_INPUTS)
+            draft = draft_payment(selector, record, terms, state.guards(payment))
         except ChainError as error:
             if error.code == "insufficient-funds" and not payment.token and (ahead := self._coins.holders()):
                 waits = f"it waits for the coins that payment {ahead[0].short_id} reserves, or for its change"
@@ -97,14 +122,15 @@ class _Drafter:
         self.drafted.append(self._authority.sign(record, record_of(wallet, payment.id, draft.psbt, terms)))
         self.records += self.drafted[-1], *terms.intent_records(self.drafted[-1])
         self._share.add(payment.token, self.drafted[-1])
-        self._take(payment, [coin.outpoint for coin in draft.coins])
+        coins = [coin.outpoint for coin in draft.coins]
+        self._take(coins)
+        for notice in equal_notices(wallet, self._elsewhere, record, coins):
+            wallet.progress(notice)
 
-    def _take(self, payment: Payment, coins: list[OutPoint]) -> None:
+    def _take(self, coins: Iterable[OutPoint]) -> None:
         for point in coins:
             self._candidates.pop(point, None)
             self._coins.taken.pop(point, None)  # a retry may have taken it from another client
-        for notice in equal_notices(self._wallet, self._elsewhere, payment.record, coins):
-            self._wallet.progress(notice)
 
 
 def draft_one(wallet: SyncedWallet, authority: Authority, state: PaymentState, payment: Payment) -> None:
@@ -167,8 +193,7 @@ def _draft_some(
 ) -> dict[bytes, ClusterError]:
     state, errors = refresh(wallet.ledger, *ids), dict[bytes, ClusterError]()
     payments = list(filter(state.to_draft, (state.payments[payment_id] for payment_id in ids)))
-    among = shortlist(wallet, state, payments) if wallet.ledger.extent is Extent.ACTIVE else None
-    drafter = _Drafter(wallet, authority, state, among)
+    drafter = _Drafter(wallet, authority, state, payments if wallet.ledger.extent is Extent.ACTIVE else ())
     end = time.monotonic() + _MOST_S
     # A retry goes first, because only certain coins will do for it.
     for payment in sorted(payments, key=lambda p: not p.record.replaces):

@@ -20,7 +20,7 @@ from cluster.features.phone.device.host import Journal
 from cluster.features.phone.device.own_payments import OwnPayments
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.forms import form_rate, form_text
-from cluster.protocol.messages.tails import DRAFT_DAYS, TAIL_REVISION, named_fields
+from cluster.protocol.messages.tails import COIN_LABELS, DRAFT_DAYS, TAIL_REVISION, named_fields
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
@@ -169,6 +169,8 @@ class Drafts(ABC):
             raise bump_unverified()
         paid = [out for out in subject.spend.outputs if out.path is None or out.path.branch != CHANGE]
         facts = self._show(shown, paid, weighed)
+        # Another device's draft may lower the amount only if the owner chose here to send all funds.
+        facts["from_amount"] = shown.is_sweep if self._is_relayed else payment.kind == "sweep"
         return {**facts, "note": payment.note, "paid_s": 0, "earlier_fee_sats": old_sats}
 
     async def _draft_cancel(self, act: wallet_acts.DraftCancel) -> Facts:
@@ -232,6 +234,12 @@ class Drafts(ABC):
         if shown.subject is not None:
             known = [] if weighed is None else weighed.paid_before
             facts |= spend_facts(shown.subject.spend, paid, lambda payee: payee.hex() in known, refusals)
+            labels, more_labels = COIN_LABELS.get(shown.drafted) or ((), 0)
+            facts |= {
+                "coins": len(shown.subject.spend.inputs),
+                "labels": list(labels),
+                "more_labels": more_labels,
+            }
         if weighed is not None:
             facts["needs"] = to_builtins(weighed.needs)
         return {**facts, "spend": self._offer(replace(shown, refusals=refusals))}

@@ -12,7 +12,7 @@ from cluster.errors import PeerError
 from cluster.features.phone.device.host import Journal, NotRead, PhoneHost
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.hello import too_old_text
-from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.messages.tails import CHANNEL_RESERVE, named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.leaf_tails import warnings_in
 from cluster.protocol.requests.payment_tails import condition_of, is_perhaps_paid
@@ -205,6 +205,7 @@ def overview_facts(cached: OverviewRecord, moves: tuple[str, ...] = ()) -> Facts
     return (
         fields_of(said)
         | fields_of(said.funds)
+        | {"channel_reserve_sats": CHANNEL_RESERVE.get(said.funds) or 0}
         | {"payments": payments, "history": history, "at_ms": cached.at_ms}
     )
 

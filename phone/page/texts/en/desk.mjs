@@ -160,7 +160,7 @@ export default {
   "desk.coins.leaf.open": "Recovery leaf {leaf} is open",
   "desk.coins.leaf.opens": "Recovery leaf {leaf} opens about {day}",
   "desk.coins.use.available": "Available",
-  "desk.coins.use.reserved": "Held for a payment",
+  "desk.coins.use.reserved": "Held for a payment or channel",
   "desk.coins.use.unconfirmed": "Not spendable yet",
   "desk.coins.use.frozen": "Frozen",
   "desk.coins.larger": "Larger",

@@ -10,6 +10,7 @@ export default {
   "balance.switch": "Switch between sat, BTC and hidden",
   "balance.available": "Available to send",
   "balance.reserved": "Held for payments",
+  "balance.channel-reserve": "Kept to close channels",
   "balance.confirming": "Available once confirmed",
   "balance.frozen": "Coins set aside",
   "balance.incoming": "Incoming, not confirmed",
