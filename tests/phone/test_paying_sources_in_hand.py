@@ -243,3 +243,31 @@ def test_a_phone_shows_what_an_address_sells_and_its_link_only_as_text(at, purse
     phone.reads(f"The payee's message (unverified): “{SOLD['message']}”")
     assert SOLD["url"] in phone.text and not phone.run("document.querySelectorAll('main a').length")
     looked(phone, "address-delivered")
+
+
+def test_a_new_grant_shows_its_allowance_for_fees(handler, looked):
+    at = handler()
+    grant = Grant(bytes(32), b"\x00\x14" + bytes(20), 1_260_000, 1_900_000_000_000, 12)
+    draft = to_builtins(grant_facts(grant, "savings", "regtest", 0))
+    at.opens("review-grant", draft=draft | {"fees_sats": 60_000, "demands": []}, texts={})
+    at.phone.reads("60\u202f000")
+    looked(at.phone, "grant-review")
+    ask = at.worker.ask
+    at.worker.ask = lambda asked, **how: {"roles": []} if asked["do"] == "grant-roles" else ask(asked, **how)
+    at.opens("new-grant", wallet="savings")
+    at.phone.reads("An allowance for fees")
+    looked(at.phone, "grant-form")
+
+
+def test_an_approval_says_that_the_freeze_asks(handler, looked):
+    at = handler()
+    at.asks()
+    ask = at.worker.ask
+    [request] = ask({"do": "pending"})["pending"]
+    request |= {"payments": [], "sent_sats": 0, "asked_because": [{"why": "frozen"}]}
+    at.worker.ask = lambda asked, **how: (
+        {"pending": [request]} if asked["do"] == "pending" else ask(asked, **how)
+    )
+    at.opens("approval", id=request["id"])
+    at.phone.reads("the wallet is frozen")
+    looked(at.phone, "approval-frozen")
