@@ -423,7 +423,10 @@ class Node(Process):
         return self._call(member_requests.AnswerMembers(_id(change_id), False))
 
     def suspend_member(self, identity: str, signer: Signer) -> MembersShown:
-        """Void the requests and approvals of the party with this identity key, at this node."""
+        """Void the requests and approvals of the party with this identity key, at this node.
+
+        That includes its `parts`, which `members` lists: the rest of a node's device, or a person's clients.
+        """
         return self._call_as_owner(member_requests.SuspendMember(_id(identity)), signer)
 
     def acknowledge_epoch(self, epoch_id: str, signer: Signer) -> MembersShown:

@@ -12,7 +12,15 @@ from cluster.protocol.members.statements import MAX_EDITS, Edits
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.roster.roster import RosterError
 
-__all__ = ["change_with", "check_proposal", "member_named", "removal", "resumption", "spare_keys"]
+__all__ = [
+    "change_with",
+    "check_proposal",
+    "member_named",
+    "parts_among",
+    "removal",
+    "resumption",
+    "spare_keys",
+]
 
 
 def check_proposal(board: Board, edits: Edits, waiting: Iterable[Change]) -> None:
@@ -41,6 +49,13 @@ def member_named(shown: MembersShown, name: str) -> MemberShown:
     raise UsageError(
         f"the roster has no member {name}; `assent member list` shows them", code="unknown-member"
     )
+
+
+def parts_among(shown: MembersShown, members: Iterable[MemberShown]) -> list[MemberShown]:
+    """Return the other parties that are suspended and resumed together with these."""
+    members = list(members)
+    parts = {part for member in members for part in member.parts}
+    return [it for it in (*shown.members, *shown.former) if it.identity in parts and it not in members]
 
 
 def spare_keys(shown: MembersShown, names: Iterable[str]) -> tuple[bytes, ...]:
@@ -73,7 +88,7 @@ def removal(shown: MembersShown, names: Iterable[str], spares: Iterable[str] = (
 
 
 def resumption(shown: MembersShown, names: Iterable[str], spares: Iterable[str] = ()) -> Edits:
-    """Return the edits that end the suspension of these members."""
+    """Return the edits that end the suspension of these members, and of their parts."""
     members = [member_named(shown, name) for name in names]
     for member in members:
         if shown.suspended is not None and not member.suspended:
@@ -81,6 +96,8 @@ def resumption(shown: MembersShown, names: Iterable[str], spares: Iterable[str] 
                 f"{member.name} is not suspended at this node; run this on a node at which it is",
                 code="member-not-suspended",
             )
+    parts = (part for part in parts_among(shown, members) if part not in shown.former)
+    members += (part for part in parts if part.suspended or shown.suspended is None)
     return Edits(resumed=_keys(members), spares=spare_keys(shown, spares))
 
 

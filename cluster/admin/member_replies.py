@@ -21,6 +21,7 @@ class MemberShown(Struct, frozen=True):
     still obey a removed party. In both cases too few of the wallet's nodes have signed the change, or it
     cannot do without a removed node yet. A node `holds` a share that counts of these wallets, and a removed one has
     `left` as retired, renewed, lost or stolen. A viewer that is a receiver `receives_for` one wallet.
+    `parts` has the identities of the clients and coordinators on a node's device, or of a person's clients.
     """
 
     name: str
@@ -35,6 +36,7 @@ class MemberShown(Struct, frozen=True):
     holds: tuple[str, ...] = ()
     left: str = ""
     receives_for: str = ""
+    parts: tuple[str, ...] = ()
 
 
 class MemberDelay(Struct, frozen=True):

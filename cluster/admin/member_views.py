@@ -14,6 +14,7 @@ from cluster.admin.resharing_replies import ResharingShown
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import lines
+from cluster.protocol.members.device_members import parts_of
 from cluster.protocol.members.finality import acknowledged_loser
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.minor_changes import is_minor
@@ -150,6 +151,7 @@ def _member(member: Member | NodeEntry, board: Board, suspended: Collection[byte
     return replace(
         shown,
         suspended=key in suspended,
+        parts=tuple(part.hex() for part in parts_of(board, key)),
         not_counted_in=tuple(name for name, counted in counts.items() if not counted and not has_left),
         kept_in=tuple(name for name, counted in counts.items() if counted and has_left),
     )

@@ -128,13 +128,24 @@ def test_home_explains_a_split_once_whichever_device_has_seen_it(handler, looked
     assert "roster-split" not in at.phone.text
 
 
-def test_a_devices_services_stand_under_its_name_and_are_suspended_with_it(handler, looked, monkeypatch):
+@pytest.mark.parametrize("is_whole", [True, False])
+def test_a_devices_services_stand_under_its_name_and_are_suspended_with_it(
+    handler, looked, monkeypatch, is_whole
+):
     def named(found):
         for member in found.get("members", ()):
             member["name"] = f"home-{member['kind']}" if member["kind"] != "node" else member["name"]
         return found
 
+    def beside(board, node):
+        return (
+            (*board.roster.clients, *board.roster.coordinators)
+            if node == board.roster.nodes[0].identity
+            else ()
+        )
+
     monkeypatch.setattr("handset.standin.named", named)
+    monkeypatch.setattr("cluster.protocol.members.device_members.beside", beside)
     at = handler()
     phone = at.phone
     phone.press("Settings")
@@ -143,12 +154,16 @@ def test_a_devices_services_stand_under_its_name_and_are_suspended_with_it(handl
     assert "home-" not in phone.text
     looked(phone, "members-grouped")
     phone.press("Suspend home")
-    phone.tick("Can ask for payments")
-    looked(phone, "members-suspend-device")
+    phone.reads("Can ask for payments")
+    if not is_whole:
+        phone.tick("Holds a key share")
+        phone.tick("Can ask for payments")
+    looked(phone, "members-suspend-device" if is_whole else "members-suspend-part")
     phone.press("Suspend home")
     phone.reads("Suspended here")
     members = at.worker.ask({"do": "members"})["members"]
-    assert {member["name"] for member in members if member["suspended"]} == {"home", "home-client"}
+    expected = {"home", "home-client", "home-coordinator"} if is_whole else {"home-client"}
+    assert {member["name"] for member in members if member["suspended"]} == expected
 
 
 def test_a_change_of_nodes_shows_the_holders_and_is_done_only_when_final(handler, looked, monkeypatch):

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.policies.ready import built_in_policy_texts
 from assent.events import Progress
 from cluster.admin.end_words import members_at_air_gapped
-from cluster.admin.member_checks import member_named
+from cluster.admin.member_checks import member_named, parts_among
 from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
 from cluster.admin.member_verbs import members_at
@@ -44,13 +44,20 @@ def answer_changes(signer: AirGappedSigner, owner: Owner, progress: Progress) ->
     return members_here(signer, run.now)
 
 
-def suspend_members(signer: AirGappedSigner, names: Iterable[str]) -> MembersShown:
-    """Suspend members at this signer, and return the members. Raise UsageError, suspending none, for a wrong name."""
+def suspend_members(
+    signer: AirGappedSigner, names: Sequence[str], on_parts: Callable[[Sequence[str]], None]
+) -> MembersShown:
+    """Suspend members at this signer, and return the members. Raise UsageError, suspending none, for a wrong name.
+
+    `on_parts` first gets the names of the parties that are suspended with them, if there are any.
+    """
     run, judge = without_bundle(signer.premises), signer.premises.judge
     shown = members_at(run.node, judge, run.now)
     members = [member_named(shown, name) for name in names]
     if any(member.name == shown.me for member in members):
         raise UsageError("a node cannot suspend itself; name another member", code="invalid-member-change")
+    if parts := [part.name for part in parts_among(shown, members) if not part.suspended]:
+        on_parts(parts)
     for member in members:
         run.apply_owner_command(Suspend(bytes.fromhex(member.identity)))
     return members_at(run.node, judge, run.now)

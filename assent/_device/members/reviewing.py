@@ -20,7 +20,7 @@ from assent._device.policies.noted import notes_of_node
 from assent._device.policies.ready import built_in_policy_texts
 from assent._device.renewal.client_plan import read_plan
 from assent.node import Node
-from cluster.admin.member_checks import member_named
+from cluster.admin.member_checks import member_named, parts_among
 from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effects, effects
 from cluster.admin.member_replies import MemberShown, MembersShown
 from cluster.admin.node_changes import node_change
@@ -243,14 +243,11 @@ def own_fingerprint(board: Board) -> tuple[str, ...]:
     return ()
 
 
-def companions(shown: MembersShown, board: Board, names: Iterable[str]) -> tuple[str, ...]:
-    """Return the clients and coordinators, not yet suspended, that share a device with these members."""
+def companions(shown: MembersShown, names: Iterable[str]) -> tuple[str, ...]:
+    """Return the clients and coordinators, not yet suspended, that a suspension of these members includes."""
     names = set(names)
-    nodes = (member for member in suspendable(shown, names) if member.kind == "node")
-    paired = {m.identity.hex() for node in nodes for m in beside(board, bytes.fromhex(node.identity))}
-    obeyed = (*shown.members, *(former for former in shown.former if former.kept_in))
-    others = (member for member in obeyed if member.name not in names and not member.suspended)
-    return tuple(dict.fromkeys(m.name for m in others if m.identity in paired or m.person in names))
+    parts = parts_among(shown, suspendable(shown, names))
+    return tuple(dict.fromkeys(part.name for part in parts if not part.suspended and part.name not in names))
 
 
 def suspendable(shown: MembersShown, names: Iterable[str]) -> list[MemberShown]:

@@ -26,7 +26,7 @@ def running_node(datadir: DataDir) -> Node:
 def suspend_members(
     node: Node, names: Sequence[str], get_signer: Callable[[], Signer]
 ) -> tuple[MembersShown, tuple[str, ...]]:
-    """Suspend these members, and return the members with a warning for each wallet that cannot pay without them.
+    """Suspend these members with their parts. Return the members, and a warning for each wallet that cannot pay.
 
     Raises UsageError, before `get_signer` is called, for an unknown name or the node's own.
     """

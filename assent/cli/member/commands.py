@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
 import click
@@ -42,7 +41,6 @@ from assent.cli.output import words_table
 from assent.cli.owner import unlock_node
 from assent.events import Level
 from cluster.admin.member_checks import member_named, resumption
-from cluster.admin.member_files import board_of
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import AuthenticationError, PeerError, one_line
 from cluster.process.config import read_config
@@ -181,6 +179,7 @@ def remove(
 def resume(call: Call, *, names: tuple[str, ...], spares: tuple[str, ...], yes: bool) -> None:
     """Propose to end a suspension. It takes as long as loosening a policy.
 
+    It includes the client and coordinator on a node's device, and a person's clients.
     The suspension ends at each node whose owner has approved, after that node's delay.
 
     \b
@@ -243,20 +242,19 @@ def refuse(call: Call, *, typed_id: str) -> None:
 @common
 @passphrase_options
 @click.option(
-    "--whole-device",
-    is_flag=True,
-    help="Also suspend the client and coordinator on a node's device, or a person's clients.",
+    "--whole-device", is_flag=True, expose_value=False, help="Changes nothing; this is always done."
 )
 @_names
-def suspend(call: Call, *, names: tuple[str, ...], whole_device: bool) -> None:
+def suspend(call: Call, *, names: tuple[str, ...]) -> None:
     """Stop this node from obeying a member, at once. This needs the passphrase; `assent freeze` does not.
 
+    A node is suspended with the client and coordinator on its device, and a person with their clients.
     This works at this node only, so run it on every node. Undoing it takes `assent member resume` and its delay.
 
     \b
     Examples:
       assent member suspend phone
-      assent member suspend laptop --whole-device
+      assent member suspend laptop-client
     """
     node = running_node(call.locate())
     before = node.members()
@@ -266,15 +264,13 @@ def suspend(call: Call, *, names: tuple[str, ...], whole_device: bool) -> None:
             f"warning: the earlier {name} has already been removed, so this suspends its SUCCESSOR",
             Level.WARNING,
         )
-    others = () if before.me in chosen else companions(before, board_of(node.export_members()), chosen)
-    question = f"Also suspend {' and '.join(others)}?"
-    if others and (whole_device or (sys.stdin.isatty() and click.confirm(question, default=True, err=True))):
-        chosen += others
-    elif others:
-        call.output.talk(f"not suspended: {', '.join(others)}; --whole-device includes them", Level.WARNING)
+    others = () if before.me in chosen else companions(before, chosen)
+    if others:
+        call.output.talk(f"this also suspends {' and '.join(others)}")
     shown, warnings = suspend_members(
         node, chosen, lambda: signer_of(unlock_node(call, node.datadir), node.datadir)
     )
+    chosen += others
     call.output.give(
         {"suspended": chosen, "warnings": warnings, "roster": shown},
         f"suspended at {shown.me}: {', '.join(chosen)}",

@@ -40,7 +40,7 @@ def answer_theft(call: Call, voter: Voter, names: Sequence[str]) -> None:
     call.output.talk(
         "If the device had a standby, or a client with its own seed phrase, see `assent pages replace-a-clients-key`."
     )
-    advice = f"run `assent member suspend {' '.join(names)}{' --whole-device' if secured else ''}` on every node now"
+    advice = f"run `assent member suspend {' '.join(names)}` on every node now"
     call.output.talk(
         f"warning: the thief can act until this change counts; {advice} (on a phone, use Members)",
         Level.WARNING,

@@ -7,13 +7,11 @@ from msgspec.structs import replace
 
 from assent._device.airgap.members import acknowledge_epoch, answer_changes, suspend_members
 from assent._device.airgap.signer import open_signer
-from assent._device.members.reviewing import companions
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.member.acknowledge import confirm_acknowledgement
 from assent.cli.member.options import yes_option
 from assent.cli.member.screens import members_text
 from assent.cli.offline.prompts import OwnerPrompts
-from assent.events import Level
 
 
 @click.command(short_help="List the members, and answer open changes (air-gapped signer).")
@@ -40,17 +38,16 @@ def members(call: Call) -> None:
 def suspend(call: Call, *, names: tuple[str, ...]) -> None:
     """Suspend members at this air-gapped signer: it no longer signs with them, or for them.
 
+    A node is suspended with the client and coordinator on its device, and a person with their clients.
     Ending a suspension takes as long as loosening the policy (`assent member resume` on an online node).
 
     \b
     Example:
-      assent offline suspend home home-client home-coordinator
+      assent offline suspend home
     """
     with open_signer(call.locate(may_be_pending=True), call.unlock, call.output.report) as signer:
-        shown, board = suspend_members(signer, names), signer.premises.node.members.board
-    if others := companions(shown, board, names):
-        call.output.talk(
-            f"If the whole device is gone, also run: assent offline suspend {' '.join(others)}", Level.WARNING
+        shown = suspend_members(
+            signer, names, lambda others: call.output.talk(f"this also suspends {' and '.join(others)}")
         )
     call.output.give(shown, f"suspended at {shown.me}: {', '.join(shown.suspended or ())}")
 

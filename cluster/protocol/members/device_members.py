@@ -8,7 +8,7 @@ from cluster.protocol.members.board import Board
 from cluster.protocol.members.epoch import Epoch
 from cluster.protocol.members.statements import Member
 
-__all__ = ["beside", "client_name"]
+__all__ = ["beside", "client_name", "parts_of"]
 
 
 def client_name(node: str) -> str:
@@ -32,6 +32,15 @@ def beside(board: Board, node: bytes) -> tuple[Member, ...]:
     renewed = (n.replaces for n in joined.edits.nodes if n.entry.identity == node)
     kept = (m for key in renewed if key and key in joined.edits.renewed for m in beside(board, key))
     return (*kept, *own)
+
+
+def parts_of(board: Board, key: bytes) -> tuple[bytes, ...]:
+    """Return the keys of the clients and coordinators on a node's device, or of a person's clients."""
+    roster = board.roster
+    parts = [member.identity for member in beside(board, key)] if roster.node(key) else []
+    if roster.person(key):
+        parts += (client.identity for client in roster.clients if client.person == roster.name_of(key))
+    return tuple(part for part in dict.fromkeys(parts) if roster.role_of(part))
 
 
 def _names_of_seat(epoch: Epoch, node: bytes) -> Iterator[str]:

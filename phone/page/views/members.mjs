@@ -35,13 +35,10 @@ export function roleOf({ kind, roles = [], receives_for: wallet }) {
   return roles.join() === "treasurer" ? t("members.role.treasurer") : t(roles.length ? "members.role.roles" : "members.role.person", { roles: names(roles) });
 }
 
-// Return lists of members, each led by a device or person. `assent start` names a device's services after it.
+// Return lists of members, each led by a device or person.
 function groups(shown) {
   const all = [...shown.members, ...shown.former.filter((one) => one.kept_in.length)];
-  const hostOf = (one) => {
-    const [kind, name] = one.person ? ["person", one.person] : ["node", one.name.endsWith(`-${one.kind}`) && one.name.slice(0, -one.kind.length - 1)];
-    return ["client", "coordinator"].includes(one.kind) && shown.members.find((host) => host.kind === kind && host.name === name);
-  };
+  const hostOf = (one) => all.find((host) => host.parts?.includes(one.identity));
   return all.filter((one) => !hostOf(one)).map((host) => [host, ...all.filter((one) => hostOf(one) === host)]);
 }
 
@@ -115,7 +112,11 @@ export async function suspend(app, { identity }) {
   const shown = await app.ask({ do: "members" }), all = groups(shown).find(([host]) => host.identity === identity) ?? [];
   const parts = all.filter((one) => maySuspend(shown, one)), name = all[0]?.name;
   if (!parts.length) return { title: t("members.suspend.none"), back: app.back };
-  const box = (one, at) => el("label", { class: "choice" }, el("input", { type: "checkbox", id: `part-${at}`, checked: at === 0 }), el("span", {}, roleOf(one)));
+  // The node suspends a device or person with all of its parts, so those can be chosen only without it.
+  const isWhole = parts[0] === all[0];
+  const follow = ({ target }) => parts.slice(1).forEach((_, at) => Object.assign(document.getElementById(`part-${at + 1}`), { checked: target.checked, disabled: target.checked }));
+  const box = (one, at) => el("label", { class: "choice" },
+    Object.assign(el("input", { type: "checkbox", id: `part-${at}`, checked: true }), isWhole && (at ? { disabled: true } : { onchange: follow })), el("span", {}, roleOf(one)));
   const go = async () => {
     const chosen = parts.filter((_, at) => parts.length === 1 || document.getElementById(`part-${at}`).checked);
     if (!chosen.length) throw new Error(t("members.suspend.choose"));
@@ -128,7 +129,7 @@ export async function suspend(app, { identity }) {
     lead: t("members.suspend.lead", { name }),
     back: app.back,
     body: [
-      card(parts.length > 1 ? [el("p", {}, t("members.suspend.parts", { name })), parts.map(box)] : el("p", {}, roleOf(parts[0]))),
+      card(parts.length > 1 ? [isWhole && el("p", {}, t("members.suspend.parts", { name })), parts.map(box)] : el("p", {}, roleOf(parts[0]))),
       notice("wait", t("members.suspend.effect")),
       all.length === 1 && all[0].kind === "node" && el("p", { class: "soft" }, t("members.suspend.services")),
     ],

@@ -75,13 +75,64 @@ def test_suspending_a_lost_device_spares_the_successor_that_has_its_clients_name
     world = Paired(COMPANY, people=dict.fromkeys(("ann", "ben"), ("treasurer",)))
     world.make_wallet()
     world.settle()
-    assert companions(shown(world, "node1"), world.board("node1"), ["node0"]) == ("node0-client",)
+    assert companions(shown(world, "node1"), ["node0"]) == ("node0-client",)
     assert successors(shown(world, "node1"), ["node0-client"]) == ()
     heir = world.newcomer("heir", "client", name="node0-client", replaces="node0-client")
     world.vote(world.propose_members("node1", world.edits(heir)), "node2")
     assert shown(world, "node1").epoch == 2
-    assert companions(shown(world, "node1"), world.board("node1"), ["node0"]) == ()
+    assert companions(shown(world, "node1"), ["node0"]) == ()
     assert successors(shown(world, "node1"), ["node0", "node0-client"]) == ("node0-client",)
+
+
+@pytest.fixture
+def device():
+    """node0 runs the only coordinator, and a client."""
+    world = Paired(
+        COMPANY, people=dict.fromkeys(("ann", "ben"), ("treasurer",)), coordinators=("node0-coordinator",)
+    )
+    world.make_wallet()
+    world.settle()
+    return world
+
+
+def suspend(world, name, at="node1"):
+    return set(call(world, at, requests.SuspendMember(world.key(name)), as_owner=True).suspended)
+
+
+def test_a_node_is_suspended_with_its_device_but_a_client_alone(device):
+    assert companions(shown(device, "node1"), ["node0"]) == ("node0-coordinator", "node0-client")
+    assert suspend(device, "node0-client") == {"node0-client"}
+    assert companions(shown(device, "node1"), ["node0"]) == ("node0-coordinator",)
+    for node in ("node1", "node2"):
+        assert suspend(device, "node0", node) == {"node0", "node0-client", "node0-coordinator"}
+    assert code_of(lambda: suspend(device, "node0", "node0")) and shown(device).suspended == ()
+
+
+def test_a_suspended_device_with_the_only_coordinator_is_resumed_as_a_whole(device):
+    for node in ("node1", "node2"):
+        suspend(device, "node0", node)
+    assert resumption(shown(device, "node1"), ["node0-client"]).resumed == (device.key("node0-client"),)
+    change = device.propose_members("node1", resumption(shown(device, "node1"), ["node0"]))
+    device.vote(change, "node2", "ann", "ben")
+    assert len(shown(device, "node2").suspended) == 3
+    device.wait(15 * DAY_MS)
+    assert shown(device, "node1").suspended == shown(device, "node2").suspended == ()
+
+
+def test_a_suspended_devices_client_can_be_replaced_through_its_coordinator(device):
+    for node in ("node1", "node2"):
+        suspend(device, "node0", node)
+    heir = device.newcomer("heir", "client", name="node0-client", replaces="node0-client")
+    device.vote(device.propose_members("node1", device.edits(heir)), "node2")
+    assert not device.node("node2").judge.suspensions.fault(heir.identity)
+    assert heir.identity not in resumption(shown(device, "node2"), ["node0"]).resumed
+
+
+def test_a_person_is_suspended_with_their_clients(world):
+    laptop = world.newcomer("laptop", "client", person="ben")
+    world.vote(world.propose_members("node0", world.edits(laptop)), "node1", "node2", "ann", "ben")
+    world.wait(15 * DAY_MS)
+    assert suspend(world, "ben") == {"ben", "laptop"}
 
 
 def test_a_node_and_an_approver_show_the_same_change_and_then_the_same_epoch(world):

@@ -201,13 +201,13 @@ def test_a_device_is_known_by_the_parties_that_joined_with_its_node(world):
     first = world.newcomer("first", "client", name="office-client")
     edits = world.node_edits("node0", world.new_node("office"), others=Edits((first,)))
     world.change_nodes(edits, OPEN, "node0", "node1")
-    assert companions(shown(world), world.board("node0"), ["office"]) == ("office-client",)
+    assert companions(shown(world), ["office"]) == ("office-client",)
     assert first.identity in removal_of(cluster_at(world), ["office"], Exit.LOST).removed
     assert first.identity not in removal_of(cluster_at(world), ["office"]).removed
     successor = world.newcomer("second", "client", name="office-client", replaces="first")
     world.vote(world.propose_members("node0", world.edits(successor)), "node1")
     world.settle(6_000)
-    assert companions(shown(world), world.board("node0"), ["office"]) == ()
+    assert companions(shown(world), ["office"]) == ()
     assert successor.identity not in removal_of(cluster_at(world), ["office"], Exit.LOST).removed
 
 

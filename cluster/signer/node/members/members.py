@@ -15,6 +15,7 @@ from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.device_members import parts_of
 from cluster.protocol.members.inherited import inherited_changes, links_to_sign
 from cluster.protocol.members.proposing import propose, withdraw
 from cluster.protocol.members.statements import (
@@ -266,7 +267,9 @@ class MemberHandler:
         elif isinstance(command, EpochAcknowledged):
             acknowledge_for_owner(command.epoch_id, self.board.history, self._signed, self._identity, turn)
         else:
-            self.suspend(command.member, turn)
+            # Whoever has a node's device also has the keys of its client and its coordinator.
+            for key in (command.member, *parts_of(self.board, command.member)):
+                self.suspend(key, turn)
 
     def propose(self, edits: Edits, turn: Turn) -> None:
         """Propose a change, which also approves it."""

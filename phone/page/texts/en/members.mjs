@@ -53,7 +53,7 @@ export default {
   "members.suspend.name": "Suspend {name}",
   "members.suspend.title": "Suspend {name}?",
   "members.suspend.lead": "Do this after a loss or a theft. This device then signs nothing with or for {name}. The other devices decide for themselves.",
-  "members.suspend.parts": "Choose what to suspend. If all of {name} is gone, tick everything.",
+  "members.suspend.parts": "All parts of {name} are suspended with it. To suspend only a part, clear the first box.",
   "members.suspend.choose": "Tick what you want to suspend.",
   "members.suspend.effect": "It takes effect at once. Undoing it takes the same wait as loosening your rules.",
   "members.suspend.services": "If apps or services ran on that device, suspend them too.",
