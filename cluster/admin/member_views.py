@@ -14,7 +14,6 @@ from cluster.admin.resharing_replies import ResharingShown
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import lines
-from cluster.protocol.members.device_members import parts_of
 from cluster.protocol.members.finality import acknowledged_loser
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.minor_changes import is_minor
@@ -135,6 +134,8 @@ def _quorum(board: Board, edits: Edits = NO_EDITS) -> int:
 
 
 def _member(member: Member | NodeEntry, board: Board, suspended: Collection[bytes]) -> MemberShown:
+    from cluster.protocol.members.device_members import parts_of  # imported late: `balance` lists no members
+
     key, has_left = member.identity, member.identity in board.history.removed
     counts = {c.name: board.roster.counts_in(key, c.wallet_id) for c in board.charters.values()}
     if isinstance(member, NodeEntry):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from worlds.policed import PolicedWorld
 from worlds.world import Seat, TestIdentity
 
@@ -71,6 +73,13 @@ class MemberWorld(PolicedWorld):
         """Make these nodes' owners suspend a member."""
         for node in nodes:
             self.answer(node, Suspend(self.key(member)))
+
+    def suspend_alone(self, member: str, *nodes: str) -> None:
+        """Suspend a node without the rest of its device, as after its client and coordinator were resumed."""
+        for name in nodes:
+            node = self.node(name)
+            act = partial(node.members.suspend, self.key(member))
+            self.perform(name, node.visited(act, self.clock(name), self.entropy()))
 
     def look_up(self, device: str) -> None:
         """Run a new command on a client or an approver's device, which brings it up to date."""

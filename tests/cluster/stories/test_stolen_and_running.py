@@ -19,14 +19,16 @@ DEVICES = ("home", "phone", SPARE)
 
 
 def robbed(stolen):
-    """Return a set-up that has suspended a node, and its honest online nodes. The coordinator stays honest."""
+    """Return a set-up that has suspended a node, and its honest online nodes. Its other parts stay honest."""
     world = BereftWorld("tiers", air_gapped=True, phone="phone")
     honest = [name for name in world.running if name != stolen]
-    world.suspend(stolen, *honest)
+    world.suspend_alone(stolen, *honest)
     if stolen == SPARE:
         world.restart(SPARE)  # the thief connects it
     else:
-        without_bundle(world.premises(SPARE)).apply_owner_command(Suspend(world.key(stolen)))
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("cluster.signer.node.members.members.parts_of", lambda board, key: ())
+            without_bundle(world.premises(SPARE)).apply_owner_command(Suspend(world.key(stolen)))
     world.settle(6_000)
     announce_nonsense(world, stolen, honest[0])
     return world, honest

@@ -188,7 +188,7 @@ def test_pay_shows_the_number_although_the_others_could_sign_without_the_owner_w
     world.switch_on("spare")
     view = world.send_draft(world.draft(SMALL))
     world.settle(15_000)
-    world.suspend("ann", "bob", "spare")
+    world.suspend_alone("ann", "bob", "spare")
     world.approve(view, "bob")
     world.switch_off("spare")
     verdicts, _ = world.pay_screen(view)
