@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import click
 
-from assent._device.settings.node_settings import save_settings, use_settings
+from assent._device.settings.node_settings import check_keeps_backend, save_settings, use_settings
 from assent.cli.call import Call
 from assent.cli.owner import owner_signer
-from assent.events import Level
 from assent.node import Node
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config, read_config
+from cluster.process.config import Config
 
 __all__ = ["apply_settings", "now_option"]
 
@@ -23,8 +22,7 @@ def apply_settings(call: Call, datadir: DataDir, config: Config, *, now: bool) -
     """Save a node's settings. Return True if it runs with them now, which takes the passphrase."""
     node = Node(datadir)
     is_running = node.is_running()
-    if is_running:
-        _warn_of_removal(call, node, config)
+    check_keeps_backend(datadir, config)
     if is_running and (now or not call.passphrase.asks):
         use_settings(node, config, owner_signer(call, node))
         call.output.talk(f"  saved in {datadir.config_file}, and the node uses it now")
@@ -37,12 +35,3 @@ def apply_settings(call: Call, datadir: DataDir, config: Config, *, now: bool) -
         else "  the node will use it when it starts"
     )
     return False
-
-
-def _warn_of_removal(call: Call, node: Node, config: Config) -> None:
-    if read_config(node.datadir).chain and not config.chain and node.status().channels:
-        call.output.talk(
-            "  warning: this node is a member of a channel wallet; without a chain backend or oracles it cannot watch "
-            "the channels itself, and their coins can be lost",
-            Level.WARNING,
-        )

@@ -100,7 +100,7 @@ def use(
     an Electrum server. Several backends must agree about the chain.
 
     Give the word `default` as the URL to remove the setting. A client then uses public Bitcoin nodes, and a
-    signing node uses no backend.
+    signing node uses no backend, which is refused while it has open channels.
 
     \b
     Examples:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
+from worlds.channel_members import World
 
 from assent._device.system_services.needs import _ports
 from assent.cli.commands import run
@@ -15,7 +16,9 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.io.walletdb.backend_config import NodeBackend
 from cluster.process.config import Config, parse_config, read_config, write_config
+from cluster.process.config_edit import store_chain
 from cluster.process.live_settings import next_config
+from cluster.process.party import opened
 
 
 def make(root, role):
@@ -110,6 +113,32 @@ def test_only_now_asks_for_the_passphrase_and_a_taken_port_then_changes_nothing(
     assert listen(address, "--now")[1]["applied"]
 
 
-def test_a_member_is_warned_before_it_loses_its_backend(running, tmp_path, capsys):
-    assert run(["chain", "use", "default", "--node", "--datadir", str(tmp_path)]) == 0
-    assert "coins can be lost" in capsys.readouterr().err
+@pytest.mark.parametrize("more", [(), ("--now",)])
+@pytest.mark.parametrize(
+    ("stage", "waiting_sats", "is_kept"),
+    [("funding", 0, True), ("funded", 0, True), ("closed", 900, True), ("closed", 0, False)],
+)
+def test_a_member_keeps_its_last_backend_while_a_channel_holds_coins(
+    running, tmp_path, capsys, monkeypatch, stage, waiting_sats, is_kept, more
+):
+    wallet = SimpleNamespace(channels=[SimpleNamespace(stage=stage, waiting_sats=waiting_sats)])
+    monkeypatch.setattr(Node, "status", lambda node: SimpleNamespace(channels=[wallet]))
+    run(["chain", "use", "default", "--node", *more, "--datadir", str(tmp_path), "--json"])
+    code = json.loads(capsys.readouterr().out).get("error", {}).get("code")
+    assert (code, bool(read_config(running).chain)) == ("channels-open" if is_kept else None, is_kept)
+
+
+@pytest.mark.parametrize("is_member", [True, False])
+def test_a_stopped_member_keeps_its_last_backend(tmp_path, is_member):
+    (tmp_path / "pass").touch(0o600)
+    (tmp_path / "pass").write_text("correct horse\n")
+    at = "--datadir", str(tmp_path / "node")
+    who = "--role", "node", "--name", "home", "--network", "regtest", "--kdf-memory", "19"
+    assert run(["init", *who, *at, "--passphrase-file", str(tmp_path / "pass")]) == 0
+    datadir = DataDir(tmp_path / "node", "regtest")
+    store_chain(datadir, (NodeBackend("127.0.0.1:1"),), "")
+    if is_member:
+        with opened(datadir, "node") as party:
+            party.store.append([record for record in World().members[0].seat.disk if record.kind == "wallet"])
+    code = run(["chain", "use", "default", "--node", *at])
+    assert (bool(code), bool(read_config(datadir).chain)) == (is_member, is_member)
