@@ -496,8 +496,8 @@ class Wallet(WalletAccess):
     ) -> LoopOut:
         """Pay `sats` through channels to the `provider` at a URL, and get them back on the chain, less fees.
 
-        Raises Waiting unless the coins are back after `wait_s` seconds. The wallet service then finishes it. Without
-        one, call again with the same key at every block: a claim that is not mined in time loses the amount.
+        Raises Waiting unless the coins are back after `wait_s` seconds. The wallet service then finishes it. Unless
+        that is running, no loop out starts: StateError is raised with the code `service-not-running`.
         """
         from assent._client.channels.loop_out.following import follow_loop_out
         from assent._client.channels.loop_out.starting import LoopWish, start_loop_out

@@ -17,6 +17,7 @@ from assent._client.channels.health import free_coins_sats, health_of, without_h
 from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.invoices.receiving import InvoiceWatch
 from assent._client.channels.loop_out.proving import Prover
+from assent._client.channels.loop_out.recovering import LoopSearch
 from assent._client.channels.movements import MovementWatch
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.offer_replies import OfferDesk
@@ -28,7 +29,6 @@ from assent._client.datadir.file_watch import FileWatch
 from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.stamps import file_id, file_stamp, log_stamp
 from assent._client.payment_state.reporting import Reporter
-from assent._client.payments.authority import Authority
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
@@ -75,15 +75,15 @@ class ChannelWorker:
         self._datadir, self._ledger, self._line = client.party.datadir, wallet.ledger, line
         self._desk = desk or OfferDesk(self._datadir)
         self._suspended = SuspendedDevices(client, wallet)
-        authority = Authority.of(client, wallet.ledger.wallet_id)
         self._payments = PaymentDriver(
-            wallet, line, authority, holds_back=self._suspended.bars, is_checking=is_checking
+            wallet, line, client, holds_back=self._suspended.bars, is_checking=is_checking
         )
         self._invoices, self._capacity = (
             InvoiceWatch(wallet.ledger, line),
             CapacityWatch(wallet, line, self._check),
         )
         self._prover = Prover(wallet.ledger, line)
+        self._lost_loops = LoopSearch(wallet.ledger, line, client.keys)
         self._forwards = ForwardWatch(wallet.ledger, line)
         self._movements = MovementWatch(wallet.ledger, line)
         self._unexplained = UnexplainedWatch(wallet.ledger, line, self._movements)
@@ -115,6 +115,7 @@ class ChannelWorker:
             has_changed = self._payments.step(arrived)
             has_changed |= self._invoices.step(arrived)
             self._prover.step()
+            self._lost_loops.step()
         if self._receipt_watch or any(item.metadata for news in arrived for item in news.invoices):
             has_changed |= self._receipts().step(arrived)
         has_changed |= self._forwards.step()
@@ -141,7 +142,7 @@ class ChannelWorker:
         look_at = (
             self._look_at
             if must_look
-            else max(self._look_at, min(self._invoices.due_at, self._prover.due_at))
+            else max(self._look_at, min(self._invoices.due_at, self._prover.due_at, self._lost_loops.due_at))
         )
         expects_news = look_at < math.inf or self._capacity.is_asking or self._desk.is_busy
         return min(look_at, self._capacity.due_at, self._line.due_at + (0 if expects_news else _PING_LATER_S))

@@ -51,6 +51,9 @@ class Looper(Purse):
         super().__init__(cluster, root, patch, capsys)
         self.node, self.network, self.provider = Backend(), cluster.peer.network, ReverseProvider(self, self)
         self.mine(cluster.blocks.tip)
+        self.is_served = True
+        """Whether a new loop out finds a wallet service. The test then takes the service's steps."""
+        patch.setattr("assent._client.channels.loop_out.starting.has_service", lambda wallet: self.is_served)
 
     def height(self):
         return len(self.node.made) - 1

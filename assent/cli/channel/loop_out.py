@@ -45,7 +45,7 @@ __all__ = ["loop_out", "loop_outs"]
     default=WHOLE_WAIT,
     show_default=True,
     metavar="DURATION",
-    help="How long to wait for the coins; 0s leaves them to a running wallet service.",
+    help="How long to wait for the coins; 0s leaves them to the wallet service.",
 )
 @yes_option
 def loop_out(
@@ -64,8 +64,8 @@ def loop_out(
 ) -> None:
     """Pay AMOUNT to a provider through a channel, which can then receive more, and get it back on chain, less fees.
 
-    The provider can take the payment only after its coins have six confirmations and this client has claimed them. Keep
-    this command or `assent run` running until the claim is mined. A repeat follows the same loop out, and until the
+    The provider can take the payment only after its coins have six confirmations and this client has claimed them. The
+    wallet service must be running, and stay so until the claim is mined. A repeat follows the same loop out; until the
     claim `assent cancel ID` gives it up. No real provider has been tested.
 
     \b

@@ -24,7 +24,7 @@ class PaymentOrder(Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """An invoice, the most that routing may cost, and the last block at which one of its HTLCs may expire.
 
     The payment may enter the wallet's channel log until that has the height `last_height`.
-    Machines before revision 9 refuse an order with `loop` or `channel`.
+    `sealed` has a loop out's secrets, which only its client can open.
     """
 
     invoice: Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
@@ -33,6 +33,7 @@ class PaymentOrder(Struct, frozen=True, forbid_unknown_fields=True, omit_default
     last_height: Annotated[int, Meta(ge=0, lt=2**62)]
     loop: LoopTerms | None = None
     channel: Annotated[bytes, Meta(min_length=32, max_length=32)] | None = None
+    sealed: Annotated[bytes, Meta(max_length=1_024)] | None = None
 
 
 def is_order(content: bytes) -> bool:

@@ -15,7 +15,6 @@ from assent._client.keeping import NotKept
 from assent._client.payment_state.by_channel import SENDING
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import loop_of
-from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving.unsent_claims import has_claims_out, may_be_revealed
 from assent._client.payments.driving.waiting import LOOK_EVERY_S, has_service
@@ -153,8 +152,7 @@ class _Follower:
     def _connect(self) -> tuple[NewsLine, PaymentDriver, Prover]:
         wallet = self._wallet
         line = self._stack.enter_context(news_line(self._client, wallet.known.wallet))
-        authority = Authority.of(self._client, wallet.ledger.wallet_id)
-        return line, PaymentDriver(wallet, line, authority, only=self._id), Prover(wallet.ledger, line)
+        return line, PaymentDriver(wallet, line, self._client, only=self._id), Prover(wallet.ledger, line)
 
     def _tell(self, reason: str) -> None:
         if reason not in self._told:

@@ -1,4 +1,4 @@
-"""Seals a loop out's preimage and claim key. Only a signed claim takes the preimage out of this module."""
+"""Seals a loop out's preimage and claim key. Only a signed claim reveals the preimage."""
 
 from __future__ import annotations
 
@@ -18,14 +18,19 @@ from cluster.errors import StateError
 from cluster.process.party import Party
 from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.records.loop_outs import LoopOutRecord
+from cluster.protocol.records.loop_outs import LoopOffer, LoopOutRecord
+from cluster.protocol.requests.payment_orders import PaymentOrder
 from curve import SecretScalar, schnorr_sign
+from taproot import Invoice
 from taproot.spend import TapLeaf
 
 if TYPE_CHECKING:
     from lightning.bolt3.tx import Tx
 
-__all__ = ["LoopSecrets", "reseal_loop_outs", "sealing_key"]
+__all__ = ["LoopSecrets", "open_from_order", "reseal_loop_outs", "sealing_key"]
+
+_PROVIDER_CHARS = 200
+"""A longer URL would not fit into an order. It is only shown."""
 
 
 def sealing_key(keys: ConnectionKeys) -> bytes:
@@ -59,10 +64,43 @@ class LoopSecrets:
         )
         return replace(loop, sealed=tuple(sealed))
 
+    def for_order(self, loop: LoopOutRecord, key: bytes) -> bytes:
+        """Seal the secrets, together with all else of the record that its order lacks."""
+        offer = loop.offer
+        facts = self._secret, loop.payment, loop.address_index, offer.height, offer.provider[:_PROVIDER_CHARS]
+        context = _order_context(offer.payment_hash)
+        return seal_with_key(key, msgpack.encode(facts), context=context, nonce=os.urandom(NONCE_BYTES))
+
     def signed(self, claim: Tx, leaf: TapLeaf) -> bytes:
         """Return a claim with its witness, which is the same each time."""
         signature = schnorr_sign(self._key, claim.digest(0, leaf.script), bytes(32))
         return claim.witnessed((signature, self._secret[:32], leaf.script, leaf.control_block)).to_bytes()
+
+
+def open_from_order(order: PaymentOrder, invoice: Invoice, key: bytes, now_ms: int) -> LoopOutRecord | None:
+    """Return the record of the loop out that an order of this client has started, or None if it has no secrets."""
+    if (terms := order.loop) is None or order.sealed is None:
+        return None
+    try:
+        opened = unseal_with_key(key, order.sealed, context=_order_context(invoice.payment_hash))
+    except StateError:
+        return None
+    secret, payment_id, index, height, provider = msgpack.decode(
+        opened, type=tuple[bytes, bytes, int, int, str]
+    )
+    offer = LoopOffer(
+        provider=provider,
+        channel=order.channel or b"",
+        payment_hash=invoice.payment_hash,
+        amount_sats=invoice.amount_sats,
+        lockup_sats=terms.sats,
+        claim_fee_sats=terms.claim_fee_sats,
+        provider_key=terms.provider_key,
+        claim_key=terms.claim_key,
+        timeout=terms.timeout,
+        height=height,
+    )
+    return LoopSecrets(secret).sealed_in(LoopOutRecord(now_ms, payment_id, offer, index), key)
 
 
 def reseal_loop_outs(party: Party, present: ConnectionKeys, following: ConnectionKeys) -> None:
@@ -73,6 +111,10 @@ def reseal_loop_outs(party: Party, present: ConnectionKeys, following: Connectio
     for wallet_id, loop in loops:
         with suppress(StateError):  # an altered record must not keep the client from its new keys
             party.append_records(LoopSecrets.of(loop, old).sealed_in(loop, old, new), wallet_id=wallet_id)
+
+
+def _order_context(payment_hash: bytes) -> bytes:
+    return b"order/" + payment_hash
 
 
 def _context(loop: LoopOutRecord) -> bytes:

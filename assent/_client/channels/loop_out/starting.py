@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass, replace
-from typing import ClassVar
 
 from assent._client.addresses.addresses import check_may_hand_out
 from assent._client.channels.host_link import host_link
@@ -31,15 +30,16 @@ from assent._client.payments.driving.waiting import has_service
 from assent._client.payments.order import Order
 from assent._client.payments.programs.accepting import Submission, accepted_before
 from assent._client.payments.wording import msats
-from assent.events import Event, Level
-from cluster.errors import Refused, UsageError, one_line
+from assent._client.syncing.state import SyncedWallet
+from assent.events import Event
+from cluster.errors import Refused, StateError, UsageError, one_line
 from cluster.io.walletdb.provider import ask_reverse
 from cluster.protocol.records.loop_outs import LoopOffer, LoopOutRecord
 from cluster.protocol.records.tokens import TokenRecord
 from policy.profile.wording import sats
 from taproot.spend import MAX_MONEY_SATS
 
-__all__ = ["LoopOutPlanned", "LoopOutUnserved", "LoopWish", "start_loop_out"]
+__all__ = ["LoopOutPlanned", "LoopWish", "start_loop_out"]
 
 _SPARE_FEE_MSAT = 5_000
 
@@ -87,20 +87,7 @@ class LoopOutPlanned(Event, frozen=True):
             f"  provider {one_line(offer.provider)} ({self.payee})\n"
             f"  cost about {sats(self.cost_sats)}: provider {sats(offer.amount_sats - offer.lockup_sats)}, routing "
             f"at most {msats(self.max_fee_msat)}, mining {sats(offer.claim_fee_sats)} or more if fees rise\n"
-            "  this takes 12 blocks or more; keep this command or `assent run` running, or the amount can be lost"
-        )
-
-
-class LoopOutUnserved(Event, frozen=True):
-    """A loop out is about to start while no wallet service runs."""
-
-    level: ClassVar[Level] = Level.WARNING
-
-    def describe(self) -> str:
-        """Return the risk, and how to avoid it."""
-        return (
-            "warning: no wallet service is running, so nobody raises the claim's fee once this command ends, and the "
-            "whole amount can then be lost; start one with `assent service run --background`"
+            "  this takes 12 blocks or more; keep the wallet service running until the coins are back"
         )
 
 
@@ -117,10 +104,12 @@ def start_loop_out(
     authority, submission = Authority.of(client, ledger.wallet_id), Submission(order, token)
     if earlier := _earlier(command, wish, authority, submission):
         return earlier, False
+    _check_served(wallet)
     wallet.sync()
     secrets = LoopSecrets(os.urandom(64))
     offer, order = _plan(command, wish, order, secrets)
     command.ask_to_confirm()
+    _check_served(wallet)  # the owner may have taken long to confirm
     key = sealing_key(client.keys)
     with ledger.locked():
         if earlier := _earlier(command, wish, authority, submission):  # another command was faster
@@ -133,6 +122,15 @@ def start_loop_out(
         ledger.append([*records, loop])
         Reporter(ledger).report_channels()
     return loop_out_of(ledger, loop), True
+
+
+def _check_served(wallet: SyncedWallet) -> None:
+    if not has_service(wallet):
+        raise StateError(
+            "a loop out needs the wallet service, which raises the claim's fee until it is mined; start it with "
+            "`assent run` or `assent service run --background`, and try again",
+            code="service-not-running",
+        )
 
 
 def _earlier(
@@ -175,8 +173,6 @@ def _plan(
     plan = LoopOutPlanned(invoice.payee_name, offer, cap_msat)
     _check_cost(plan, wish)
     wallet.progress(plan)
-    if not has_service(wallet):
-        wallet.progress(LoopOutUnserved())
     return offer, replace(order, max_fee_msat=cap_msat, note=order.note or "loop out")
 
 

@@ -24,6 +24,7 @@ from assent._client.payment_state.model import Payment
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.authority import Authority
 from assent._client.payments.errors import trouble_error
+from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError
@@ -65,14 +66,16 @@ class PaymentDriver:
         self,
         wallet: SyncedWallet,
         line: NewsLine,
-        authority: Authority,
+        client: ClientSession,
         *,
         only: bytes = b"",
         holds_back: Callable[[Payment], bool] = lambda payment: False,
         is_checking: Callable[[], bool] = lambda: False,
     ) -> None:
         self._ledger, self._index = wallet.ledger, wallet.ledger.index
-        self._line, self._authority, self._only, self._holds_back = line, authority, only, holds_back
+        self._line, self._only, self._holds_back = line, only, holds_back
+        self._authority = Authority.of(client, wallet.ledger.wallet_id)
+        self._keys = client.keys
         self._is_checking = is_checking
         self._verdicts = VerdictWatch(wallet, line, reports=bool(only))
         self._repeats = Repeats(FIRST_PAUSE_MS if only else LONGEST_PAUSE_MS)
@@ -168,7 +171,7 @@ class PaymentDriver:
             return bool(stops)
         self._ledger.append(
             [
-                request_or_stop(self._ledger, self._line, self._authority, p, p.channel, latest)
+                request_or_stop(self._ledger, self._line, self._authority, self._keys, p, p.channel, latest)
                 for p in due
                 if p.channel
             ]

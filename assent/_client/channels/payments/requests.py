@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Container
 from itertools import islice, zip_longest
 
+from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.jams import Jams
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
@@ -17,9 +18,11 @@ from assent._client.payment_state.model import Payment
 from assent._client.payments.authority import Authority
 from assent._client.payments.driving.request_notes import note_text, origin_name
 from assent._client.payments.programs.request_share import RequestShare
+from cluster.errors import StateError
 from cluster.features.channels.protocol.payments import News
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.process.device_connection import now
+from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.records.payments import ChannelRequestRecord, PaymentRecord, StopReason, StopRecord
 from cluster.protocol.requests.bad_request import BadRequest
@@ -78,7 +81,13 @@ def expiry(payment_id: bytes, now_ms: int) -> StopRecord:
 
 
 def request_or_stop(
-    ledger: Ledger, line: NewsLine, authority: Authority, payment: Payment, channel: ByChannel, latest: News
+    ledger: Ledger,
+    line: NewsLine,
+    authority: Authority,
+    keys: ConnectionKeys,
+    payment: Payment,
+    channel: ByChannel,
+    latest: News,
 ) -> ChannelRequestRecord | StopRecord:
     """Return the record of a new request for a payment that has none, or its stop if it cannot have one."""
     moment, record, order = now(), payment.record, channel.order
@@ -96,9 +105,13 @@ def request_or_stop(
     if loop and (loop.claims or loop.failure):
         return stop("the hash of a loop out is not ordered again once its preimage may be out")
     terms, only = (loop.offer.terms, loop.offer.channel or None) if loop else (None, None)
+    try:
+        sealed = LoopSecrets.of(loop, sealing_key(keys)).for_order(loop, sealing_key(keys)) if loop else None
+    except StateError:
+        return stop("this client cannot open the loop out's secrets, so it could not claim the coins")
     last_block, last_height = latest.tip + _BLOCKS_AHEAD, latest.height + _HEIGHTS_AHEAD
     ordered = write_order(
-        PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height, terms, only)
+        PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height, terms, only, sealed)
     )
     note = _note(ledger, record, channel)
     try:

@@ -17,7 +17,6 @@ from assent._client.payment_state.by_channel import SENDING, UNDECIDED
 from assent._client.payment_state.loop_outs import loop_of
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
-from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PROMPT_S, PaymentCommand
 from assent._client.payments.driving.unsent_claims import may_be_revealed
 from assent._client.payments.driving.waiting import has_service
@@ -127,8 +126,7 @@ def _drive(command: PaymentCommand, plan: Plan, quoted: NewsLine | None) -> None
     wallet, client = command.wallet, command.unlocked()
     try:
         with nullcontext(quoted) if quoted else news_line(client, wallet.known.wallet) as line:
-            authority = Authority.of(client, wallet.ledger.wallet_id)
-            driver = PaymentDriver(wallet, line, authority, only=plan.payment.id)
+            driver = PaymentDriver(wallet, line, client, only=plan.payment.id)
             driver.is_ready = quoted is not None
             if _follow(command, plan, line, driver) and not has_service(wallet):
                 refresh_books(wallet, line)

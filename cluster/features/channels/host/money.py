@@ -23,6 +23,7 @@ from cluster.features.channels.host.route_hints import hint_news
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.unstored import Unstored
 from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
+from cluster.features.channels.protocol.kept_orders import AskKeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.movements import AskMovements
 from cluster.features.channels.protocol.payments import (
@@ -96,8 +97,8 @@ class Money:
         if isinstance(asks, _AnsweredAtOnce):
             send_news(wallet, message, self._answer_at_once(asks, message.header.sender))
             return None
-        if isinstance(asks, ShowReturn):
-            return self._returns.show(asks, message)
+        if isinstance(asks, ShowReturn | AskKeptOrder):
+            return self._returns.carry(asks, message)
         if isinstance(asks, AskReceipts):
             return self._send_receipts(asks.after, message)
         if isinstance(asks, AskQuote):

@@ -9,6 +9,7 @@ from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.shelves import Shelves
 from cluster.features.channels.protocol import payments
 from cluster.features.channels.protocol.host_requests import AskHost, RecoverChannels
+from cluster.features.channels.protocol.kept_orders import AskKeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.requests import CloseChannel, Query
 from lightning.group import Group
@@ -25,6 +26,7 @@ _StillServed = (
     | AskHost
     | RecoverChannels
     | ShowReturn
+    | AskKeptOrder
     | payments.AskPayments
     | payments.AskInvoices
     | payments.AskReceipts

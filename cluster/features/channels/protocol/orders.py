@@ -20,6 +20,7 @@ from cluster.features.channels.protocol.hosts import (
     KeepNotes,
     ShowHost,
 )
+from cluster.features.channels.protocol.kept_orders import AskKeptOrder, KeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.payment_orders import (
     AskLapsed,
@@ -172,6 +173,7 @@ Order = (
     | AskLapsed
     | ShowEnded
     | ShowReturn
+    | AskKeptOrder
     | AskPreimage
     | ShowPreimage
     | ShowRevocation
@@ -262,6 +264,7 @@ Reply = (
     | Aliases
     | Retirements
     | PastPage
+    | KeptOrder
 )
 
 

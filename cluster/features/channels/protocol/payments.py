@@ -8,6 +8,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.features.channels.protocol.accounts import ForwardCursor, ForwardEnd
+from cluster.features.channels.protocol.kept_orders import AskKeptOrder, KeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.movements import AskMovements, MovementPage
 from cluster.features.channels.protocol.orders import Refused
@@ -181,6 +182,7 @@ PaymentAsks = (
     | CancelInvoices
     | ConfirmBooked
     | ShowReturn
+    | AskKeptOrder
     | AskForwards
     | AskHint
     | UseHint
@@ -306,6 +308,8 @@ class News(Value, frozen=True):
     forwards_stopped: Refused | None = None
     """Beside `hint`, why members would refuse a forward now."""
     movements: MovementPage | None = None
+    kept_order: KeptOrder | None = None
+    """In answer to `AskKeptOrder`, unless that member is silent."""
 
 
 class PaymentRequest(Value, frozen=True):

@@ -10,6 +10,7 @@ import msgspec
 
 from cluster.features.channels.protocol import handover, hosts, orders, payment_orders, signing_orders
 from cluster.features.channels.protocol.forwards import AskForward
+from cluster.features.channels.protocol.kept_orders import AskKeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.orders import (
     MAX_ALIKE,
@@ -108,6 +109,7 @@ def _channel_of(order: Order) -> bytes:
             | payment_orders.AskLapsed()
             | payment_orders.ShowEnded()
             | ShowReturn()
+            | AskKeptOrder()
         ):
             return b""
         case payment_orders.AskPreimage() | payment_orders.ShowPreimage() | orders.TryProposal():

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.records.channels import ChannelVerdictRecord
 from cluster.protocol.records.log import Body
 from lightning.log import returning
@@ -84,6 +85,24 @@ class Loan(Value, frozen=True, tag="loan"):
     is_bounded: bool = False
 
 
+class LoopOrdered(Value, frozen=True, tag="loop-ordered"):
+    """A client's `request` for a loop out, kept for that client until `last_block`. A later record replaces it."""
+
+    id: Bytes32
+    client: Bytes32
+    payment_hash: Bytes32
+    terms: LoopTerms
+    last_block: U32
+    request: SignedMessage
+    preimage: Bytes32 | None = None
+
+
+class LoopOrderDropped(Value, frozen=True, tag="loop-order-dropped"):
+    """The client no longer needs its request with this `id`."""
+
+    id: Bytes32
+
+
 class DebtsUnknown(Value, frozen=True, tag="debts-unknown"):
     """This member cannot know the debts from before `wall_ms`. `gap` names the events that hid them."""
 
@@ -98,7 +117,18 @@ class TipSeen(Value, frozen=True, tag="tip"):
     height: U32
 
 
-_Made = Approved | Abandoned | SignedSpend | SpendEnded | ForwardsJudged | Loan | DebtsUnknown | TipSeen
+_Made = (
+    Approved
+    | Abandoned
+    | SignedSpend
+    | SpendEnded
+    | ForwardsJudged
+    | Loan
+    | DebtsUnknown
+    | TipSeen
+    | LoopOrdered
+    | LoopOrderDropped
+)
 
 
 class Decision(Value, frozen=True):
@@ -117,6 +147,7 @@ class Decisions:
         self.signed: dict[bytes, SignedSpend] = {}
         self.ended: dict[bytes, SpendEnded] = {}
         self.loans: dict[bytes, Loan] = {}
+        self.loop_orders: dict[bytes, LoopOrdered] = {}
         self.unknown = DebtsUnknown(b"", 0)
         self.tips: dict[bytes, int] = {}
         self._last_expiry = 0
@@ -143,6 +174,10 @@ class Decisions:
                 self.loans[made.id] = made
                 if made.cost_ms is not None and not (made.owed_sats or made.cost_sats or made.claim):
                     del self.loans[made.id]
+            case LoopOrdered():
+                self.loop_orders[made.id] = made
+            case LoopOrderDropped():
+                self.loop_orders.pop(made.id, None)
             case DebtsUnknown():
                 self.unknown = made
             case TipSeen():
@@ -151,7 +186,7 @@ class Decisions:
                 self._last_expiry = made.last_expiry
 
     def needs(self, entry: Body) -> bool:
-        """Return False for a verdict that never entered the log and no longer can, and for a replaced loan or tip."""
+        """Return False for a verdict that never entered the log and no longer can, and for a replaced record."""
         made = decode(entry.payload, Decision).made if isinstance(entry, ChannelVerdictRecord) else None
         if isinstance(made, ForwardsJudged):
             return made.last_expiry == self._last_expiry
@@ -160,6 +195,8 @@ class Decisions:
             return is_logged and self.tips.get(made.channel) == made.height
         if isinstance(made, Loan):
             return self.loans.get(made.id) == made
+        if isinstance(made, LoopOrdered | LoopOrderDropped):
+            return self.loop_orders.get(made.id) == made
         return (
             not isinstance(made, Approved) or self.has_entered(made.proposal) or self.may_enter(made.proposal)
         )

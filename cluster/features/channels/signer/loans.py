@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.protocol.loop_returns import MAX_LOCKUP_BYTES, ShowReturn, receipt_message
 from cluster.features.channels.protocol.orders import NOT_READY, Judged
-from cluster.features.channels.signer.decisions import DebtsUnknown, Decisions, Loan
+from cluster.features.channels.signer.decisions import DebtsUnknown, Decisions, Loan, LoopOrdered
 from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.step import Now
@@ -111,7 +111,7 @@ class Loans:
         return Judged(Verdict(membership.index, membership.sign(message)))
 
     def _take(self, loan: Loan, lockup: Tx, claim: Tx, turn: Turn) -> None:
-        _check_claim(loan, lockup, claim)
+        check_claim(loan, lockup, claim)
         wallet, txid = self._gate.on_chain, claim.txid()
         if wallet is None or self._judge.clock_in_doubt:
             raise Refusal(
@@ -141,7 +141,8 @@ class Loans:
         self._decisions.store(replace(loan, raised_sats=raised_sats, raised_ms=now_ms), turn)
 
 
-def _check_claim(loan: Loan, lockup: Tx, claim: Tx) -> None:
+def check_claim(loan: Loan | LoopOrdered, lockup: Tx, claim: Tx) -> None:
+    """Raise Refusal unless a claim spends the whole lockup of a loop out to one output."""
     # With a second output or a smaller lockup, what is missing would pass for a mining fee.
     if len(claim.inputs) != 1 or len(claim.outputs) != 1:
         raise Refusal(LOOP_RETURNED, "a claim must have one input and one output")

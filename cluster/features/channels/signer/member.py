@@ -14,6 +14,7 @@ from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.fair_shares import fair_share
 from cluster.features.channels.protocol.forwards import AskForward
 from cluster.features.channels.protocol.handover import HandoverOrder, ShowPastHtlcs
+from cluster.features.channels.protocol.kept_orders import AskKeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.orders import Done, Order, Reply
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces
@@ -26,6 +27,7 @@ from cluster.features.channels.signer.forwards import Forwards
 from cluster.features.channels.signer.hosts import Hosts
 from cluster.features.channels.signer.judging import Judging
 from cluster.features.channels.signer.loans import Loans
+from cluster.features.channels.signer.loop_orders import LoopOrders
 from cluster.features.channels.signer.mainnet import MainnetRules
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.missed_expiries import MissedExpiries
@@ -143,8 +145,15 @@ class Member:
         self._mainnet = MainnetRules(membership, standing, lambda: self.chain.claimed() if self.chain else {})
         self.preimages = PreimageOpener(membership, secrets, self.claiming, self.judging.gate)
         self.loans = Loans(membership, judge, self.judging.decisions, self.judging.gate)
+        self._loop_orders = LoopOrders(self.judging.decisions, self.judging.gate)
         self.payments = Payments(
-            membership, judge, signing, self.claiming.has_preimage, self.judging.gate, self.loans
+            membership,
+            judge,
+            signing,
+            self.claiming.has_preimage,
+            self.judging.gate,
+            self.loans,
+            self._loop_orders,
         )
         self.follower.listeners.append(self.payments.ends.certified)
         self.forwards = Forwards(
@@ -318,8 +327,8 @@ class Member:
                 return self.payments.ask_lapsed(order)
             case payment_orders.ShowEnded():
                 return self.payments.ends.show(order, turn)
-            case ShowReturn():
-                return self.loans.show(order, turn)
+            case ShowReturn() | AskKeptOrder():
+                return self._obey_about_loop_out(order, turn)
             case orders.AskClose():
                 self.judging.check_close(order.channel, order.request, turn, force=False)
                 return Done()
@@ -327,6 +336,13 @@ class Member:
                 return self._sign(order, turn)
             case _:
                 raise Refusal(NOT_THE_HOST, "this member makes no payments")
+
+    def _obey_about_loop_out(self, order: ShowReturn | AskKeptOrder, turn: Turn) -> Reply:
+        if isinstance(order, AskKeptOrder):
+            return self._loop_orders.next_for(order)
+        receipt = self.loans.show(order, turn)
+        self._loop_orders.note_return(order, turn)
+        return receipt
 
     def _sign(self, order: _ForSigner, turn: Turn) -> Reply:
         match order:

@@ -8,6 +8,7 @@ from cluster.features.channels.protocol.orders import MAX_ORDERS, Done
 from cluster.features.channels.protocol.payment_orders import ShowEnded
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.features.channels.signer.loans import Loans
+from cluster.features.channels.signer.loop_orders import LoopOrders
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
@@ -33,9 +34,11 @@ class PaymentEnds:
         signing: SigningHandler,
         has_preimage: Callable[[bytes], bool],
         loans: Loans,
+        loop_orders: LoopOrders,
     ) -> None:
         self._membership, self._paid, self._signing = membership, paid, signing
         self._has_preimage, self._loans = has_preimage, loans
+        self._loop_orders = loop_orders
         self._open = paid.open_of(membership.wallet_id)
         self._payments: dict[bytes, Payment] = {}
         self._held: tuple[State | None, frozenset[Payment]] = None, frozenset()
@@ -97,7 +100,9 @@ class PaymentEnds:
             payment, booked = end.payment, self._open.get(end.payment.id)
             # The host can enter and end any payment without verdicts, also another one under this id.
             if booked is not None and self.payment_in(booked) == payment:
-                results[payment.id] = payment.id, payment.payment_hash, self._leaving_sats(end)
+                leaving_sats = self._leaving_sats(end)
+                results[payment.id] = payment.id, payment.payment_hash, leaving_sats
+                self._loop_orders.end(payment.id, end.preimage, turn, has_failed=leaving_sats is None)
             else:
                 self._close_request(payment, turn)
         if results:

@@ -11,6 +11,7 @@ from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskLaps
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.loans import Loans
+from cluster.features.channels.signer.loop_orders import LoopOrders
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.payment_ends import PaymentEnds
 from cluster.features.channels.signer.payment_quorums import PaymentQuorums
@@ -49,12 +50,14 @@ class Payments:
         has_preimage: Callable[[bytes], bool],
         gate: FundingGate,
         loans: Loans,
+        loop_orders: LoopOrders,
     ) -> None:
         self._gate, self._loans = gate, loans
+        self._loop_orders = loop_orders
         self._membership, self._judge, self._paid = membership, judge, judge.with_payments()
         self._tickets, self._verdicts = signing.tickets, signing.verdicts
         self._quorums = PaymentQuorums(membership, judge, signing.orders)
-        self.ends = PaymentEnds(membership, self._paid, signing, has_preimage, loans)
+        self.ends = PaymentEnds(membership, self._paid, signing, has_preimage, loans, loop_orders)
         self._withdrawals = Withdrawals(membership, judge, signing, self.ends)
 
     def ask_payment(self, order: AskPayment, turn: Turn) -> PaymentJudged:
@@ -62,7 +65,7 @@ class Payments:
         membership, message = self._membership, self._open(order.request)
         booked = self._paid.open_of(membership.wallet_id).get(message.header.request_id)
         if booked is None:
-            booked = self._book(self._approved(message, turn), order.approvals, turn)
+            booked = self._book(self._approved(message, turn), order, turn)
         elif codes := self._withdrawn(booked):
             raise _refusal(codes)
         elif order.approvals and self._quorums.may_do_without_some(booked, len(order.approvals)):
@@ -187,7 +190,7 @@ class Payments:
 
     # The booking.
 
-    def _book(self, ticket: Ticket, approvals: tuple[SignedMessage, ...], turn: Turn) -> PaymentBooked:
+    def _book(self, ticket: Ticket, order: AskPayment, turn: Turn) -> PaymentBooked:
         subject, judgement, payment = ticket.subject, ticket.judgement, payment_of(ticket.subject)
         booked = PaymentBooked(
             at_ms=turn.now.wall_ms,
@@ -195,7 +198,7 @@ class Payments:
             spend_id=subject.spend_id,
             payment_hash=payment.payment_hash,
             payment=encode(payment),
-            beside=self._quorums.demanded(ticket, approvals, turn),
+            beside=self._quorums.demanded(ticket, order.approvals, turn),
             is_by_all=False,
             budget_ms=self._judge.budget_time(turn.now),
             payee=subject.spend.outputs[0].payee,
@@ -206,9 +209,10 @@ class Payments:
             grant=judgement.grant,
             intent=judgement.intent,
         )
-        booked = replace(booked, is_by_all=self._quorums.needs_all(booked, len(approvals)))
+        booked = replace(booked, is_by_all=self._quorums.needs_all(booked, len(order.approvals)))
         booked = marked(booked, PAYMENT_ASKED, is_set=judgement.asked)
         booked = marked(booked, PAYMENT_LENT, is_set=self._loans.lend(subject, turn))
+        self._loop_orders.keep(subject, order.request, turn)
         turn.store(booked, self._membership.wallet_id)
         return booked
 

@@ -1,4 +1,4 @@
-"""Carries a client's proof of a loop out's return to every member, and their receipts back. It stores nothing."""
+"""Carries a client's proofs and questions about loop outs to the members, and their replies back. It stores nothing."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.paying.pending import trouble
 from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.kept_orders import AskKeptOrder, KeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn, takers
 from cluster.features.channels.protocol.orders import Judged, Refused
 from cluster.features.channels.protocol.payments import PayTrouble
@@ -25,23 +26,41 @@ _SILENT = trouble(Trouble.MEMBERS_ASLEEP, "a member is off or not ready; see `as
 
 
 class Returns:
-    """The proofs for which members' answers are awaited."""
+    """The proofs and questions for which members' answers are awaited."""
 
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet, self._allowances = wallet, Allowances(MAX_PROOFS, PROOF_EVERY_MS)
         self.jobs: list[Job[None]] = []
 
-    def show(self, proof: ShowReturn, message: Message) -> None:
+    def carry(self, asks: ShowReturn | AskKeptOrder, message: Message) -> None:
         """Begin to ask the members. Raise Refusal if the client asks too often."""
         client, now_ms = message.header.sender, self._wallet.context.now_ms
         if not self._allowances.has_left(client, now_ms):
             raise Refusal(PayTrouble.BUSY, "this client has shown too many proofs; try again in a second")
         self._allowances.use(client, 1, now_ms)
-        self.jobs.append(self._carry(proof, message))
+        if isinstance(asks, ShowReturn):
+            self.jobs.append(self._carry(asks, message))
+        elif asks.client == client and asks.member < self._wallet.group.n:
+            self.jobs.append(self._fetch(asks, message))
+        else:
+            raise Refusal(PayTrouble.BAD_REQUEST, "a client gets only its own orders, and only from a member")
 
     def run(self) -> None:
         """Take the replies that have come."""
         self.jobs = _advanced(self.jobs)
+
+    def _fetch(self, asks: AskKeptOrder, message: Message) -> Job[None]:
+        wallet, end_ms = self._wallet, self._wallet.context.now_ms + WAIT_MS
+        replies: dict[int, KeptOrder] = {}
+
+        def ask() -> Job[None]:
+            answers = yield from wallet.rounds.ask(asks, KeptOrder, need=1, members=[asks.member])
+            replies.update(answers.good)
+
+        rounds = [ask()]
+        while (rounds := _advanced(rounds)) and wallet.context.now_ms < end_ms:
+            yield
+        send_news(wallet, message, replace(blank_news(wallet), kept_order=replies.get(asks.member)))
 
     def _carry(self, proof: ShowReturn, message: Message) -> Job[None]:
         wallet, end_ms = self._wallet, self._wallet.context.now_ms + WAIT_MS

@@ -12,6 +12,7 @@ from worlds.channel_members import HOST, OTHER, Nodes, World
 
 from cluster.features.channels.protocol import handover, hosts, orders, payment_orders, signing_orders
 from cluster.features.channels.protocol.forwards import AskForward
+from cluster.features.channels.protocol.kept_orders import AskKeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.orders import MAX_ORDERS, NOT_READY, Orders, Refused
 from cluster.features.channels.protocol.pieces import AskPieces, notice_of
@@ -66,6 +67,7 @@ def every_order(world):
         payment_orders.ShowEnded(CertifiedEntry(world.entries[-1], world.certificate)),
         AskForward(bytes(32)),
         ShowReturn(bytes(32), b"\x02" * 90, b"\x02" * 90),
+        AskKeptOrder(0, bytes(32), b""),
         hosts.KeepNotes(bytes(129)),
         hosts.KeepAliases(),
         hosts.AskIdentity(),
@@ -81,7 +83,7 @@ def tags(replies):
 
 
 def is_only_for_the_host(replies):
-    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 12 + [True] * 24
+    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 12 + [True] * 25
 
 
 def test_another_coordinator_can_only_get_the_coins_back():
@@ -114,9 +116,8 @@ def test_orders_about_an_unknown_channel_or_wallet_are_refused():
     member, payload = world.members[0], encode(Orders(every_order(world)[3:]))
     records = len(member.seat.disk)
     replies = member.send(payload.replace(world.channel.id, b"x" * 32))
-    assert (
-        tags(replies).count(None) == 6
-    )  # pieces, `Certified`, `ShowPreimage`, `ShowReturn` and `KeepAliases` name no channel
+    # Pieces, `Certified`, `ShowPreimage`, `ShowReturn`, `AskKeptOrder` and `KeepAliases` name no channel.
+    assert tags(replies).count(None) == 7
     assert set(tags(member.send(payload, wallet_id=b"w" * 32))) == {batches.NOT_A_MEMBER}
     assert len(member.seat.disk) == records
 
