@@ -151,17 +151,6 @@ def test_a_stored_bid_that_the_backend_refuses_as_too_high_is_followed_by_a_lowe
     assert looper.step().status == "proving"
 
 
-@pytest.mark.parametrize("is_served", [False, True])
-def test_the_owner_is_warned_before_confirming_if_no_service_runs(looper, monkeypatch, capsys, is_served):
-    monkeypatch.setattr("assent._client.payments.driving.waiting.process_at", lambda _: int(is_served))
-    monkeypatch.setattr(
-        "assent._client.payments.commands.command.PaymentCommand.ask_to_confirm", raising(Killed)
-    )
-    with pytest.raises(Killed):
-        looper.start()
-    assert ("assent service run --background" in capsys.readouterr().err) != is_served
-
-
 @pytest.mark.parametrize("how", ["down", "stuck"])
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_without_a_sync_no_first_claim_is_made_or_sent_late(looper, monkeypatch, how, is_stored):

@@ -7,11 +7,14 @@ from msgspec.structs import replace
 from worlds.damage import altered
 from worlds.paper_loops import SATS, lending, looper  # noqa: F401
 
+from assent._client.channels.loop_out.secrets import LoopSecrets
 from assent._client.channels.news_line import news_line
 from assent._client.payment_state.loop_outs import all_loops
 from cluster.errors import StateError
-from cluster.features.channels.protocol.kept_orders import AskKeptOrder, KeptOrder
+from cluster.features.channels.host.context import SETTLE_MS
+from cluster.features.channels.protocol.kept_orders import KEPT_BLOCKS, AskKeptOrder, KeptOrder
 from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.features.channels.signer.funding_gate import FundingGate
 
 # ruff: noqa: F811 -- fixtures
 
@@ -78,6 +81,29 @@ def test_it_claims_a_settled_payment_late_although_the_host_hides_its_end(looper
     recover(looper)
     sent = len(looper.node.offered)
     assert looper.step().status == "claiming" and len(looper.node.offered) > sent
+    finish(looper, started)
+
+
+def test_the_members_keep_an_order_across_a_restart_until_it_has_long_timed_out(looper, monkeypatch):
+    looper.start()
+    for name in looper.cluster.node_names:
+        looper.cluster.restart(name)
+    looper.cluster.run(ms=SETTLE_MS)
+    recover(looper)
+    assert known(looper)["status"] == "paying"
+    with monkeypatch.context() as patch:
+        patch.setattr(FundingGate, "tip", looper.swap.timeout + KEPT_BLOCKS + 1)
+        recover(looper)
+    assert known(looper) is None
+
+
+def test_an_order_without_sealed_secrets_is_finished_from_the_clients_records(looper, monkeypatch):
+    monkeypatch.setattr(LoopSecrets, "for_order", lambda *_: None)
+    started = looper.start()["loop_out"]
+    serve(looper)
+    looper.lock()
+    looper.step()
+    looper.settle()
     finish(looper, started)
 
 

@@ -155,3 +155,5 @@ def looper(lending, monkeypatch, capsys):
         yield made
     made.cluster.lie = None
     made.release(fail=True)
+    for name in made.cluster.node_names:  # or the next test's new client would recover this one's loop outs
+        made.cluster.member(name).judging.decisions.loop_orders.clear()
