@@ -70,6 +70,9 @@ R = TypeVar("R", bound=Struct)
 
 SIMULATION_TIMEOUT_S = 300.0
 
+_ORACLE_TURNS, _ORACLE_PAUSE_S = 20, 0.25
+"""How long the oracles of a new policy get to tell their backends."""
+
 
 class Node(Process):
     """The owner's interface to a running node. See `Process` for the errors that every call can raise."""
@@ -302,9 +305,18 @@ class Node(Process):
         """Change the node's policy to the profile `texts`.
 
         A stricter profile applies at once. A looser profile applies only after a delay and any consents that
-        the active policy requires.
+        the active policy requires. It is refused if oracles that it names report the same chain backend.
         """
+        if "oracles" in texts.text + texts.base:
+            self._hear_oracles(texts, wallet)
         return self._call_as_owner(requests.SetPolicy(texts.text, texts.base, wallet, _payees(texts)), signer)
+
+    def _hear_oracles(self, texts: Texts, wallet: str) -> None:
+        for turn in range(_ORACLE_TURNS):
+            asks = requests.AskOracles(texts.text, texts.base, wallet, bool(turn), _payees(texts))
+            if not self._call(asks).unheard:
+                return
+            time.sleep(_ORACLE_PAUSE_S)
 
     def changes(self) -> list[ChangeShown]:
         """Return this node's pending policy changes, then those that other nodes announced."""

@@ -17,7 +17,15 @@ from cluster.admin.facts import address_window, all_called, called
 from cluster.admin.node_facts import grants_facts, wallet_of_node
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.pending import DecisionResult, PolicySet
-from cluster.admin.policies import lists_in, own_change, texts_in, wallet_named, weighed, weighed_facts
+from cluster.admin.policies import (
+    check_oracles,
+    lists_in,
+    own_change,
+    texts_in,
+    wallet_named,
+    weighed,
+    weighed_facts,
+)
 from cluster.admin.proofs import Challenges, proof_of
 from cluster.admin.reports import ShadowSet
 from cluster.admin.request_fields import Json
@@ -214,6 +222,7 @@ class NodeHandler(VerbTable):
         texts = texts_in(request)
         wallet_id = wallet_named(self._node, request.wallet)
         weighing = weighed(self._node, texts, wallet_id)
+        check_oracles(self._node, weighing)
         summary = (weighing.digest.hex(), *weighed_facts(self._node, weighing, texts, wallet_id))
         earlier = self._node.policies.own.pending.get(wallet_id)
         step = self._run(PolicyProposed(texts.text, wallet_id, texts.base, texts.payees), now, entropy)

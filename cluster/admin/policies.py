@@ -13,9 +13,9 @@ from cluster.admin.facts import no_wallet
 from cluster.admin.pending import ChangeShown, Difference
 from cluster.admin.policy_ends import policy_end
 from cluster.admin.replies import ChangeTexts, PayeeFiles
-from cluster.admin.requests import SetPolicy, SetShadow, Simulate
+from cluster.admin.requests import AskOracles, SetPolicy, SetShadow, Simulate
 from cluster.admin.status_replies import PolicyShown
-from cluster.errors import StateError, UsageError
+from cluster.errors import Refused, StateError, UsageError
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.journal import PolicyRecord
@@ -27,6 +27,7 @@ from cluster.signer.judge.profiles import ProfileComparison, Texts, texts_of
 from cluster.signer.node.node import Node
 from cluster.signer.node.policies.own_changes import Pending
 from cluster.signer.node.policies.peer_changes import PeerChange
+from policy.profile.oracles import OracleRule
 from policy.profile.payee_lists import PayeeLists, payees_digest, unpacked
 from policy.profile.wording import duration, remaining_of
 
@@ -70,7 +71,7 @@ def policy_shown(node: Node) -> list[PolicyShown]:
     ]
 
 
-def texts_in(request: SetPolicy | SetShadow | Simulate) -> Texts:
+def texts_in(request: AskOracles | SetPolicy | SetShadow | Simulate) -> Texts:
     """Extract the policy text and payee lists from a control request. Raise UsageError if a payee list is invalid."""
     return Texts(request.text, request.base, lists_in(request.payees or {}))
 
@@ -113,6 +114,32 @@ def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
         return node.policies.profiles.weigh(texts, wallet_id)
     except ValueError as error:
         raise StateError(str(error), code="invalid-policy") from None
+
+
+def oracles_to_check(weighing: ProfileComparison) -> OracleRule | None:
+    """Return a new profile's oracles if their backends must differ.
+
+    A tightening is exempt. The tags are not signed, so a coordinator could otherwise prevent it.
+    """
+    rule = weighing.oracles
+    return rule if rule and len(rule.oracles) > 1 and (weighing.first or weighing.loosens) else None
+
+
+def check_oracles(node: Node, weighing: ProfileComparison) -> None:
+    """Raise Refused if oracles of a new profile have reported the same chain backend."""
+    if (rule := oracles_to_check(weighing)) is None:
+        return
+    from cluster.protocol.oracles.backends import (
+        sharing_a_backend,
+    )  # imported late: few profiles name oracles
+
+    told = ((oracle.name, node.chain.oracle_backends.get(oracle.key, ())) for oracle in rule.oracles)
+    for names in sharing_a_backend(told):
+        raise Refused(
+            f"oracles {' and '.join(names)} use the same chain backend, which could deceive them together; give "
+            "each a backend of its own, or name only one of them",
+            code="oracles-share-backend",
+        )
 
 
 def diff_facts(diff: Diff) -> tuple[str, list[Difference]]:

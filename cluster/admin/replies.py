@@ -194,6 +194,12 @@ class ActivePolicies(Struct, frozen=True):
     policies: list[PolicyShown]
 
 
+class OraclesAsked(Struct, frozen=True):
+    """How many oracles of a profile have yet to tell their backends."""
+
+    unheard: int
+
+
 class PayeeFiles(Struct, frozen=True):
     """The payee lists that policies load from files, in base64, keyed by their digests in hex."""
 

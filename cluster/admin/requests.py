@@ -272,6 +272,16 @@ class WeighPolicy(Request[pending.PolicyWeighed], frozen=True, tag="weigh-policy
     wallet: Text
 
 
+class AskOracles(Request[replies.OraclesAsked], frozen=True, tag="ask-oracles"):
+    """Ask the oracles of a profile for their backends, which `set-policy` compares. A repeat keeps the answers."""
+
+    text: Text
+    base: Text
+    wallet: Text
+    is_repeat: Flag
+    payees: Payees = None
+
+
 class SetPolicy(Request[pending.PolicySet], frozen=True, tag="set-policy"):
     """Propose a profile as the new policy."""
 

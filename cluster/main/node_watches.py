@@ -107,7 +107,8 @@ class FollowWhenAsked(Part):
             return
         from cluster.features.oracles.signer.part import oracles_of
 
-        if (oracles := oracles_of(self._node)) is not None and oracles.followed():
+        oracles = oracles_of(self._node)
+        if oracles is not None and (oracles.followed() or (oracles.draft and oracles.draft.by_filters)):
             with suppress(StateError), self._node.parts.guard():
                 from cluster.main.wallet_followers import followers_of
 

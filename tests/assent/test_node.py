@@ -166,6 +166,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.give_grant(b"grant", b"signature", sign),
         lambda: node.revoke_grant(ID),
         lambda: node.weigh_policy(PLAIN),
+        lambda: node.set_policy(Texts("chain: {oracles: []}"), sign),
         lambda: node.change_texts(ID),
         lambda: node.explain("ab"),
         *(lambda texts=texts: node.set_policy(texts, sign) for texts in (PLAIN, WITH_PAYEES)),

@@ -10,6 +10,7 @@ from assent.events import Event, Progress
 from cluster.admin.oracle_replies import OracleShown, OracleView, OwnOracle
 from cluster.admin.status_replies import NodeStatus
 from cluster.errors import one_line
+from cluster.protocol.oracles.backends import sharing_a_backend
 
 __all__ = ["OracleAnswered", "oracle_problems"]
 
@@ -110,14 +111,9 @@ def _check_spare(view: OracleView) -> Iterator[Problem]:
 
 
 def _check_backends(view: OracleView) -> Iterator[Problem]:
-    users: dict[str, list[str]] = {}
-    for oracle in view.oracles:
-        for tag in dict.fromkeys(oracle.backends):
-            users.setdefault(tag, []).append(oracle.name)
-    for names in users.values():
-        if len(names) > 1:
-            yield Problem(
-                ProblemCode.ORACLES_SHARE_BACKEND,
-                f"oracles {' and '.join(names)} use the same chain backend, so they count as one against a liar",
-                "give each oracle a chain backend of its own",
-            )
+    for names in sharing_a_backend((oracle.name, oracle.backends) for oracle in view.oracles):
+        yield Problem(
+            ProblemCode.ORACLES_SHARE_BACKEND,
+            f"oracles {' and '.join(names)} use the same chain backend, so they count as one against a liar",
+            "give each oracle a chain backend of its own",
+        )

@@ -157,7 +157,7 @@ def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, w
     if new is not None:
         before = profile_of(read_profile_files(old, None, None, call.output.report), str(old))
         after = profile_of(read_profile_files(new, base, None, call.output.report), str(new))
-        weighing = ProfileComparison(compare(before, after), after.digest, before.digest)
+        weighing = ProfileComparison(compare(before, after), after.digest, before.digest, after.oracles)
     else:
         datadir = call.locate()
         weighing = compare_with_active(

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
+
+from cluster.admin.policies import oracles_to_check, texts_in, wallet_named, weighed
+from cluster.admin.replies import OraclesAsked
+from cluster.admin.requests import AskOracles
 from cluster.admin.status_replies import Alarm
-from cluster.admin.verbs import Controlled
+from cluster.admin.verbs import Controlled, Proof, Result, Verb
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.step import Now
 from cluster.signer.node.node import Node
@@ -33,4 +38,22 @@ def _alarms(node: Node, now: Now) -> list[Alarm]:
     return list(oracle_alarms(node, now))
 
 
-ORACLES = Controlled("oracles", _load, _names_oracles, status=_status, alarms=_alarms)
+def _ask(node: Node, request: AskOracles, now: Now, entropy: bytes) -> Result:
+    rule = oracles_to_check(weighed(node, texts_in(request), wallet_named(node, request.wallet)))
+    if rule is None or not node.routers or not node.parts.load_now(ORACLES.name):
+        return OraclesAsked(0), None
+    from cluster.features.oracles.signer.part import oracles_of
+
+    oracles, told = oracles_of(node), node.chain.oracle_backends
+    assert oracles is not None
+    for key in () if request.is_repeat else rule.keys:  # the owner may just have changed a backend
+        told.pop(key, None)
+    step = node.visited(partial(oracles.ask_backends, rule), now, entropy)
+    return OraclesAsked(sum(key not in told for key in rule.keys)), step
+
+
+def _verbs(node: Node) -> list[Verb]:
+    return [Verb(AskOracles, Proof.NONE, partial(_ask, node))]
+
+
+ORACLES = Controlled("oracles", _load, _names_oracles, verbs=_verbs, status=_status, alarms=_alarms)

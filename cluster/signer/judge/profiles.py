@@ -17,6 +17,7 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.listed import listed_in, pack_dates
 from policy.comparing.diff import Diff, Direction, compare
 from policy.profile.later_nodes import with_later_roles
+from policy.profile.oracles import OracleRule
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
 
@@ -51,6 +52,7 @@ class ProfileComparison:
     diff: Diff
     digest: bytes
     base_digest: bytes
+    oracles: OracleRule | None
 
     @property
     def first(self) -> bool:
@@ -161,7 +163,9 @@ class Profiles:
         if self.filters_fault and profile.oracles is not None and profile.oracles.by_filters:
             raise ValueError(self.filters_fault)
         old = self.profile_for(wallet_id)
-        return ProfileComparison(compare(old, profile), profile.digest, NO_ID if old is None else old.digest)
+        return ProfileComparison(
+            compare(old, profile), profile.digest, NO_ID if old is None else old.digest, profile.oracles
+        )
 
     def read(self, texts: Texts) -> Profile:
         """Parse a profile for inspection, allowing missing payee files. Raises ValueError if it is invalid."""

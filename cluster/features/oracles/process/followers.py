@@ -12,6 +12,7 @@ from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.oracles import AttestationsAnswer
 from cluster.signer.node.node import Node
 from policy.profile.oracles import OracleRule
 
@@ -82,5 +83,7 @@ class Followers(Part):
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Pass an answer to every follower."""
+        if isinstance(message.body, AttestationsAnswer):
+            self._oracles.note_backends(message.body)
         for follower in self._followers.values():
             follower.receive(message, turn)

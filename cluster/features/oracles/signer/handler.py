@@ -16,7 +16,7 @@ from cluster.protocol.machine.step import Notice, Now
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, Kind
-from cluster.protocol.messages.oracles import CoinsAnswer
+from cluster.protocol.messages.oracles import AttestationsAnswer, AttestationsQuery, CoinsAnswer, CoinsQuery
 from cluster.protocol.oracles.freshness import Lag, attested_fault, tip_fault
 from cluster.protocol.oracles.statements import Agreed
 from cluster.protocol.requests.subject import Subject
@@ -82,6 +82,8 @@ class OracleHandler:
         self._watched: dict[bytes, _Watched] = {}
         self._answered: dict[bytes, tuple[Callable[[Now], int], int, tuple[bytes, ...]]] = {}
         self._judged_with: dict[bytes, _View] = {}
+        self.draft: OracleRule | None = None
+        """The oracles of the profile that the owner last wanted to set."""
         self.is_busy = False
         """True while the follower of blocks has work that needs no answer first."""
 
@@ -182,11 +184,30 @@ class OracleHandler:
         """Take a coin statement. One that was not asked for is ignored, since a restart also causes that."""
         header, answer = message.header, message.body
         assert isinstance(answer, CoinsAnswer)
+        self.note_backends(answer)
         watched = self._watched.get(header.wallet_id)
         rounds = None if watched is None else watched.rounds.get(header.request_id)
         if rounds is not None and (asked := rounds.receive(answer)) is not None:
             height = answer.statement.tip_height
             self._answered[answer.key] = (lambda now: elapsed_ms(asked, now), height, answer.backends)
+
+    def note_backends(self, answer: CoinsAnswer | AttestationsAnswer) -> None:
+        """Keep the tags of an oracle's backends if an active profile or the draft names it."""
+        rules = (self.draft, *(watched.rule for watched in self._watched.values()))
+        if any(rule is not None and answer.key in rule.keys for rule in rules):
+            self._chain.oracle_backends[answer.key] = answer.backends
+
+    def ask_backends(self, draft: OracleRule, turn: Turn) -> None:
+        """Ask the oracles of a new profile that have not told their backends yet. Any answer has those."""
+        self.draft = draft
+        keys = tuple(key for key in draft.keys if key not in self._chain.oracle_backends)
+        for coordinator in self._routers if keys else ():
+            if draft.by_filters:
+                turn.send(Kind.ATTESTATIONS_QUERY, coordinator, AttestationsQuery(self._me, keys, 0, 0))
+                continue
+            for wallet_id in self._wallets:
+                query = CoinsQuery(self._me, keys, turn.random(), ())
+                turn.send_about(Topic(wallet_id, NO_ID), Kind.COINS_QUERY, coordinator, query)
 
     def saw_tip(self, key: bytes, height: int, time_ms: int, backends: tuple[bytes, ...]) -> None:
         """Note an oracle's verified attestation of its tip, for the owner's status."""

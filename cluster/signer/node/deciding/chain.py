@@ -89,6 +89,8 @@ class ChainHandler:
         """By txid, the monotonic time at which such a spend is judged again, its wallet, itself and the tip."""
         self.conflicts: dict[bytes, OracleConflict] = {}
         """The stored proof against each oracle that has lied, by its key."""
+        self.oracle_backends: dict[bytes, tuple[bytes, ...]] = {}
+        """The unsigned tags of the backends that oracles have last reported, by their keys."""
         self.followed_from: dict[bytes, int] = {}
 
     def apply(self, entry: Body) -> None:

@@ -81,3 +81,8 @@ def test_a_node_pays_by_proofs_that_the_coordinator_makes(tmp_path):
             cluster.start("small")
             eventually(lambda: (view().height, view().fault) == (104, ""))
             assert not cluster.node("small").status().heads.alarms
+
+            # Both oracles read the same btcd. A node that has never asked them finds that out.
+            file = cluster.root / "filters.yaml"
+            refused = cluster.run(ORACLES[0], "policy", "set", str(file), passphrase=True)
+            assert refused.facts["error"]["code"] == "oracles-share-backend"
