@@ -27,7 +27,6 @@ from cluster.signer.judge.profiles import ProfileComparison, Texts, texts_of
 from cluster.signer.node.node import Node
 from cluster.signer.node.policies.own_changes import Pending
 from cluster.signer.node.policies.peer_changes import PeerChange
-from policy.profile.oracles import OracleRule
 from policy.profile.payee_lists import PayeeLists, payees_digest, unpacked
 from policy.profile.wording import duration, remaining_of
 
@@ -35,6 +34,7 @@ if TYPE_CHECKING:
     from cluster.protocol.requests.changed_destinations import ChangedDestinations
     from policy.comparing.diff import Diff
     from policy.profile.change_rule import ChangeRule
+    from policy.profile.oracles import OracleRule
 
 __all__ = [
     "change_facts",

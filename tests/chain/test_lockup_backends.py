@@ -12,8 +12,8 @@ from worlds.core_double import CoreDouble
 from worlds.waiting import polls
 
 from assent._client.channels.loop_out.rules import claim_tx, obstacle
-from assent._client.channels.loop_out.secrets import LoopSecrets
 from assent._client.channels.loop_out.watching import LockupWatch
+from assent._client.channels.loop_secrets import LoopSecrets
 from chain.source import ChainFault, NoEvidence
 from cluster.io.walletdb.backend_config import NodeBackend
 from cluster.io.walletdb.backends import connect_backends, split_backends

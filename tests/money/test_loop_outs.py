@@ -17,7 +17,7 @@ from assent import Wallet
 from assent._client.channels.loop_out.driver import LoopDriver
 from assent._client.channels.loop_out.results import list_loop_outs
 from assent._client.channels.loop_out.rules import CLAIM_VSIZE
-from assent._client.channels.loop_out.secrets import reseal_loop_outs
+from assent._client.channels.loop_secrets import reseal_loop_outs
 from assent._client.moving.remains import remains_of
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import awaited_sats, open_loops

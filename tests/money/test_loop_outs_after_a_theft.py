@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.paper_loops import lending, looper  # noqa: F401
 
-from assent._client.channels.loop_out.secrets import reseal_loop_outs
+from assent._client.channels.loop_secrets import reseal_loop_outs
 from assent._client.members.boards import known_board
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.stored_log.arrivals import note_arrival

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from worlds.damage import altered
 from worlds.paper_loops import SATS, lending, looper  # noqa: F401
 
-from assent._client.channels.loop_out.secrets import LoopSecrets
+from assent._client.channels.loop_secrets import LoopSecrets
 from assent._client.channels.news_line import news_line
 from assent._client.payment_state.loop_outs import all_loops
 from cluster.errors import StateError

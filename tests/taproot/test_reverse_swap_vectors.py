@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from worlds.reverse_provider import reverse_tree
 
 from assent._client.channels.loop_out.rules import CLAIM_VSIZE, claim_tx
-from assent._client.channels.loop_out.secrets import LoopSecrets
+from assent._client.channels.loop_secrets import LoopSecrets
 from lightning.bolt3.tx import Output
 from taproot import Network, script_to_address
 from taproot.reverse_swaps import reverse_lockup

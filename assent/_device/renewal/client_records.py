@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.channels.loop_out.secrets import reseal_loop_outs
+from assent._client.channels.loop_secrets import reseal_loop_outs
 from assent._client.datadir.records import wallets_of_client
 from assent._client.deliveries.recorded import reseal_webhooks
 from assent._client.payments.driving.renewing import reissue_instructions

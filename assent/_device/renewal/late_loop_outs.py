@@ -12,7 +12,7 @@ from itertools import chain
 
 from msgspec.structs import replace
 
-from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key
+from assent._client.channels.loop_secrets import LoopSecrets, sealing_key
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import StateError, UsageError
 from cluster.io.storage.store import Store

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.journal import PolicyListsRecord, PolicyRecord
@@ -17,9 +17,11 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.listed import listed_in, pack_dates
 from policy.comparing.diff import Diff, Direction, compare
 from policy.profile.later_nodes import with_later_roles
-from policy.profile.oracles import OracleRule
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
+
+if TYPE_CHECKING:
+    from policy.profile.oracles import OracleRule
 
 
 class ReadPolicy(Protocol):

@@ -17,8 +17,8 @@ from msgspec.structs import replace
 from assent._client.channels.kept import has_store, indexed_height, is_kept_to
 from assent._client.channels.loop_out import rules
 from assent._client.channels.loop_out.rules import CLAIM_VSIZE, DEPTH, SAFE_BLOCKS, Locked
-from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key
 from assent._client.channels.loop_out.watching import LockupWatch
+from assent._client.channels.loop_secrets import LoopSecrets, sealing_key
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import is_proof_overdue, loop_of, open_loops

@@ -7,7 +7,7 @@ import time
 from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.channels.loop_out.secrets import open_from_order, sealing_key
+from assent._client.channels.loop_secrets import open_from_order, sealing_key
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.orders import with_invoice
 from assent._client.payment_state.ledger import Ledger

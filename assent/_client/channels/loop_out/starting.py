@@ -10,7 +10,7 @@ from assent._client.channels.host_link import host_link
 from assent._client.channels.listing import find_channel
 from assent._client.channels.loop_out.driver import claim_fee_sats
 from assent._client.channels.loop_out.results import LoopOut, loop_out_of
-from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key
+from assent._client.channels.loop_secrets import LoopSecrets, sealing_key
 from assent._client.channels.news_line import news_line
 from assent._client.channels.payments.intake import (
     CHANNEL_INTAKE,

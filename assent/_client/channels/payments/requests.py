@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Container
 from itertools import islice, zip_longest
 
-from assent._client.channels.loop_out.secrets import LoopSecrets, sealing_key
+from assent._client.channels.loop_secrets import LoopSecrets, sealing_key
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.jams import Jams
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
