@@ -192,9 +192,9 @@ def test_a_column_of_exchange_rates_pays_nobody(header, rate):
         "address,owed,in sats\n@A,R$ 500,1030\n",
         "address,owed,sats\n@A,80 euros,1030 sat\n",
         "address,₹,sats/₹\n@A,8000,12\n",
-        "@A,$100,1030 sat\n",
+        "@A;$100;1030 sat\n",
         "@A;0.5;300 sat\n",  # an amount and a fee
-        "address,name,hours,amount (BTC)\n@A,Doe, Ada,40,0.01\n",
+        "address,name,hours,amount (BTC)\n@A,Doe, Ada,37.5,0.01\n",
         "address,name,rate,amount (BTC),note\n@A,Doe, Ada,97.25,0.01,\n",
         "address;name;amount (BTC);rate\n@A;0.01;97.25\n",
     ],
