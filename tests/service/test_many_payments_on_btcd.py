@@ -35,8 +35,9 @@ def test_the_spare_signs_after_more_payments_than_change_addresses(cluster, wall
         eventually(lambda: len(wallet.pool()) == AT_ONCE)
         wallet.node.mine(1)
     cluster.stop_service()
-    cluster.stop("phone")
     cluster.start("offline")
+    eventually(lambda: "rollback-unproven" not in str(cluster.run("offline", "status").facts))
+    cluster.stop("phone")
     assert wallet.pay(FRIEND, 50_000).need()["outcome"] == "paid"
     assert wallet.paid_sats(FRIEND) == [50_000]
     with wallet.opened() as (_, synced):
