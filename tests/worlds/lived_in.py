@@ -108,8 +108,10 @@ class LivedInWorld(StartedWorld, NodeWorld):
         self.switch_off(*off)
 
     def suspend_everywhere(self, name):
-        """Suspend a node or an approver on every other running node."""
-        self.suspend(self.seat_of.get(name, name), *(self.seat_of[n] for n in self.running if n != name))
+        """Suspend a node or an approver on every other running node, but not the client that the stories pay with."""
+        self.suspend_alone(
+            self.seat_of.get(name, name), *(self.seat_of[n] for n in self.running if n != name)
+        )
         self.settle()
 
     def suspended_at(self, name) -> set[str]:

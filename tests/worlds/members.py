@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from functools import partial
+from unittest.mock import patch
 
 from worlds.policed import PolicedWorld
 from worlds.world import Seat, TestIdentity
@@ -76,10 +76,8 @@ class MemberWorld(PolicedWorld):
 
     def suspend_alone(self, member: str, *nodes: str) -> None:
         """Suspend a node without the rest of its device, as after its client and coordinator were resumed."""
-        for name in nodes:
-            node = self.node(name)
-            act = partial(node.members.suspend, self.key(member))
-            self.perform(name, node.visited(act, self.clock(name), self.entropy()))
+        with patch("cluster.signer.node.members.members.parts_of", return_value=()):
+            self.suspend(member, *nodes)
 
     def look_up(self, device: str) -> None:
         """Run a new command on a client or an approver's device, which brings it up to date."""

@@ -1,11 +1,15 @@
 """A node's control requests about members, and the view that every device builds."""
 
+import json
+
 import pytest
 from worlds.controlled import call, code_of, shown
 from worlds.members import DAY_MS, HOUR_MS, MemberWorld
 from worlds.world import World
 
 from assent._device.members.reviewing import companions, successors
+from assent.cli.commands import run
+from assent.node import Node
 from cluster.admin import member_requests as requests
 from cluster.admin.member_checks import change_with, removal, resumption
 from cluster.admin.member_files import board_of, write_members_file
@@ -106,6 +110,33 @@ def test_a_node_is_suspended_with_its_device_but_a_client_alone(device):
     for node in ("node1", "node2"):
         assert suspend(device, "node0", node) == {"node0", "node0-client", "node0-coordinator"}
     assert code_of(lambda: suspend(device, "node0", "node0")) and shown(device).suspended == ()
+
+
+@pytest.mark.parametrize("flags", [(), ("--whole-device",)])
+def test_a_script_is_told_the_parts_before_the_passphrase_and_suspends_them(
+    device, monkeypatch, capsys, flags
+):
+    told = []
+    monkeypatch.setattr(Node, "_call", lambda node, request: call(device, "node1", request))
+    monkeypatch.setattr(
+        Node, "_call_as_owner", lambda node, it, signer: call(device, "node1", it, as_owner=True)
+    )
+    monkeypatch.setattr(Node, "require_running", lambda node: None)
+    monkeypatch.setattr("assent.cli.call.Call.locate", lambda call: None)
+    monkeypatch.setattr(Node, "__init__", lambda node, datadir: setattr(node, "datadir", datadir))
+    monkeypatch.setattr("assent._device.members.suspending.known_policies", lambda node: {})
+    monkeypatch.setattr("assent.cli.member.commands.signer_of", lambda seed, datadir: None)
+    monkeypatch.setattr(
+        "assent.cli.member.commands.unlock_node", lambda *_: told.append(capsys.readouterr().err)
+    )
+    assert run(["member", "suspend", "node0", *flags, "--json"]) == 0
+    assert "node0-coordinator and node0-client" in told[0]
+    suspended = json.loads(capsys.readouterr().out)["suspended"]
+    assert (
+        sorted(suspended)
+        == list(shown(device, "node1").suspended)
+        == ["node0", "node0-client", "node0-coordinator"]
+    )
 
 
 def test_a_suspended_device_with_the_only_coordinator_is_resumed_as_a_whole(device):
