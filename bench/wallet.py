@@ -15,12 +15,10 @@ from worlds.paper_chain import PaperChain
 from bench.table import Table
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.sync import follow
-from taproot import Network, Payment, PublicWallet, WalletPath
-from taproot.choose import Terms, pay
+from taproot import Network, PublicWallet, WalletPath
 
 COINS = (1_000, 100_000)
 ADDRESSES = 20_000
-FRIEND = b"\x51\x20" + b"\x09" * 32
 TURNS = 5
 
 
@@ -47,28 +45,24 @@ def tables() -> Iterator[Table]:
     """Yield the wallet table, with one row per UTXO count."""
     wallet = PublicWallet.of_key(Network.REGTEST, PublicKey.from_secret(b"\x07" * 32).format(), bytes(32))
     scripts = [wallet.script(WalletPath(0, index)) for index in range(ADDRESSES)]
-    terms, rows = Terms(wallet, 2_000, WalletPath(1, 0)), []
+    rows = []
     with tempfile.TemporaryDirectory() as folder:
         for coins in COINS:
             chain = PaperChain()
             with closing(WalletDb(Path(folder) / f"{coins}.sqlite3", wallet)) as book:
                 book.watch([ADDRESSES, 1_000])
                 _fund(book, chain, coins, scripts)
-                held = [one.coin for one in book.coins()]
                 balance = _ms(lambda book=book: book.totals())
-                choice = _ms(lambda held=held: pay(terms, held, [Payment(FRIEND, 500_000)]))
 
                 def one_more(book: WalletDb = book, chain: PaperChain = chain) -> None:
                     chain.mine([chain.tx([], [(scripts[7], 5)])])
                     follow(book, chain, (0, 0), 0, lambda done, of: None)
 
-                rows.append((f"{coins:,}", balance, choice, _ms(one_more)))
+                rows.append((f"{coins:,}", balance, _ms(one_more)))
     yield Table(
         name="wallet",
         title=f"CPU of wallet queries over {ADDRESSES:,} addresses (medians, milliseconds)",
-        columns=("coins", "balance", "choosing coins", "one more block"),
+        columns=("coins", "balance", "one more block"),
         rows=tuple(rows),
-        notes=(
-            "Bars: a balance below 100 ms, a payment chosen in less than 1 s, a block independent of the past.",
-        ),
+        notes=("Bars: a balance below 100 ms, a block independent of the past.",),
     )

@@ -141,6 +141,14 @@ def test_a_preview_has_the_fee_and_the_verdicts_and_stores_nothing(api: PaperApi
     assert api.log_head() == head
 
 
+def test_only_a_token_that_may_read_sees_the_labels_of_a_preview(pocket: ServedPocket, api: PaperApi) -> None:
+    for coin in pocket("coins")["coins"]:
+        pocket("label", coin["coin"], "customer 7")
+    order = {"outputs": [{"address": FRIEND, "sats": 10_000}], "fee_rate": 3}
+    assert api.client().post("previews", order)["labels"] == ["customer 7"]
+    assert api.client("pay").post("previews", order)["labels"] == []
+
+
 def test_a_signed_batch_is_listed_by_member_and_cancelled_whole(
     pocket: ServedPocket, client: ApiClient
 ) -> None:

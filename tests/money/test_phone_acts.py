@@ -194,6 +194,7 @@ def test_max_has_one_payee_and_no_change_and_its_bump_takes_no_further_coin(app)
     for _ in range(2):
         bump = app.act("draft-bump", **paid)
         assert bump["sent_sats"] == 300_000 - bump["fee_sats"] < draft["sent_sats"]
+        assert (bump["from_amount"], bump["coins"]) == (True, draft["coins"])
         assert confirm(app, bump)["txid"] == bump["txid"]
 
 

@@ -46,7 +46,9 @@ WHERE t.height <= ? AND NOT c.unlisted AND NOT EXISTS (SELECT 1 FROM spend s CRO
     WHERE s.txid = c.txid AND s.vout = c.vout AND b.height <= ?) ORDER BY t.height, c.txid, c.vout
 """
 
-_AMOUNTS = "SELECT sats, txid, vout FROM coin INDEXED BY coin_unspent WHERE NOT spent AND NOT unlisted"
+_AMOUNTS = """
+SELECT sats, txid, vout FROM coin INDEXED BY coin_unspent WHERE NOT spent AND NOT unlisted ORDER BY txid, vout
+"""
 
 _PENDING_POINTS = """
 SELECT s.txid, s.vout FROM tx t CROSS JOIN spend s ON s.by = t.txid WHERE t.height IS NULL AND t.txid NOT IN uncounted
@@ -260,7 +262,7 @@ class WalletDb(SqliteFile):
         ]
 
     def amounts(self) -> list[tuple[int, bytes, int]]:
-        """Return the sats, txid and output index of each coin that no block spends, much faster than `coins`."""
+        """Return the sats, txid and vout of each coin that no block spends, by outpoint. It is faster than `coins`."""
         return self.rows(_AMOUNTS)
 
     def pending_points(self) -> set[tuple[bytes, int]]:

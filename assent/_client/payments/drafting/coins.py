@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field
 from enum import Enum
 
 from assent._client.payment_state.channel_accounts import has_accounts
@@ -17,7 +17,7 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
 from cluster.io.walletdb.database import Utxo
 from policy.profile.wording import sats
-from taproot import CHANGE, OutPoint
+from taproot import CHANGE, Coin, OutPoint
 
 __all__ = ["MAX_ANCESTORS", "CoinSet", "Use", "classify", "has_room", "unfrozen_sats"]
 
@@ -67,11 +67,19 @@ class CoinSet:
     linking: set[OutPoint]
     exit_reserve: list[Utxo]
     locked: str = ""
+    _labels: dict[OutPoint, str] = field(default_factory=dict)
 
     @property
     def available(self) -> dict[OutPoint, Utxo]:
         """The coins that can be spent now."""
         return {held.coin.outpoint: held for held in self.by_use[Use.AVAILABLE]}
+
+    def labels_of(self, coins: Sequence[Coin]) -> list[str]:
+        """Return the label of each coin. Each is read once, for all the drafts from this set."""
+        unread = [coin for coin in coins if coin.outpoint not in self._labels]
+        labels = self.wallet.labels.of_coins(unread)
+        self._labels.update(zip((coin.outpoint for coin in unread), labels, strict=True))
+        return [self._labels[coin.outpoint] for coin in coins]
 
     def objection(self, outpoint: OutPoint) -> Objection:
         """Return how sure it is that the nodes refuse to spend a coin."""

@@ -58,7 +58,7 @@ class Selector:
 
         Return `draft` itself if that would raise the fee or join another label.
         """
-        state, labels_of = self.coins.state, self.coins.wallet.labels.of_coins
+        state, labels_of = self.coins.state, self.coins.labels_of
         chosen = [coin for coin in draft.coins if coin not in required]
         if not chosen or not (abandoned := list(_abandoned(state))):
             return draft
@@ -150,7 +150,7 @@ class Selector:
             return send_all(self._terms_for(inputs), inputs, script)
 
     def _pay(self, inputs: Sequence[Coin], spare: Sequence[Coin], outputs: Sequence[Output]) -> Draft:
-        return pay(self._terms_for(inputs), spare, outputs, inputs, self.coins.wallet.labels.of_coins)
+        return pay(self._terms_for(inputs), spare, outputs, inputs, self.coins.labels_of)
 
     def _terms_for(self, inputs: Sequence[Coin]) -> Terms:
         """Return the terms with the extra fee that lifts the unconfirmed ancestors of `inputs` to the same rate."""

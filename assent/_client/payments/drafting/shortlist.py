@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Collection, Iterator
 from itertools import islice
+from operator import itemgetter
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
@@ -18,7 +19,7 @@ __all__ = ["Shortlist"]
 _FEW_COINS = 100
 """A wallet with no more coins than this loads all."""
 
-_SPARE = 8
+_SPARE = 4
 """How many coins each payment adds for either of its two amounts."""
 
 
@@ -31,7 +32,9 @@ class Shortlist:
     """
 
     def __init__(self, wallet: SyncedWallet, state: PaymentState) -> None:
-        self._rows = sorted(wallet.book.amounts())
+        self._rows = sorted(
+            wallet.book.amounts(), key=itemgetter(0)
+        )  # equal coins stay in the order of outpoints
         self._busy = wallet.book.pending_points() | {(point.txid, point.vout) for point in state.reserved}
         stopped = (attempt for payment in state.driven if payment.stop for attempt in payment.attempts)
         self.points = {point for attempt in stopped for point in attempt.inputs}
