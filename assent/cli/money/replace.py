@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.parsing.values import amount_sats, duration_s
+from assent._client.parsing.values import duration_s
 from assent._client.paying import (
     preview_order,
     settle_cancel,
@@ -21,6 +21,7 @@ from assent.cli.money.intents import advising_on_intents, intending_of, intent_o
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
+from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.records.payments import PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import DraftCancel
 

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice, zip_longest
+from typing import TYPE_CHECKING
 
 from assent._client.payment_state.channel_accounts import has_accounts
 from assent._client.payment_state.loading import Extent
@@ -18,7 +19,6 @@ from assent._client.payments.drafting.coins import classify
 from assent._client.payments.drafting.drafting import AttemptTerms, draft_payment, record_of
 from assent._client.payments.drafting.intending import verified_intent
 from assent._client.payments.drafting.selection import Selector
-from assent._client.payments.drafting.shortlist import Shortlist
 from assent._client.payments.fees import Fee, choose_rate, terms_of
 from assent._client.payments.programs.request_share import RequestShare
 from assent._client.payments.repeats.other_clients import equal_notices, spends_elsewhere
@@ -28,6 +28,9 @@ from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import AttemptRecord, Role
 from taproot import CHANGE, OutPoint, WalletPath
 from taproot.choose import Terms
+
+if TYPE_CHECKING:
+    from assent._client.payments.drafting.shortlist import Shortlist
 
 __all__ = ["draft_next", "draft_one", "next_to_draft"]
 
@@ -59,6 +62,8 @@ class _Drafter:
     def _shortlist_for(self, payments: Sequence[Payment]) -> Shortlist | None:
         if not payments or any(self._state.guards(payment) or payment.next_intent for payment in payments):
             return None  # only certain coins will do
+        from assent._client.payments.drafting.shortlist import Shortlist  # only the service needs it
+
         shortlist = Shortlist(self._wallet, self._state)
         if not shortlist.is_useful or has_accounts(self._wallet.ledger):
             return None  # the reserve of channels depends on all coins
