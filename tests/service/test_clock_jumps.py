@@ -111,6 +111,25 @@ def test_time_that_really_passes_still_counts_and_a_chosen_deadline_never_moves(
         assert pocket.info(1).reason == "expired"
 
 
+@pytest.mark.parametrize("is_drafted", [False, True])
+def test_a_clock_that_is_set_back_and_corrected_extends_no_deadline(make, is_drafted):
+    pocket = make(ASKING)
+    with listening(pocket), pocket.serving():
+        pocket.submit(submission(1), submission(2, batch=True))
+        deadline_ms = pocket.info(1).deadline_ms
+        if is_drafted:
+            pocket.serve(10)
+        for hours in (-1_000, 1_000):
+            jump(pocket, hours)
+            pocket("balance")
+            pocket.serve(10)
+        assert pocket.statuses(1, 2) == ["awaiting_approval"] * 2
+        assert [pocket.info(n).deadline_ms for n in (1, 2)] == [deadline_ms] * 2
+        pocket.skip(hours=25)
+        pocket.serve(3)
+        assert [pocket.info(n).reason for n in (1, 2)] == ["expired"] * 2
+
+
 def test_a_reboot_is_no_jump(make):
     pocket = make()
     with listening(pocket):

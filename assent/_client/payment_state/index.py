@@ -251,16 +251,16 @@ class PaymentIndex:
             )
 
     def shift_deadlines(self, ids: Sequence[bytes], by_ms: int) -> None:
-        """Move the deadlines of the payments and attempts with these ids or txids, never to before the recorded one."""
+        """Move the deadlines of the payments and attempts with these ids or txids.
+
+        They also move back, or a clock that is set back and then corrected would extend them by its whole error.
+        """
         rows = [(id_, by_ms) for id_ in ids]
         with self._book.writing() as db:
-            db.executemany("INSERT OR IGNORE INTO deadline_shift VALUES (?, 0)", [(id_,) for id_ in ids])
             db.executemany(
-                "UPDATE payment_queue SET deadline_ms = deadline_ms"
-                " + (SELECT max(-ms, ?2) FROM deadline_shift WHERE id = ?1) WHERE payment = ?1",
-                rows,
+                "INSERT INTO deadline_shift VALUES (?1, ?2) ON CONFLICT (id) DO UPDATE SET ms = ms + ?2", rows
             )
-            db.executemany("UPDATE deadline_shift SET ms = max(0, ms + ?2) WHERE id = ?1", rows)
+            db.executemany("UPDATE payment_queue SET deadline_ms = deadline_ms + ?2 WHERE payment = ?1", rows)
 
     def reopen(self, payment_ids: Iterable[bytes]) -> None:
         """Store that the result of these payments is no longer final."""
