@@ -164,7 +164,8 @@ def grant_make(
         must_sign=must_sign,
     )
     made = make_grant(datadir, body, partial(unlock_node, call))
-    _report_made(call, made, None if price is None else sum_sats)
+    in_sats = f"--sum {sum_sats}sat" + ("" if fees is None else f" --fees {fees_sats}sat")
+    _report_made(call, made, None if price is None else in_sats)
 
 
 def _fees_sats(text: str | None, default_sats: int) -> int:
@@ -181,7 +182,7 @@ def _end_ms(life: str) -> int:
     return wall_ms() + life_ms
 
 
-def _report_made(call: Call, made: GrantShown, converted: int | None) -> None:
+def _report_made(call: Call, made: GrantShown, converted: str | None) -> None:
     if made.here is not None and not (made.here.sum_sats and made.here.payments):
         call.output.talk(
             "this node's fraction of the grant rounds down to nothing; name a node with --must-sign",
@@ -191,7 +192,7 @@ def _report_made(call: Call, made: GrantShown, converted: int | None) -> None:
     if outlook is not None:
         _explain(call.output, outlook)
     if converted is not None:
-        call.output.talk(f"  on another computer, write --sum {converted}sat")
+        call.output.talk(f"  on another computer, write {converted}")
     call.output.give(_facts(made, outlook), call.output.styled(f"granted: {made.id}", Level.APPROVAL))
 
 

@@ -65,6 +65,19 @@ def test_ten_dollars_are_converted_at_a_fresh_price_and_confirmed(
     assert grant.to in out and "payments" not in out
 
 
+@pytest.mark.parametrize("fees", [(), ("--fees", "0"), ("--fees", "700sat")])
+def test_the_advice_for_another_computer_gives_the_same_total(home, server, capsys, fees):
+    use_source(home.datadir, source_of(server.url, "USD"))
+    server.body = '{"USD": 30000}'
+    payee = f"node:{Issuer().node_id.hex()}"
+    assert make("--payments", "2", "--yes", *fees, to=payee) == 0
+    [advice] = (line for line in capsys.readouterr().err.splitlines() if "another computer" in line)
+    total, *more = advice.partition("--sum")[2].split()
+    assert make("--payments", "2", *more, to=payee, total=total) == 0
+    first, second = Node(home.datadir).grants()
+    assert first.sum_sats == second.sum_sats
+
+
 def test_bad_terms_get_one_line_and_grant_nothing(home, capsys):
     for more, terms, hint in (
         ((), {}, "assent price use"),
