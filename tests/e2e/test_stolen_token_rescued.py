@@ -1,4 +1,4 @@
-"""A stolen token pays, the owner freezes, `cancel` is refused, and the rescue saves all. Real processes on btcd."""
+"""A stolen token pays, the owner freezes, and `cancel` or the rescue saves all. Real processes on btcd."""
 
 import json
 import urllib.request
@@ -42,13 +42,20 @@ def pay_with(token, where):
     urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).close()
 
 
-def test_the_rescue_outbids_a_stolen_tokens_payment_that_could_not_be_cancelled(devices, btcd):
+@pytest.fixture
+def run(devices):
     def run(name, line, *, unlocks=False, exits=0):
         key = ("--passphrase-file", str(devices.root / f"{name}.pass")) if unlocks else ()
         done = devices.run(name, *line.split(), *key, "--json")
         assert done.returncode == exits, done.stdout + done.stderr
         return json.loads(done.stdout)
 
+    return run
+
+
+@pytest.fixture
+def stolen(devices, btcd, run):
+    """The txid of the thief's payment. The wallet is frozen, and a cancellation waits for its owners."""
     btcd.give(devices.all_the_way("--set-up", "solo", "--rescue-to", RESCUE), COIN, coins=3)
     btcd.mine(1)
     where = f"127.0.0.1:{free_port()}"
@@ -62,15 +69,30 @@ def test_the_rescue_outbids_a_stolen_tokens_payment_that_could_not_be_cancelled(
     pay_with(token, where)
     [stolen] = eventually(lambda: btcd("getrawmempool"))
     run("home", "freeze --everywhere")
-    assert (
-        run("home", "cancel theft --fee 20sat/vB", unlocks=True, exits=4)["error"]["code"]
-        == "refused-by-nodes"
-    )
+    run("home", "cancel theft --fee 20sat/vB --wait 0s", unlocks=True, exits=5)
+    for name in ("home", "phone"):
+        eventually(lambda name=name: run(name, "pending")["pending"])
+    return stolen
 
+
+def test_the_owners_cancel_a_stolen_tokens_payment_during_the_freeze(btcd, run, stolen):
+    theft = run("home", "payments theft")["payment"]
+    for name in ("home", "phone"):
+        assert btcd("getrawmempool") == [stolen]
+        run(name, f"approve {theft['request_id']} --number {theft['number']}", unlocks=True)
+    eventually(lambda: stolen not in btcd("getrawmempool"))
+    btcd.mine(1)
+    eventually(lambda: run("home", "payments theft")["payment"]["status"] == "cancelled")
+    assert run("home", "balance")["ready_sats"] > 3 * COIN - 3_000
+    refusal = run("home", f"pay {FRIEND} 10000sat --fee 2sat/vB", unlocks=True, exits=4)
+    assert refusal["error"]["code"] == "refused-by-nodes"
+
+
+def test_the_rescue_outbids_a_stolen_tokens_payment_that_could_not_be_cancelled(devices, btcd, run, stolen):
     rescue = "rescue --fee-rate 5sat/vB"  # less than the thief pays, and to the address in home's policy
     asking = devices.begin("home", *rescue.split(), "--passphrase-file", str(devices.root / "home.pass"))
     for name in ("home", "phone"):
-        eventually(lambda name=name: len(run(name, "pending")["pending"]) == 2)
+        eventually(lambda name=name: len(run(name, "pending")["pending"]) == 3)
     for payment in run("home", "payments")["payments"]:
         for name in ("home", "phone") if payment["kind"] == "rescue" else ():
             words = ("approve", payment["request_id"], "--number", payment["number"])
