@@ -305,6 +305,7 @@ def test_each_coin_counts_once_in_the_balance(pocket):
         name.removesuffix("_sats"): sats for name, sats in pocket("balance").items() if name.endswith("_sats")
     }
     assert sums == {
+        "channel_reserve": 0,
         "ready": 270_000,
         "waiting": 7_000,
         "reserved": 100_000,
