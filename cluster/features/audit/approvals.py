@@ -21,7 +21,7 @@ from cluster.features.audit.nonces import signed_subject
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
-from cluster.features.audit.run import Run, as_judged
+from cluster.features.audit.run import Run
 from cluster.features.audit.tiers import ways_to_approve
 from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
 from cluster.protocol.messages.kinds import Decision, Kind, Order, SignedMessage, Verdict
@@ -156,7 +156,7 @@ def _check_signing_record(
     elif record.policy_digest != (b"" if policy is None else policy.digest):
         broken("signed under a policy that was not active")
     elif (profile := policy and run.profile(policy)) and not list(
-        ways_to_approve(profile, as_judged(subject, record), record, state.replies)
+        ways_to_approve(profile, run.as_judged(subject, record), record, state.replies)
     ):
         what = "a spend" if subject.proof is None else "a proof"
         broken(f"signed {what} without the approvals that its policy asks for")

@@ -244,6 +244,16 @@ class Run:
             self._subjects[request_id] = self._read(signed, used)
         return self._subjects[request_id]
 
+    @staticmethod
+    def as_judged(subject: Subject, record: SignedRecord) -> Subject:
+        """Return a request as its signer saw it, who may have taken any wallet address for change or a payee's."""
+        paid = {payee for payee, _ in record.payments}
+        outputs = tuple(
+            structs.replace(output, path=None if output.payee in paid else output.path or output.distant_path)
+            for output in subject.spend.outputs
+        )
+        return replace(subject, spend=structs.replace(subject.spend, outputs=outputs))
+
     def lacks_wallet(self, request_id: bytes) -> bool:
         """Return True if a request cannot be checked because its wallet may be in a database that the audit lacks."""
         signed = self._messages_of.get(request_id)
@@ -286,13 +296,3 @@ class Run:
                         max(receive, body.next_receive),
                         max(change, body.next_change),
                     )
-
-
-def as_judged(subject: Subject, record: SignedRecord) -> Subject:
-    """Return a request as its signer saw it, who may have taken any address of the wallet for change or a payee's."""
-    paid = {payee for payee, _ in record.payments}
-    outputs = tuple(
-        structs.replace(output, path=None if output.payee in paid else output.path or output.distant_path)
-        for output in subject.spend.outputs
-    )
-    return replace(subject, spend=structs.replace(subject.spend, outputs=outputs))

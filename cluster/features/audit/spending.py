@@ -26,7 +26,7 @@ from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.recoveries import lineage_of
 from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
-from cluster.features.audit.run import Run, as_judged
+from cluster.features.audit.run import Run
 from cluster.features.audit.tiers import ways_to_approve
 from cluster.features.audit.wallet_totals import check_wallet_limits
 from cluster.protocol.messages.tails import SIGNED_ASKED
@@ -190,7 +190,7 @@ def _breaches(run: Run, chain: RecordLog, entry: Entry, spend: Spend, book: Node
     for layer, rule in rules_of(profile):
         yield from check.breaches(layer, rule)
     if isinstance(record, SignedRecord) and not isinstance(subject := run.subject(record.request_id), str):
-        ways = ways_to_approve(profile, as_judged(subject, record), record, book.replies)
+        ways = ways_to_approve(profile, run.as_judged(subject, record), record, book.replies)
         excesses = list(map(check.tier_breach, ways))
         if excesses and all(excesses):  # N6 reports a spend that nothing can have approved
             yield excesses[0]
@@ -218,7 +218,7 @@ def _spend(run: Run, record: SignedRecord) -> Spend | str:
     subject = run.subject(record.request_id)
     if isinstance(subject, str):
         return f"the signed spend's request is missing or invalid: {subject}"
-    judged, initiator = as_judged(subject, record), _name_of(run, subject.client)
+    judged, initiator = run.as_judged(subject, record), _name_of(run, subject.client)
     for reads_proofs in (True, False):  # release 1 recorded a swap under its address
         spend = _from_request(judged, record.budget_ms, initiator, reads_proofs=reads_proofs)
         if spend == _from_record(record):

@@ -1,6 +1,7 @@
 """An approver's rejection reaches the nodes that were off, restored or new, before they sign."""
 
 import pytest
+from btclib_wallet.psbt import Psbt
 from worlds.company import DAY_MS
 from worlds.evil import EvilCoordinator
 from worlds.losing import codes, lose
@@ -405,12 +406,12 @@ def test_a_request_that_a_node_cannot_read_covers_every_payee_until_it_can():
     used = AddressesUsed(wallet.wallet_id, 0, far)
     world.answer("node0", used)
     firm.wallet = world.coordinator.keygen.wallets[wallet.wallet_id] = wallet.with_used(0, far)
-    coins, payments = [Coin(OutPoint(b"f" * 32, 0), 100_000, WalletPath(0, 0))], [Payment(STRANGER, 5_000)]
-    firm.refused(
-        psbt=build_psbt(
-            wallet.public, coins=coins, payments=payments, fee_sats=500, change=WalletPath(1, far)
-        )
+    coins, payments = [Coin(OutPoint(b"f" * 32, 0), 100_000, WalletPath(1, far))], [Payment(STRANGER, 5_000)]
+    psbt = Psbt.parse(
+        build_psbt(wallet.public, coins=coins, payments=payments, fee_sats=500, change=WalletPath(1, 0))
     )
+    psbt.inputs[0].taproot_hd_key_paths = {}  # so that only a search finds the input
+    firm.refused(psbt=bytes(psbt.serialize()))
     firm.come_back()
     other = firm.pay((OTHER, 5_000))
     assert not firm.approve(other, "bob", "tom")
