@@ -191,6 +191,11 @@ def test_a_column_of_exchange_rates_pays_nobody(header, rate):
         "address,salary,BTC\n@A,100,97.25\n",
         "address,owed,in sats\n@A,R$ 500,1030\n",
         "address,owed,sats\n@A,80 euros,1030 sat\n",
+        "address,salary,sats\n@A,Rs. 8000,12\n",
+        "address,owed,sats\n@A,kr 900,95\n",
+        "address,owed,BTC\n@A,100 US dollars,97.25\n",
+        "address,owed,BTC\n@A,100 $ CAD,97.25\n",
+        "@A,Fr. 100,1030 sat\n",
         "address,₹,sats/₹\n@A,8000,12\n",
         "@A;$100;1030 sat\n",
         "@A;0.5;300 sat\n",  # an amount and a fee

@@ -37,8 +37,10 @@ _OTHER_CURRENCY = re.compile(r"[$€£¥]|(?<![A-Za-z])(?!BTC|SAT)[A-Z]{3}(?![A-
 _BITCOIN_NAME = re.compile("btc|xbt|bitcoin|₿|(?<![a-z])(m?sat|bits?)", re.IGNORECASE)
 _DEBT = re.compile(r"[^0-9(−–-]*([0-9][0-9.,' ]*)[^0-9−–-]*")
 """Matches a number that is not negative, with any name of a currency."""
-_SUM = re.compile(r"[^\w#]*(?:[A-Z]{1,3}\W*|[a-z]{3}\W*)?[0-9][0-9.,'’\s]*(?:[^\W\d]{1,8})?\W*")
-"""Matches a number with any sign or name of a currency, such as `100`, `R$ 5,00` or `80 euros`."""
+_SUM = re.compile(
+    r"[^\w#]*(?:(?:[A-Z]{3}|[a-z]{3}|[^\W\d]{1,2})\W*)?[0-9][0-9.,'’\s]*+\W*+(?:[A-Z]{2} )?[^\W\d]{0,8}\W*"
+)
+"""Matches a number with any sign or name of a currency, such as `100`, `R$ 5,00`, `Rs. 900` or `80 US dollars`."""
 _ROW_NUMBER = re.compile("#[0-9]+")
 _THOUSANDS = re.compile(r"[0-9]{1,3},[0-9]{3}(?![0-9])")
 
