@@ -119,10 +119,14 @@ def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
 def oracles_to_check(weighing: ProfileComparison) -> OracleRule | None:
     """Return a new profile's oracles if their backends must differ.
 
-    A tightening is exempt. The tags are not signed, so a coordinator could otherwise prevent it.
+    The tags are not signed, so a coordinator or a node can forge them. They therefore prevent no tightening, and no
+    change that needs as many oracles and names no new one.
     """
-    rule = weighing.oracles
-    return rule if rule and len(rule.oracles) > 1 and (weighing.first or weighing.loosens) else None
+    rule, active = weighing.oracles, weighing.base_oracles
+    if rule is None or len(rule.oracles) == 1 or not (weighing.first or weighing.loosens):
+        return None
+    is_kept = active is not None and set(rule.keys) <= set(active.keys) and rule.need >= active.need
+    return None if is_kept else rule
 
 
 def check_oracles(node: Node, weighing: ProfileComparison) -> None:

@@ -33,7 +33,6 @@ from cluster.admin.pending import Difference
 from cluster.errors import one_line
 from cluster.process.config import read_config
 from cluster.signer.judge.profiles import ProfileComparison
-from policy.comparing.diff import compare
 
 __all__ = ["policy"]
 
@@ -157,7 +156,7 @@ def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, w
     if new is not None:
         before = profile_of(read_profile_files(old, None, None, call.output.report), str(old))
         after = profile_of(read_profile_files(new, base, None, call.output.report), str(new))
-        weighing = ProfileComparison(compare(before, after), after.digest, before.digest, after.oracles)
+        weighing = ProfileComparison.of(before, after)
     else:
         datadir = call.locate()
         weighing = compare_with_active(

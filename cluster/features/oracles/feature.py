@@ -40,14 +40,17 @@ def _alarms(node: Node, now: Now) -> list[Alarm]:
 
 def _ask(node: Node, request: AskOracles, now: Now, entropy: bytes) -> Result:
     rule = oracles_to_check(weighed(node, texts_in(request), wallet_named(node, request.wallet)))
-    if rule is None or not node.routers or not node.parts.load_now(ORACLES.name):
+    if rule is None:
+        return OraclesAsked(0), None
+    told = node.chain.oracle_backends
+    for key in () if request.is_repeat else rule.keys:  # the owner may just have changed a backend
+        told.pop(key, None)
+    if not node.routers or not node.parts.load_now(ORACLES.name):
         return OraclesAsked(0), None
     from cluster.features.oracles.signer.part import oracles_of
 
-    oracles, told = oracles_of(node), node.chain.oracle_backends
+    oracles = oracles_of(node)
     assert oracles is not None
-    for key in () if request.is_repeat else rule.keys:  # the owner may just have changed a backend
-        told.pop(key, None)
     step = node.visited(partial(oracles.ask_backends, rule), now, entropy)
     return OraclesAsked(sum(key not in told for key in rule.keys)), step
 

@@ -55,6 +55,14 @@ class ProfileComparison:
     digest: bytes
     base_digest: bytes
     oracles: OracleRule | None
+    base_oracles: OracleRule | None
+
+    @classmethod
+    def of(cls, old: Profile | None, new: Profile) -> ProfileComparison:
+        """Compare a new profile with the active one, if there is one."""
+        if old is None:
+            return cls(compare(old, new), new.digest, NO_ID, new.oracles, None)
+        return cls(compare(old, new), new.digest, old.digest, new.oracles, old.oracles)
 
     @property
     def first(self) -> bool:
@@ -165,9 +173,7 @@ class Profiles:
         if self.filters_fault and profile.oracles is not None and profile.oracles.by_filters:
             raise ValueError(self.filters_fault)
         old = self.profile_for(wallet_id)
-        return ProfileComparison(
-            compare(old, profile), profile.digest, NO_ID if old is None else old.digest, profile.oracles
-        )
+        return ProfileComparison.of(old, profile)
 
     def read(self, texts: Texts) -> Profile:
         """Parse a profile for inspection, allowing missing payee files. Raises ValueError if it is invalid."""

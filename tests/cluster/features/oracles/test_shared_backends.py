@@ -21,8 +21,8 @@ class Owned(Node):
         return call(self.world, self.world.asker, request, as_owner=True)
 
 
-def policy(world, oracles=3, share="10%"):
-    chain = chain_section(world.oracle_names[:oracles], 2) if oracles else ""
+def policy(world, oracles=3, share="10%", need=2):
+    chain = chain_section(world.oracle_names[:oracles], need) if oracles else ""
     return TENTH.format(chain=chain).replace("10%", share)
 
 
@@ -63,9 +63,27 @@ def test_a_silent_oracle_does_not_prevent_a_policy(new):
     assert sets(new, policy(new)).change
 
 
-def test_an_active_policy_pays_and_can_be_tightened_but_not_loosened(world):
+def test_an_active_policy_pays_and_can_be_tightened(world):
     psbt = world.pay()
     world.tell(psbt, more_sats=10_000_000)
     assert world.ask(psbt).final is not None
     assert sets(world, policy(world).replace("5_000sat", "4_000sat")).in_force
-    assert code_of(lambda: sets(world, policy(world))) == "oracles-share-backend"
+
+
+def test_unsigned_tags_prevent_no_change_that_keeps_the_oracles(world):
+    """A stolen coordinator or node can forge them, and could then keep an owner from adding a rescue address."""
+    assert sets(world, policy(world, share="20%")).change
+
+
+def test_an_active_policy_cannot_rely_more_on_such_oracles(new):
+    new.adopt(new.asker, policy(new, 2))
+    assert code_of(lambda: sets(new, policy(new))) == "oracles-share-backend"
+    new.adopt(new.asker, policy(new, need=3))
+    assert code_of(lambda: sets(new, policy(new))) == "oracles-share-backend"
+
+
+def test_old_tags_are_forgotten_without_a_coordinator(new):
+    assert code_of(lambda: sets(new, policy(new))) == "oracles-share-backend"
+    new.node(new.asker).routers.clear()
+    new.settle = lambda: None
+    assert sets(new, policy(new)).change
