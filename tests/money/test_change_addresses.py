@@ -5,15 +5,16 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from worlds.paper_money import a_home
-from worlds.paper_queue import QueuePocket
+from worlds.paper_money import POLICY, a_home
+from worlds.paper_queue import QueuePocket, submission
 from worlds.suppliers import ACME
 
 from assent._client.payment_state.channel_accounts import write_accounts
 from assent._client.payments.drafting.coins import classify
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
 from cluster.protocol.records.journal import UsedRecord
-from taproot import CHANGE, OWN_INDEXES, OutPoint
+from policy.judging.facts import WalletFacts
+from taproot import CHANGE, OWN_INDEXES, OutPoint, PublicWallet
 
 FEE = ("--fee", "2sat/vB")
 SATS = 5_000_000
@@ -105,3 +106,38 @@ def test_small_change_on_a_reused_address_is_no_strangers_dust(pocket):
     with pocket.program() as (wallet, _), wallet.ledger.locked():
         wallet.sync()
         assert not classify(wallet, wallet.ledger.state(), ()).linking
+
+
+@pytest.mark.parametrize("way", ["program", "command", "chosen coin"])
+def test_a_stored_payment_with_change_beyond_the_bound_is_drafted_again(tmp_path, monkeypatch, capsys, way):
+    home = a_home(tmp_path, policy=POLICY.replace("then: approve", "then: ask"))
+    pocket = QueuePocket(home, monkeypatch, capsys)
+    pocket.earn(SATS, 2 * SATS)
+    chosen = max(pocket("coins")["coins"], key=lambda coin: coin["sats"])["coin"]
+    with monkeypatch.context() as before_the_upgrade:
+        before_the_upgrade.setattr(PublicWallet, "own_indexes", range(OWN_INDEXES + 1))
+        before_the_upgrade.setattr("assent._client.syncing.state.choose_change", lambda *_: OWN_INDEXES)
+        before_the_upgrade.setattr("assent._client.payment_state.machine.OWN_INDEXES", OWN_INDEXES + 1)
+        before_the_upgrade.setattr(
+            "cluster.signer.judge.policy_judge.WalletFacts",
+            lambda **facts: WalletFacts(**facts | {"gap_limit": OWN_INDEXES + 1}),
+        )
+        if way == "program":
+            pocket.submit(submission(1, pocket.token()))
+            with pocket.serving():
+                assert pocket.serve(30, pocket.questions)
+        else:
+            coin = ("--coins", chosen) if way == "chosen coin" else ()
+            pocket("pay", ACME, "10_000sat", "--key", "w1", *coin, *FEE, fails=5)
+    [old] = pocket.questions()
+    with pocket.serving():
+        assert pocket.serve(30, lambda: set(pocket.questions()) - {old})
+        pocket.serve(2)
+        [new] = pocket.questions()
+        pocket.answer(new)
+        assert pocket.serve(30, lambda: pocket.node.pool)
+        [sent] = pocket.node.pool.values()
+        pocket.mine()
+    assert pocket.statuses(1) == ["confirmed"]
+    assert pocket.wallet.public.find_own(sent.pays[-1][0]).branch == CHANGE
+    assert way != "chosen coin" or [str(point) for point in sent.spends] == [chosen]

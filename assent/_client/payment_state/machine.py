@@ -14,6 +14,7 @@ from assent._client.payment_state.model import (
     Payment,
 )
 from cluster.protocol.records.payments import PaymentKind, Role, StopRecord
+from taproot import OWN_INDEXES
 
 __all__ = ["PaymentState"]
 
@@ -28,7 +29,7 @@ class PaymentState(PaymentFacts):
         return is_due and self.due_stop(payment) is None
 
     def to_redraft(self, payment: Payment) -> Attempt | None:
-        """Return the attempt that our own transaction displaced and that can be drafted again now, or None."""
+        """Return the attempt that is outdated or that our own transaction displaced, if it can be drafted again now."""
         return None if self.needs_intent(payment) else self._displaced(payment)
 
     def needs_intent(self, payment: Payment) -> bool:
@@ -37,7 +38,9 @@ class PaymentState(PaymentFacts):
         return displaced is not None and displaced.intent is not None and payment.next_intent is None
 
     def _displaced(self, payment: Payment) -> Attempt | None:
-        if not self.graph.is_current or self.status(payment) not in HOLDING or self.wanted(payment):
+        if not self.graph.is_current or self.status(payment) not in HOLDING:
+            return None
+        if self.wanted(payment) and not self._is_outdated(payment):
             return None
         if self.is_in_doubt(payment) and not (payment.stop and self.exposed(payment)):
             return None
@@ -47,9 +50,19 @@ class PaymentState(PaymentFacts):
         is_due = displaced is not None and self.now_ms < displaced.deadline_ms
         return displaced if is_due and self.due_stop(payment) is None else None
 
+    def _is_outdated(self, payment: Payment) -> bool:
+        """Return True if a stored, unsigned transaction has distant change, which the nodes judge as a payment."""
+        wanted = self.wanted(payment)
+        if len(wanted) != 1 or wanted[0].raw or payment.has_given_inputs or payment.is_funding:
+            return False
+        record = wanted[0].record
+        return record.instruction is not None and (record.change_index or 0) >= OWN_INDEXES
+
     def to_request(self, payment: Payment) -> Attempt | None:
         """Return the attempt that needs a signature, or None."""
         if self.status(payment) not in HOLDING or self.due_stop(payment) is not None or payment.is_held:
+            return None
+        if self._is_outdated(payment):
             return None
         newest = next(reversed(self.wanted(payment)), None)
         if newest is not None and newest.record.role is Role.PAY and self.is_in_doubt(payment):

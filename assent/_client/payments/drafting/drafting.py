@@ -61,7 +61,7 @@ class AttemptTerms:
 
     @classmethod
     def of(cls, attempt: Attempt) -> AttemptTerms:
-        """Return the terms of an earlier attempt, to draft it again with other coins."""
+        """Return the terms of an earlier attempt, to draft it again. Coins that the owner chose stay."""
         record = attempt.record
         return cls(
             record.role,
@@ -69,6 +69,7 @@ class AttemptTerms:
             attempt.deadline_ms,
             record.leaf,
             record.offline,
+            coins=attempt.inputs if record.has_chosen_coins else frozenset(),
             life_ms=attempt.life_ms,
         )
 
