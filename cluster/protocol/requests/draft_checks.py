@@ -73,7 +73,9 @@ def check_bump(spend: Spend, earlier: Spend, *, everything: bool = False) -> lis
 
 
 def _without_change(spend: Spend) -> list[SpendOutput]:
-    return [output for output in spend.outputs if output.path is None or output.path.branch != CHANGE]
+    """Return the outputs for the payees. A payment that was signed before an upgrade may have distant change."""
+    paths = ((output, output.path or output.distant_path) for output in spend.outputs)
+    return [output for output, path in paths if path is None or path.branch != CHANGE]
 
 
 def check_cancel(spend: Spend, txid: str | None, seen: Callable[[Spend], Iterable[Spend]]) -> None:

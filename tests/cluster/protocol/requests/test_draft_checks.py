@@ -13,7 +13,7 @@ from cluster.protocol.requests.draft_checks import (
     check_payees,
     read_draft,
 )
-from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
+from taproot import OWN_INDEXES, Coin, OutPoint, Payment, WalletPath, build_psbt
 
 ANN, BEN = Payment(STRANGER, 5_000), Payment(RESCUE, 7_000)
 
@@ -63,6 +63,27 @@ def test_a_bump_that_is_called_a_sweep_cannot_give_the_change_to_the_payee(walle
     sweep = draft(wallet, Payment(STRANGER, 999_700), change=None)
     assert code_of(check_bump, swept, sweep, everything=True) == ""
     assert code_of(check_bump, swept, draft(wallet, ANN), everything=True) == "draft-mismatch"
+
+
+def test_a_stored_payment_with_distant_change_can_be_bumped_but_not_to_distant_change(wallet):
+    distant = WalletPath(1, OWN_INDEXES)
+    stored = draft(wallet, ANN, change=distant)
+    assert code_of(check_bump, draft(wallet, ANN, fee_sats=900), stored) == ""
+    for earlier in (stored, draft(wallet, ANN)):
+        assert (
+            code_of(check_bump, draft(wallet, ANN, fee_sats=900, change=distant), earlier) == "draft-mismatch"
+        )
+
+
+def test_a_cancellation_must_also_replace_a_stored_version_with_distant_change(wallet):
+    stored = draft(wallet, ANN, change=WalletPath(1, OWN_INDEXES))
+    bump = draft(wallet, ANN, fee_sats=900, vouts=(0, 1))
+    cancel = draft(wallet, fee_sats=2_000, vouts=(1,))
+
+    def seen(spend):
+        return [bump] if spend is cancel else [stored, bump]
+
+    assert code_of(check_cancel, cancel, bump.txid_hex, seen) == "draft-mismatch"
 
 
 @pytest.mark.parametrize(
