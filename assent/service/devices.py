@@ -11,6 +11,7 @@ from hashlib import sha256
 from threading import Lock
 from typing import TypeVar
 
+from assent._client.addresses.lanes import stored_history
 from assent._client.members.boards import barred_parties
 from assent._client.settings.device_access import record_gateway_access
 from assent._client.store_gate import StoreGate
@@ -30,6 +31,7 @@ from cluster.process.control_socket import Deferred, Request
 from cluster.process.party import opened
 from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import Keys
+from cluster.protocol.members.lanes import is_reserve
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests.invoice_payloads import QuoteSource
 from cluster.protocol.requests.phone_requests import (
@@ -41,7 +43,7 @@ from cluster.protocol.requests.phone_requests import (
     read_phone_request,
     write_result,
 )
-from cluster.protocol.requests.wallet_payloads import DraftTransfer
+from cluster.protocol.requests.wallet_payloads import DraftTransfer, GetLane
 from cluster.protocol.roster.roster import Roster
 
 __all__ = ["DeviceRequests"]
@@ -174,6 +176,8 @@ class DeviceRequests:
             return service.answer(message)
         with opened(self._datadir, "client") as party:
             may_act, payers = record_gateway_access(party)
+            # An enabled client hands out addresses without an answer, so this one must make room for it.
+            may_act |= isinstance(request.wish, GetLane) and is_reserve(stored_history(party), sender)
         service.payers = payers
         device = service.roster.name_of(sender)
         refusal = Refused(

@@ -12,9 +12,11 @@ from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.syncing.state import KnownWallet, open_wallet
 from assent._client.tokens.tokens import TokenStore
 from assent.events import ignore
+from assent.service.devices import DeviceRequests
 from cluster.errors import Refused
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
+from cluster.protocol.requests.phone_requests import Result, read_result
 from cluster.protocol.requests.wallet_payloads import GetLane
 from cluster.protocol.roster.roster import PAIRED_VERSION, ROSTER_VERSION
 
@@ -62,3 +64,14 @@ def test_the_first_client_keeps_a_quarter_once_an_enabled_client_has_asked(compa
     with opened(company.datadir) as party:
         write_snapshot(party.store, NEEDED["client"])
     assert indexes() == [4, 8, 12]
+
+
+@pytest.mark.parametrize("company", [PAIRED_VERSION], indirect=True)
+def test_a_first_client_that_allows_only_reads_still_makes_room_for_an_enabled_client(company):
+    world = company.world
+    company.pocket("client", "allow", "reads", *PASS)
+    devices = DeviceRequests(ignore, company.datadir, world.keys["client"], lambda: world.roster)
+    question = company.question(GetLane(), "branch")
+    _, given = read_result(devices.submit(question).result(), question, world.roster, Result)
+    assert (given.slot, given.count) == (5, 16)
+    assert [company.pocket("receive")["index"] for _ in range(3)] == [0, 4, 8]
