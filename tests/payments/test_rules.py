@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 from payments.history import ASK, Env, History
 
+from assent._client.addresses import addresses
 from assent._client.payment_state import failures, ledger, queue
 from assent._client.payment_state.graph import TxGraph
 from assent._client.payment_state.index import PaymentIndex
@@ -21,7 +22,6 @@ from assent._client.payments.programs import accepting
 from assent._client.payments.repeats import repeats
 from assent._client.signing import signing
 from assent.service.worker import WalletWorker
-from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.payments import StopReason
 from cluster.protocol.wallets.lanes import Lane
 
@@ -279,7 +279,11 @@ def each_client_has_its_own_addresses(h):
     h.receive(who=1, paid=False)
 
 
-@needs("I8", WalletDb, "next_index", returning(0))
+def _ignoring_the_chain(_):
+    return lambda party, entry, book: addresses.receiving_lane(party, entry).first(entry.next_address)
+
+
+@needs("I8", addresses, "_next_index", _ignoring_the_chain)
 def a_recovered_client_skips_the_paid_addresses(h):
     h.fund()
     h.lose("both")
