@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -381,7 +382,8 @@ def fingerprint(kind: PaymentKind, outputs: Iterable[PaymentOutput], reference: 
 
 def is_move(record: PaymentRecord) -> bool:
     """Return True for a part of a wallet move."""
-    return record.again and record.key.startswith("move-") and record.origin is Origin.TERMINAL
+    has_key = re.fullmatch(r"move-[0-9a-f]{12}-[0-9]+", record.key) is not None
+    return record.again and has_key and record.origin is Origin.TERMINAL
 
 
 def life_ms(*, offline: bool) -> int:
