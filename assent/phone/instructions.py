@@ -188,16 +188,18 @@ class DeviceInstructions:
             deadline_s=0 if attempt is None else attempt.deadline_ms // 1000,
             notices=tuple(short(notice.describe()) for notice in plan.notices),
         )
-        if attempt is not None:
-            drafted = _with_labels(drafted, coins_spent(wallet, attempt).labels)
-        return described(drafted, plan.order)
+        drafted = described(drafted, plan.order)
+        return drafted if attempt is None else _with_labels(drafted, coins_spent(wallet, attempt).labels)
 
 
 def _with_labels(drafted: Drafted, labels: Sequence[str]) -> Drafted:
-    """Add as much of the coins' labels as fits into a tail."""
+    """Add as much of the coins' labels as fits into the rest of a tail."""
     starts = [label.encode()[:_LABEL_BYTES].decode(errors="ignore") for label in labels[:SHOWN_LABELS]]
     named = tuple(start if start in labels else f"{start}…" for start in starts)
-    return COIN_LABELS.put(drafted, (named, len(labels) - len(named)), [TAIL_REVISION]) if labels else drafted
+    for count in range(len(named), 0, -1):
+        with suppress(ValueError):
+            return COIN_LABELS.put(drafted, (named[:count], len(labels) - count), [TAIL_REVISION])
+    return drafted
 
 
 def _repeats(planner: PaymentPlanner) -> bool:
