@@ -4,17 +4,22 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
+from service.test_rounds import drafted
 from worlds.btcd import MINER
+from worlds.homely import PASS
 from worlds.nested import number, scalar
 from worlds.paper_host import PaperHost
 from worlds.paper_money import Pocket, a_home
-from worlds.paper_queue import QueuePocket, submission
+from worlds.paper_queue import QueuePocket, script_of, submission
 
 from assent._client.rescue.coins import Group, RescueCoins
+from assent.cli.money.intents import intending_of
+from cluster.errors import Waiting
 from cluster.io.storage.datadir import DataDir
 from lightning.values import MAX_HTLCS
 from lightning.views import ChannelView
 from policy.judging.exit_coins import exit_violations
+from taproot import Network, script_to_address
 
 RESERVE_SATS, EARNED_SATS = 170_218, 967_557
 FEE = ("--fee", "2sat/vB")
@@ -81,8 +86,7 @@ def test_the_reserve_is_the_least_that_three_coins_can_cover(make):
 
 def test_a_frozen_coin_serves_as_the_reserve(make):
     pocket = make(RESERVE_SATS, EARNED_SATS).pocket
-    [large] = (coin["coin"] for coin in pocket("coins")["coins"] if coin["sats"] == EARNED_SATS)
-    pocket("label", large, "--freeze")
+    pocket("label", coin_of(pocket, EARNED_SATS), "--freeze")
     assert pocket("balance")["available_sats"] == RESERVE_SATS
 
 
@@ -99,6 +103,51 @@ def test_the_reserve_follows_the_members_rate_and_ends_with_the_channel(make):
     for _ in range(5):
         host.pocket.node.confirm()
     assert host.pocket("balance")["available_sats"] == RESERVE_SATS + EARNED_SATS
+
+
+def coin_of(pocket, sats):
+    [coin] = (coin["coin"] for coin in pocket("coins")["coins"] if coin["sats"] == sats)
+    return coin
+
+
+def withdraw_a_spend_of_the_reserve(pocket):
+    pocket.fault = Waiting("for an owner")
+    words = ("--coins", coin_of(pocket, RESERVE_SATS), "--key", "first")
+    pocket("pay", MINER, "50000sat", *FEE, *words, fails=Waiting.exit_code)
+    pocket("cancel")
+    pocket.fault = None
+
+
+def test_a_retry_takes_its_coin_from_the_reserve_once_another_can_stay(make):
+    pocket = make(RESERVE_SATS, 100_000).pocket
+    withdraw_a_spend_of_the_reserve(pocket)
+    retry, coin = ("pay", MINER, "50000sat", *FEE), coin_of(pocket, RESERVE_SATS)
+    assert pocket(*retry, fails=9)["error"]["code"] == "earlier-attempt-pending"
+    pocket.earn(EARNED_SATS)
+    assert pocket("balance")["channel_reserve_sats"] == RESERVE_SATS
+    pocket(*retry)
+    assert [str(point) for tx in pocket.node.pool.values() for point in tx.spends] == [coin]
+    assert nodes_allow(pocket)
+
+
+def test_a_round_with_such_a_retry_leaves_the_other_reserve(make):
+    pocket = make(RESERVE_SATS, 200_000, EARNED_SATS).pocket
+    withdraw_a_spend_of_the_reserve(pocket)
+    assert drafted(pocket, submission(1, replaces="first"), submission(2)) == [[RESERVE_SATS], [EARNED_SATS]]
+
+
+@pytest.mark.parametrize("is_queued", [False, True])
+def test_the_coin_of_an_intent_is_not_the_reserve_if_another_can_stay(make, is_queued):
+    pocket, payee = make(RESERVE_SATS, EARNED_SATS).pocket, script_to_address(script_of(1), Network.REGTEST)
+    terms = ("--coin", coin_of(pocket, RESERVE_SATS), "--max-fee", "5000sat")
+    pocket("intent", "make", payee, "10000sat", *terms, "--out", "rent.intent", *PASS)
+    assert pocket("balance")["available_sats"] == EARNED_SATS
+    if is_queued:
+        intent = intending_of(Path("rent.intent"), signs=False)
+        assert drafted(pocket, submission(1, intent=intent)) == [[RESERVE_SATS]]
+    else:
+        pocket("pay", payee, "10000sat", *FEE, "--intent", "rent.intent")
+        assert nodes_allow(pocket)
 
 
 def test_a_rescue_asks_for_the_reserve_last_and_apart(make):

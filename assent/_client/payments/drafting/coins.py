@@ -182,6 +182,7 @@ def classify(
     among: Collection[OutPoint] | None = None,
     *,
     is_funding: bool = False,
+    needed: Collection[OutPoint] = (),
 ) -> CoinSet:
     """Sort the wallet's UTXOs by whether they can be spent now. Whatever selects or counts spendable coins asks this.
 
@@ -189,6 +190,7 @@ def classify(
     all that descends from it, does not count at all. No other client can reserve those inputs, or the coins that
     the user has `chosen`. With `among`, all other UTXOs are left out, so the sums are not the wallet's.
     With `is_funding`, no coin is set aside for forced closes, because a channel's funding works out its own reserve.
+    Otherwise, coins that are `needed` by a retry or an intent are set aside only if no others will do.
     """
     gone = state.graph.with_descendants(
         attempt.txid
@@ -227,7 +229,7 @@ def classify(
         used = kept.union(*(attempt.inputs for attempt in signed if not state.graph.rivals(attempt.txid)))
         unused = (*by_use[Use.AVAILABLE], *by_use[Use.UNCONFIRMED])
         spendable = [held for held in unused if held.coin.outpoint not in used]
-        points = _exit_reserve(wallet, spendable, [*by_use[Use.FROZEN], *unproven])
+        points = _exit_reserve(wallet, spendable, [*by_use[Use.FROZEN], *unproven], needed)
         reserve = [held for held in by_use[Use.AVAILABLE] if held.coin.outpoint in points]
         by_use[Use.AVAILABLE] = [held for held in by_use[Use.AVAILABLE] if held.coin.outpoint not in points]
         by_use[Use.RESERVED] += reserve
@@ -262,11 +264,13 @@ def unfrozen_sats(wallet: SyncedWallet) -> int:
     return sum(held.coin.amount_sats for held in spendable if held.coin.outpoint not in reserve)
 
 
-def _exit_reserve(wallet: SyncedWallet, spendable: list[Utxo], idle: list[Utxo]) -> set[OutPoint]:
+def _exit_reserve(
+    wallet: SyncedWallet, spendable: list[Utxo], idle: list[Utxo], needed: Collection[OutPoint] = ()
+) -> set[OutPoint]:
     # Imported late, since few wallets have channels.
     from assent._client.payments.drafting.exit_reserve import exit_reserve
 
-    return exit_reserve(wallet, spendable, idle)
+    return exit_reserve(wallet, spendable, idle, needed)
 
 
 def _linking(wallet: SyncedWallet, utxos: Iterable[Utxo]) -> set[OutPoint]:

@@ -10,7 +10,7 @@ from assent._client.events import CoinsSpent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payments.drafting.coins import classify
-from assent._client.payments.drafting.intending import check_fits, intent_coin
+from assent._client.payments.drafting.intending import check_fits, intent_coin, named_coin
 from assent._client.payments.drafting.retry_coins import for_retry
 from assent._client.payments.drafting.selection import Selector, unlocked_coins
 from assent._client.payments.fees import terms_of
@@ -79,16 +79,20 @@ def selector_for(
     state: PaymentState,
     terms: AttemptTerms,
     released: Collection[Payment],
+    guards: Sequence[Attempt] = (),
     *,
     is_funding: bool = False,
 ) -> Selector:
-    """Return a selector over the coins that an attempt may spend. See `classify` for the other arguments.
+    """Return a selector over the coins that an attempt may spend, if it must conflict with `guards`. See `classify`.
 
     Raise UsageError if one of the coins that the user chose cannot be spent now, and ChainError if a timelock
     blocks all coins.
     """
     building = terms_of(wallet, terms.rate_kvb, wallet.next_change(state), terms.leaf, offline=terms.offline)
-    coins = classify(wallet, state, released, terms.coins, is_funding=is_funding)
+    needed = {point for guard in guards for point in guard.inputs}
+    if terms.intent is not None:
+        needed.add(named_coin(terms.intent))
+    coins = classify(wallet, state, released, terms.coins, is_funding=is_funding, needed=needed)
     if building.leaf is not None and coins.available:
         wallet.online()  # only the backend has the times of the coins' blocks
     candidates, locked = unlocked_coins(coins, building.leaf)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from heapq import nlargest
 
 from assent._client.payment_state.channel_accounts import (
@@ -17,7 +17,7 @@ from cluster.io.walletdb.database import Utxo
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
 from lightning.values import MAX_HTLCS
-from policy.judging.exit_coins import FEE_COINS, exit_rate, exits_cost_sats
+from policy.judging.exit_coins import FEE_COINS, exit_rate, exits_cost_sats, missing_coin_sats
 from taproot import Coin, OutPoint
 from taproot.build import by_amount
 from taproot.coin_search import SumSearch
@@ -25,9 +25,12 @@ from taproot.coin_search import SumSearch
 __all__ = ["exit_reserve"]
 
 
-def exit_reserve(wallet: SyncedWallet, spendable: Sequence[Utxo], idle: Sequence[Utxo]) -> set[OutPoint]:
+def exit_reserve(
+    wallet: SyncedWallet, spendable: Sequence[Utxo], idle: Sequence[Utxo], needed: Collection[OutPoint]
+) -> set[OutPoint]:
     """Return the `spendable` coins of the least value that a payment must leave. `idle` coins are left anyway.
 
+    Coins that are `needed` by a payment are taken only if the others do not suffice.
     This follows the channels as the host last showed them. The nodes decide by their own view.
     """
     terms = read_exit_terms(wallet.ledger)
@@ -44,6 +47,9 @@ def exit_reserve(wallet: SyncedWallet, spendable: Sequence[Utxo], idle: Sequence
         coins = _usable(spendable, fundings)
         kept = [*_usable(idle, fundings), *(coin for coin in coins if coin.outpoint in reserve)]
         others = by_amount(coin for coin in coins if coin.outpoint not in reserve)
+        unneeded = [coin for coin in others if coin.outpoint not in needed]
+        if not missing_coin_sats(needed_sats, (coin.amount_sats for coin in (*kept, *unneeded))):
+            others = unneeded
         reserve.update(coin.outpoint for coin in _least_cover(needed_sats, kept, others))
     return reserve
 

@@ -30,6 +30,7 @@ __all__ = [
     "expiry_notices",
     "intent_coin",
     "intent_for",
+    "named_coin",
     "outdates",
     "verified_intent",
 ]
@@ -89,7 +90,7 @@ def intent_coin(
     selector: Selector, intent: SignedIntent | None, spent: Collection[OutPoint] = ()
 ) -> list[OutPoint]:
     """Return the intent's coin, unless it is `spent` anyway. Raise ChainError if it cannot be spent now."""
-    if intent is None or (coin := _coin(intent)) in spent:
+    if intent is None or (coin := named_coin(intent)) in spent:
         return []
     if coin in selector.candidates:
         return [coin]
@@ -142,7 +143,8 @@ def intent_for(authority: Authority, attempt: AttemptRecord, spend: Spend) -> Si
     )
 
 
-def _coin(intent: SignedIntent) -> OutPoint:
+def named_coin(intent: SignedIntent) -> OutPoint:
+    """Return the coin that a transaction under this intent must spend."""
     return OutPoint(intent.body.outpoint.txid, intent.body.outpoint.vout)
 
 

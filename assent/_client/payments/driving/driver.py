@@ -121,7 +121,8 @@ class Driver:
     def _draft_again(
         self, state: PaymentState, payment: Payment, displaced: Attempt, terms: AttemptTerms
     ) -> Draft:
-        selector = selector_for(self.wallet, state, terms, [payment])
+        guards = state.guards(payment)
+        selector = selector_for(self.wallet, state, terms, [payment], guards)
         if not displaced.pays:
             return draft_cancel(selector, payment, terms.intent)
         if payment.record.kind in (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE):
@@ -130,7 +131,7 @@ class Driver:
             selector = replace(
                 selector, candidates={point: selector.candidates[point] for point in sorted(related)}
             )
-        return draft_payment(selector, payment.record, terms, state.guards(payment))
+        return draft_payment(selector, payment.record, terms, guards)
 
     def request(self, state: PaymentState, payment: Payment) -> None:
         """Request the signature that a payment needs, if any. `state` must have been loaded under its lock."""

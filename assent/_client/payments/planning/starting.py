@@ -229,7 +229,7 @@ class PaymentPlanner:
             displaced.append(line)
         if payment.kind is PaymentKind.INVOICE:
             guards += (guard for guard in state.lockup_guards(payment.reference) if guard not in guards)
-        selector = selector_for(wallet, state, terms, [*own, *displaced])
+        selector = selector_for(wallet, state, terms, [*own, *displaced], guards)
         kept = None if earlier is None else earlier.attempt
         if kept is None or kept.payments != (payment.id,) or not _still_fits(selector, kept, guards):
             draft = draft_payment(selector, payment, terms, guards, self.order.merging)

@@ -10,6 +10,7 @@ from itertools import islice, zip_longest
 from typing import TYPE_CHECKING
 
 from assent._client.payment_state.channel_accounts import has_accounts
+from assent._client.payment_state.intents import promised_coins
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
@@ -48,19 +49,22 @@ class _Drafter:
         wallet: SyncedWallet,
         authority: Authority,
         state: PaymentState,
-        payments: Sequence[Payment] = (),
+        payments: Sequence[Payment],
     ) -> None:
-        """Create a drafter. If `payments` are given, it starts with a shortlist of the coins for them."""
+        """Create a drafter for `payments`. In the smallest extent, it starts with a shortlist of the coins for them."""
         self._wallet, self._authority, self._state = wallet, authority, state
         self._elsewhere = spends_elsewhere(wallet)
         self._share = RequestShare(wallet.ledger)
         self._rates: dict[Fee, int] = {}
         self.drafted: list[AttemptRecord] = []
         self.records: list[Body] = []
-        self._load(self._shortlist_for(payments))
+        self._needed = {point for it in payments for guard in state.guards(it) for point in guard.inputs}
+        if any(payment.next_intent for payment in payments):
+            self._needed |= promised_coins(wallet.book, state.now_ms)
+        self._load(self._shortlist_for(payments) if wallet.ledger.extent is Extent.ACTIVE else None)
 
     def _shortlist_for(self, payments: Sequence[Payment]) -> Shortlist | None:
-        if not payments or any(self._state.guards(payment) or payment.next_intent for payment in payments):
+        if not payments or self._needed or any(payment.next_intent for payment in payments):
             return None  # only certain coins will do
         from assent._client.payments.drafting.shortlist import Shortlist  # only the service needs it
 
@@ -75,9 +79,8 @@ class _Drafter:
 
     def _load(self, shortlist: Shortlist | None) -> None:
         self._shortlist = shortlist
-        self._coins = classify(
-            self._wallet, self._state, among=None if shortlist is None else shortlist.points
-        )
+        among = None if shortlist is None else shortlist.points
+        self._coins = classify(self._wallet, self._state, among=among, needed=self._needed)
         self._candidates = self._coins.available
         if shortlist is not None:  # the coins that were left out must be tried before these
             for point in self._coins.avoided | self._coins.linking:
@@ -141,7 +144,7 @@ class _Drafter:
 def draft_one(wallet: SyncedWallet, authority: Authority, state: PaymentState, payment: Payment) -> None:
     """Draft and record a queued payment for a command, unless it waits for a batch or coins. Hold the client's lock."""
     if payment.queued is not None and not payment.queued.record.batch:
-        drafter = _Drafter(wallet, authority, state)
+        drafter = _Drafter(wallet, authority, state, [payment])
         try:
             drafter.draft(payment)
         except ChainError as error:
@@ -198,7 +201,7 @@ def _draft_some(
 ) -> dict[bytes, ClusterError]:
     state, errors = refresh(wallet.ledger, *ids), dict[bytes, ClusterError]()
     payments = list(filter(state.to_draft, (state.payments[payment_id] for payment_id in ids)))
-    drafter = _Drafter(wallet, authority, state, payments if wallet.ledger.extent is Extent.ACTIVE else ())
+    drafter = _Drafter(wallet, authority, state, payments)
     end = time.monotonic() + _MOST_S
     # A retry goes first, because only certain coins will do for it.
     for payment in sorted(payments, key=lambda p: not p.record.replaces):
