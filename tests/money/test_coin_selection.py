@@ -64,6 +64,17 @@ def test_a_waiting_payment_leaves_the_other_coins_for_the_rent(make):
     assert (len(preview["coins"]), preview["labels"]) == (9, ["exchange"])
 
 
+@pytest.mark.parametrize(
+    ("first_rate", "amount", "count"), [(20, "0.014BTC", 1), (1, "0.002BTC", 2), (20, "0.001BTC", 1)]
+)
+def test_unconfirmed_change_goes_before_many_coins_if_that_is_cheaper(make, first_rate, amount, count):
+    """The change of a cheap payment is dear, since its child must raise that payment's fee rate too."""
+    pocket = make(SAVER)
+    first = pocket("pay", ACME, "0.2BTC", "--fee", f"{first_rate}sat/vB")["txid"]
+    coins = pocket("pay", OTHER, amount, "--fee", "20sat/vB", "--dry-run")["coins"]
+    assert (len(coins), coins[0].startswith(first)) == (count, amount == "0.014BTC")
+
+
 def test_labels_are_joined_only_if_no_single_one_suffices(make):
     pocket = make([("a", 900_000), ("b", 800_000), *[("c", 400_000)] * 3])
     assert pocket("pay", ACME, "1100000sat", *FEE, "--dry-run")["labels"] == ["c"]

@@ -58,7 +58,7 @@ class Selector:
 
         Return `draft` itself if that would raise the fee or join another label.
         """
-        state, labels_of = self.coins.state, self.coins.labels_of
+        state = self.coins.state
         chosen = [coin for coin in draft.coins if coin not in required]
         if not chosen or not (abandoned := list(_abandoned(state))):
             return draft
@@ -73,15 +73,14 @@ class Selector:
             inputs = [*kept, self.candidates[max(fitting, key=self._preference)].coin]
             with suppress(NotEnough):
                 other = spend(self._terms_for(inputs), inputs, outputs)
-                joins_more = len(set(labels_of(inputs))) > len(set(labels_of(draft.coins)))
-                if other.fee_sats <= draft.fee_sats and not joins_more:
+                if other.fee_sats <= draft.fee_sats and not self._joins_more(inputs, draft):
                     return other
         return draft
 
     def pay(
         self, required: Sequence[Coin], outputs: Sequence[Output], *, confirmed_only: bool = False
     ) -> Draft:
-        """Pay `outputs` from `required`, adding confirmed coins as needed, and then the wallet's own change.
+        """Pay `outputs` from `required`, adding confirmed coins, or own change where that is needed or much cheaper.
 
         Coins that are to be avoided are added only if all the others, ready or not, are too few.
         """
@@ -133,12 +132,45 @@ class Selector:
         waiting = [coin for coin in change if not self._fits([*inputs, coin], scripts)]
         change = [coin for coin in change if coin not in waiting]
         with self._explaining_shortfall([*inputs, *confirmed, *change], waiting):
-            for coin in change:
+            try:
+                draft = self._pay(inputs, confirmed, outputs)
+            except NotEnough:
+                return self._adding(change, inputs, confirmed, outputs)
+        if not change or len(draft.coins) <= len(inputs) + 1:
+            return draft
+        fitting = [coin for coin in change if coin.amount_sats >= wanted_sats] or change[:1]
+        coin = min(fitting, key=lambda coin: self._terms_for([*inputs, coin]).extra_sats)
+        with suppress(NotEnough):
+            other = self._pay([*inputs, coin], confirmed, outputs)
+            # A payment from unconfirmed change depends on its parent, which is worth only a real saving.
+            saves_a_tenth = 11 * other.fee_sats < 10 * draft.fee_sats
+            if (
+                saves_a_tenth
+                and not self._joins_more(other.coins, draft)
+                and self._fits(other.coins, scripts)
+            ):
+                return other
+        return draft
+
+    def _adding(
+        self,
+        change: Sequence[Coin],
+        required: Sequence[Coin],
+        confirmed: Sequence[Coin],
+        outputs: Sequence[Output],
+    ) -> Draft:
+        """Add unconfirmed `change`, coin by coin, until the confirmed coins can pay the rest."""
+        inputs = list(required)
+        scripts = [*(output.script for output in outputs), self.terms.wallet.script(self.terms.change)]
+        for coin in change:
+            if self._fits([*inputs, coin], scripts):
+                inputs.append(coin)
                 with suppress(NotEnough):
                     return self._pay(inputs, confirmed, outputs)
-                if self._fits([*inputs, coin], scripts):
-                    inputs.append(coin)
-            return self._pay(inputs, confirmed, outputs)
+        return self._pay(inputs, confirmed, outputs)
+
+    def _joins_more(self, inputs: Sequence[Coin], draft: Draft) -> bool:
+        return len(set(self.coins.labels_of(inputs))) > len(set(self.coins.labels_of(draft.coins)))
 
     def sweep(self, required: Sequence[Coin], spare: Sequence[Coin], script: bytes) -> Draft:
         """Send `required`, and those of `spare` that are worth their fee, to `script`."""
