@@ -143,6 +143,8 @@ def _mark_used(call: Call, wallet: str, next_receive: int, next_change: int) -> 
     elif role == "node":
         node = Node(datadir)
         window = node.use_addresses(wallet, next_receive, next_change, owner_signer(call, node))
+        if (client := call.locate("client")).path != datadir.path:  # it hands out this device's addresses
+            window = mark_used(client, wallet, next_receive, next_change)
     else:
         raise ConfigError(
             f"{datadir.path}: a {role} learns of used addresses from the nodes; run this command on a node or client",

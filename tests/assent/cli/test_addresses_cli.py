@@ -75,6 +75,19 @@ def test_a_client_goes_on_after_a_thousand_addresses(
     assert address(capsys, "--new", *AT_CLIENT)[1]["index"] == 7000
 
 
+def test_the_first_device_marks_addresses_for_its_node_and_its_client(
+    home: Home, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    home.lay_down_client()
+    (tmp_path / "client").rename(home.datadir.beside("client").root)
+    with home.running():
+        assert address(capsys, "--used", "1500", *AT_NODE, "--passphrase-file", "bad")[0] == 7
+        assert address(capsys, "--index", "1500", *AT_NODE)[0] == 2
+        assert address(capsys, "--used", "1500", *AT_NODE, *PASS)[0] == 0
+        assert address(capsys, "--index", "1500", *AT_NODE)[0] == 0
+    assert home.world.node("node0").keygen.wallets[home.wallet.wallet_id].next_indexes == (1500, 0)
+
+
 def test_a_node_follows_its_owner_and_a_coordinator_as_many_nodes_as_sign(
     home: Home, capsys: pytest.CaptureFixture[str]
 ) -> None:
