@@ -181,6 +181,15 @@ def test_a_column_of_exchange_rates_pays_nobody(header, rate):
     assert f"`{header}`" in str(raised.value) and "`amount (BTC)`" in str(raised.value)
 
 
+@pytest.mark.parametrize(("owed", "renamed"), [("50", "amount (EUR)"), ("$50", "amount")])
+def test_the_advised_names_make_the_file_payable(owed, renamed):
+    with raises_code(UsageError, "invalid-batch") as raised:
+        batch(f"address,amount,sats\n@A,{owed},55000\n")
+    assert ("`amount (EUR)`" in str(raised.value)) == (renamed != "amount")
+    [(_, paid_sats)], _ = batch(f"address,{renamed},amount (sat)\n@A,{owed},55000\n")
+    assert paid_sats == 55_000
+
+
 @pytest.mark.parametrize(
     "text",
     [

@@ -354,16 +354,18 @@ class _BatchReader:
         for at, name in enumerate(header.cells):
             rest, unit = _split_unit(words_of(name).replace("bitcoin", "btc"))
             if unit and rest in {"", "value"} and row.cell(at):
-                raise self._unclear_amount(row, at, cells[0])
+                is_bare = is_number(cells[0]) and not columns.unit(row)
+                also = ", and give the other column its currency, as in `amount (EUR)`" if is_bare else ""
+                raise self._unclear_amount(row, at, cells[0], also)
 
-    def _unclear_amount(self, row: Row, at: int, rival: str) -> UsageError:
+    def _unclear_amount(self, row: Row, at: int, rival: str, also: str = "") -> UsageError:
         doubt = f"`{shown(row.cell(at), 40)}` beside `{shown(rival, 40)}` may be an exchange rate or a fee"
         if (header := self.table.header) is None:
             return self._error(row, f"{doubt}; add a header that names the columns address and amount")
         return self._error(
             header,
             f"on line {row.line}, {doubt}; if the column `{shown(header.cell(at), 40)}` has the amounts to pay, "
-            "rename it `amount (BTC)` or `amount (sat)`",
+            f"rename it `amount (BTC)` or `amount (sat)`{also}",
         )
 
     def _check_total(self, row: Row, columns: _Columns) -> None:
