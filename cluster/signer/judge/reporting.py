@@ -59,14 +59,16 @@ def judgement_of(
         owner_within_ms=result.owner_within_ms,
         owner_ends_ms=_owner_ends_ms(result, facts, lag_ms),
         reports=(*rescue, *_needs(result, lag_ms), *_lasts(result), *_forbidden(profile, facts, result)),
-        used_up=used_up(profile, facts) if _demands_more(result) and facts.spend.proof is None else None,
+        used_up=used_up(profile, facts)
+        if _demands_more(result, facts) and facts.spend.proof is None
+        else None,
     )
 
 
-def _demands_more(result: PolicyJudgement) -> bool:
-    return result.outcome is not Outcome.REFUSE and (
-        result.outcome is not Outcome.APPROVE or bool(result.conditions.roles)
-    )
+def _demands_more(result: PolicyJudgement, facts: Facts) -> bool:
+    """Return True if a budget may be why the spend needs more. A frozen node asks whatever its budgets are."""
+    asks = result.outcome is not Outcome.APPROVE and not facts.frozen
+    return result.outcome is not Outcome.REFUSE and (asks or bool(result.conditions.roles))
 
 
 def _needs(result: PolicyJudgement, lag_ms: int) -> Iterable[str]:

@@ -2,6 +2,7 @@
 
 import pytest
 from worlds.bereft import SPARE, BereftWorld
+from worlds.spends import STRANGER
 from worlds.started import StartedWorld
 
 from cluster.protocol.messages.kinds import Decision, Kind
@@ -51,6 +52,18 @@ def test_both_owners_can_cancel_during_their_own_freeze(thaws):
     view = request(world, wallet)
     assert not approve(world, view, "home")
     assert approve(world, view, "spare")
+
+
+def test_no_budget_is_blamed_for_the_question_that_the_freeze_asks():
+    world, wallet = solo()
+    for _ in range(3):
+        coin = Coin(OutPoint(world.entropy(), 0), 166_600, WalletPath(0, 0))
+        psbt = build_psbt(wallet.public, coins=[coin], payments=[Payment(STRANGER, 166_000)], fee_sats=600)
+        world.request(wallet, psbt)
+        world.run(ms=2_500)
+    freeze(world)
+    judged = judgement(world, request(world, wallet), "home")
+    assert (judged.decision, judged.used_up) == (Decision.ASK, None)
 
 
 def test_a_move_waits_for_the_end_of_the_freeze():
