@@ -14,7 +14,7 @@ from assent._client.payments.drafting.coins import classify
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
 from cluster.protocol.records.journal import UsedRecord
 from policy.judging.facts import WalletFacts
-from taproot import CHANGE, OWN_INDEXES, OutPoint, PublicWallet
+from taproot import CHANGE, OWN_INDEXES, OutPoint, PublicWallet, WalletPath
 
 FEE = ("--fee", "2sat/vB")
 SATS = 5_000_000
@@ -51,7 +51,9 @@ def forget_the_order(pocket):
     """Leave the wallet's database as version 2 stored it."""
     [file] = Path("client/regtest").glob("coins-*.sqlite3")
     with closing(sqlite3.connect(file)) as db:
-        db.executescript("DROP TABLE change_use; DROP INDEX change_unspent; PRAGMA user_version = 2")
+        db.executescript(
+            "DROP TABLE change_use; DROP TABLE coin_source; DROP INDEX change_unspent; PRAGMA user_version = 2"
+        )
 
 
 def test_after_the_last_address_the_unused_ones_come_first(pocket):
@@ -98,6 +100,27 @@ def test_stored_change_beyond_the_bound_counts_and_is_spent(pocket):
     assert pocket("balance")["available_sats"] == SATS
     assert change_of_a_payment(pocket) == 0
     assert SATS - 11_000 < pocket("balance")["available_sats"] < SATS - 10_000
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_change_keeps_the_label_of_its_largest_input(pocket, is_upgraded):
+    def labels():
+        return [coin["label"] for coin in sorted(pocket("coins")["coins"], key=lambda coin: -coin["sats"])]
+
+    pocket.earn(900_000, 500_000, 400_000, 300_000)
+    for index, label in enumerate(("savings", "exchange", "shop", "shop")):
+        pocket("label", pocket.wallet.public.address(WalletPath(0, index)), label)
+    for sats in (510_000, 410_000, 305_000):  # the first coin pays twice
+        change_of_a_payment(pocket, sats)
+    if is_upgraded:
+        forget_the_order(pocket)
+    assert labels() == ["shop", "shop", "exchange", "savings"]
+    [savings] = (coin["coin"] for coin in pocket("coins")["coins"] if coin["label"] == "savings")
+    pocket("label", savings, "holiday")
+    for sats in (50_000, 20_000):
+        change_of_a_payment(pocket, sats)
+    pocket("rescan")
+    assert labels() == ["shop", "shop", "exchange", "holiday"]
 
 
 def test_small_change_on_a_reused_address_is_no_strangers_dust(pocket):

@@ -217,24 +217,25 @@ def resend(wallet: SyncedWallet) -> None:
 
 
 def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
-    """Return the wallet's UTXOs. A UTXO that has no label takes the label of its address."""
+    """Return the wallet's UTXOs. A UTXO that has no label takes that of its address, or inherits one as change."""
     coins, frozen = classify(wallet, wallet.ledger.state()), wallet.labels.frozen()
     reserved, public = coins.state.reserved, wallet.known.wallet.public
-    labels = wallet.labels.of("addr") | wallet.labels.of("output")
+    unspent = wallet.book.coins()
+    labels = wallet.labels.of_coins([held.coin for held in unspent])
     openings = LeafOpenings.of(wallet.ledger, wallet.source)
     return tuple(
         Utxo(
             coin=(outpoint := str(held.coin.outpoint)),
             sats=held.coin.amount_sats,
-            address=(address := public.address(held.coin.path)),
-            label=labels.get(outpoint) or labels.get(address, ""),
+            address=public.address(held.coin.path),
+            label=label,
             frozen=outpoint in frozen or coins.is_refused(held.coin.outpoint),
             confirmations=held.confirmations,
             ready=held.ripe,
             promised=held.coin.outpoint in reserved,
             leaves=openings.of_coin(held),
         )
-        for held in wallet.book.coins()
+        for held, label in zip(unspent, labels, strict=True)
     )
 
 

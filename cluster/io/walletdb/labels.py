@@ -14,7 +14,7 @@ from msgspec import Struct
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord
-from taproot import Coin, address_to_script, script_to_address
+from taproot import CHANGE, Coin, OutPoint, WalletPath, address_to_script, script_to_address
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS label
@@ -27,6 +27,11 @@ CREATE INDEX IF NOT EXISTS unrecorded_label_ref ON unrecorded_label (kind, ref);
 """`unrecorded_label` names the labels that the record log lacks. It starts with those of releases up to 13."""
 
 _UNRECORDED = "SELECT DISTINCT label.* FROM unrecorded_label CROSS JOIN label USING (kind, ref)"
+
+_SOURCE = """
+SELECT c.txid, c.vout, sats, branch, place FROM coin_source s CROSS JOIN coin c
+    ON c.txid = source_txid AND c.vout = source_vout WHERE s.txid = ? AND s.vout = ?
+"""
 
 _State = tuple[str, bool | None]
 """A label, and whether a coin is spendable."""
@@ -116,6 +121,11 @@ def index_label(db: Connection, entry: LabelRecord) -> None:
         db.execute("DELETE FROM label WHERE kind = ? AND ref = ?", key)
     else:
         db.execute("REPLACE INTO label VALUES (?, ?, ?, ?)", (*key, entry.label, entry.spendable))
+    if entry.kind == "output" and entry.label and (outpoint := _OUTPOINT.fullmatch(entry.ref)):
+        point = bytes.fromhex(outpoint[1])[::-1], int(outpoint[2])
+        db.execute(
+            "REPLACE INTO coin_source VALUES (?1, ?2, ?1, ?2)", point
+        )  # its change inherits this label
 
 
 def mark_labels_unrecorded(db: Connection) -> None:
@@ -224,9 +234,23 @@ class Labels:
         return str(rows[0][0]) if rows else ""
 
     def of_coins(self, coins: Sequence[Coin]) -> list[str]:
-        """Return each coin's label, or else that of its address, or else ""."""
+        """Return each coin's label, or else that of its address, or else the one that change inherits, or else ""."""
         if not coins or not self._has_any():
             return [""] * len(coins)
+        labels = self._given_to(coins)
+        sources = {
+            place: Coin(OutPoint(txid, vout), sats, WalletPath(branch, index))
+            for place, coin in enumerate(coins)
+            if coin.path.branch == CHANGE and not labels[place]
+            for txid, vout, sats, branch, index in self._database.rows(
+                _SOURCE, coin.outpoint.txid, coin.outpoint.vout
+            )
+        }
+        for place, label in zip(sources, self._given_to(list(sources.values())), strict=True):
+            labels[place] = label
+        return labels
+
+    def _given_to(self, coins: Sequence[Coin]) -> list[str]:
         network = self._database.wallet.network
         addresses: dict[tuple[int, int], str | None] = {}
         for branch in {coin.path.branch for coin in coins}:

@@ -66,6 +66,17 @@ INSERT INTO change_use (place) SELECT c.place FROM coin c LEFT JOIN spend s USIN
     JOIN tx t ON t.txid = coalesce(s.by, c.txid) WHERE c.branch = 1 AND c.place < {OWN_INDEXES}
     GROUP BY c.place ORDER BY max(t.height IS NULL), max(t.height), c.place;
 CREATE INDEX change_unspent ON coin (place) WHERE branch = 1 AND NOT spent AND NOT unlisted;
+
+-- The coin whose label a change coin inherits: the deposit, or labelled change, behind each largest input.
+CREATE TABLE coin_source
+    (txid BLOB, vout INTEGER, source_txid BLOB, source_vout INTEGER, PRIMARY KEY (txid, vout)) STRICT, WITHOUT ROWID;
+WITH RECURSIVE back (txid, vout, at_txid, at_vout, branch, depth) AS (
+    SELECT txid, vout, txid, vout, branch, 0 FROM coin WHERE branch = 1 AND NOT spent
+    UNION ALL SELECT b.txid, b.vout, c.txid, c.vout, c.branch, depth + 1 FROM back b CROSS JOIN coin c
+    WHERE b.branch = 1 AND (c.txid, c.vout) = (SELECT txid, vout FROM spend CROSS JOIN coin USING (txid, vout)
+        WHERE by = b.at_txid ORDER BY sats DESC, txid DESC, vout DESC LIMIT 1))
+INSERT INTO coin_source SELECT txid, vout, at_txid, at_vout
+    FROM (SELECT *, max(depth) FROM back WHERE depth GROUP BY txid, vout);
 """  # noqa: S608
 
 _STEPS = (_VERSION_1, _VERSION_2, _VERSION_3)

@@ -25,6 +25,11 @@ INSERT INTO coin (txid, vout, branch, place, sats) VALUES (?, ?, ?, ?, ?) ON CON
     SET branch = excluded.branch, place = excluded.place, sats = excluded.sats, unlisted = unlisted AND ?
 """
 
+_INHERIT = """
+INSERT OR IGNORE INTO coin_source SELECT ?1, ?2, coalesce(source_txid, ?3), coalesce(source_vout, ?4)
+    FROM (SELECT 1) LEFT JOIN coin_source ON txid = ?3 AND vout = ?4
+"""
+
 _INPUTS_OF = " WHERE (txid, vout) IN (SELECT txid, vout FROM spend WHERE by = ?)"
 _SPEND_INPUTS = "UPDATE coin SET spent = 1, unlisted = 0" + _INPUTS_OF  # noqa: S608
 
@@ -66,6 +71,10 @@ def store(db: Connection, seen: ChainTx, outputs: Mapping[int, WalletPath], wher
     rows = [(point.txid, point.vout, seen.txid) for point in spent]
     db.executemany("INSERT OR IGNORE INTO spend (txid, vout, by) VALUES (?, ?, ?)", rows)
     _note_change_use(db, [*(coin.path for coin in spent.values()), *outputs.values()])
+    if spent:
+        largest = max(spent, key=lambda point: (spent[point].amount_sats, point))
+        change = (vout for vout, path in outputs.items() if path.branch == CHANGE)
+        db.executemany(_INHERIT, [(seen.txid, vout, largest.txid, largest.vout) for vout in change])
     # Order an unconfirmed transaction after those it conflicts with, even if the clock went back.
     at_s = max(where.at_s, _after_conflicts(db, seen.txid)) if where.height is None else where.at_s
     is_own = len(spent) == len(seen.spends)
