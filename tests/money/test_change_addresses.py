@@ -118,6 +118,8 @@ def test_change_keeps_the_label_of_its_largest_input(pocket, is_upgraded):
     [savings] = (coin["coin"] for coin in pocket("coins")["coins"] if coin["label"] == "savings")
     pocket("label", savings, "holiday")
     for sats in (50_000, 20_000):
+        if is_upgraded:
+            forget_the_order(pocket)
         change_of_a_payment(pocket, sats)
     pocket("rescan")
     assert labels() == ["shop", "shop", "exchange", "holiday"]

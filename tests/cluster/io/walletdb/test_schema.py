@@ -4,6 +4,7 @@ import sqlite3
 import stat
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from itertools import pairwise
 from threading import Barrier
 
 import pytest
@@ -113,3 +114,23 @@ def test_a_rescan_repairs_damaged_chain_data(file, chain):
         start_rescan(book, 0)
         follow(book, chain, (0, 0), 0, lambda *_: None)
         assert book.totals() == (80, 0)
+
+
+def steps_to_upgrade_a_chain_of(count):
+    """Return SQLite's steps, in hundreds. Each payment has a second change coin, which stays unspent."""
+    steps, txids = [], [number.to_bytes(32, "big") for number in range(count + 1)]
+    with closing(sqlite3.connect(":memory:")) as db:
+        db.executescript(schema._VERSION_1 + schema._VERSION_2)
+        db.execute("INSERT INTO coin VALUES (?, 0, 0, 0, 900, 1, 0)", txids[:1])
+        for parent, txid in pairwise(txids):
+            db.execute("INSERT INTO spend VALUES (?, 0, ?)", (parent, txid))
+            db.execute("INSERT INTO coin VALUES (?1, 0, 1, 0, 900, 1, 0), (?1, 1, 1, 1, 1, 0, 0)", (txid,))
+        db.set_progress_handler(lambda: steps.append(1), 100)
+        db.executescript(schema._VERSION_3)
+        sources = db.execute("SELECT source_txid FROM coin_source WHERE vout = 1").fetchall()
+    assert sources == [(txids[0],)] * count
+    return len(steps)
+
+
+def test_the_upgrade_walks_a_long_history_only_once():
+    assert steps_to_upgrade_a_chain_of(400) < 5 * steps_to_upgrade_a_chain_of(100)
