@@ -27,6 +27,9 @@ _MAX_STEPS = 20_000
 _MAX_SEARCHED_COUNT = 100
 """With more inputs, a set that needs no change saves less than a tenth of the fee."""
 
+_AFFORDABLE_SATS, _AFFORDABLE_PART = 10_000, 20
+"""Keeping labels apart may add this to the fee, or this part of the amount. Tokens and phones can set labels too."""
+
 _SATS = attrgetter("amount_sats")
 
 
@@ -61,7 +64,9 @@ def cheapest(target: Target, coins: Sequence[Coin], labels_of: LabelsOf) -> list
     groups = _Groups(target, ordered, labels_of(ordered), spent_labels)
     if len(added_labels) <= groups.needed:
         return chosen
-    return groups.cheapest(target.cost(chosen)) or chosen
+    apart = groups.cheapest(target.cost(chosen)) or chosen
+    affordable_sats = max(_AFFORDABLE_SATS, target.missing_sats // _AFFORDABLE_PART)
+    return apart if target.cost(apart) - target.cost(chosen) <= affordable_sats else chosen
 
 
 def _cheapest_of(target: Target, ordered: Sequence[Coin], search: SumSearch) -> list[Coin] | None:

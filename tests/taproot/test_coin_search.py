@@ -81,7 +81,11 @@ def test_no_draft_costs_a_tenth_more_than_the_cheapest_set_with_no_more_labels(s
         paid += 1
         draft, spent = drafted(*case, required)
         assert draft.fee_sats == fee_of([sats for sats, _ in spent], wanted_sats, rate_kvb), case
-        assert labels_in(spent) == min(labels for _, labels, _ in options), case
+        fewest = min(labels for _, labels, _ in options)
+        if labels_in(spent) > fewest:  # the draft may be a tenth dearer than the cheapest with so few
+            apart_sats = 1.1 * min(fee for fee, labels, _ in options if labels == fewest)
+            missing_sats = wanted_sats - sum(sats for sats, _ in given)
+            assert apart_sats - draft.fee_sats > max(10_000, missing_sats // 20), case
         rivals = [(fee, count) for fee, labels, count in options if labels <= labels_in(spent)]
         if len(spent) > required:  # a retry whose own coins suffice gets no other
             assert 10 * draft.fee_sats <= 11 * min(rivals)[0], case
@@ -108,6 +112,12 @@ def test_a_few_large_coins_are_found_behind_many_richer_labels():
     rows += [(600_000, "a"), (600_000, "b"), (600_000, "c"), (460_000, "d"), (460_000, "d")]
     _, spent = drafted(rows, 1_500_000, 5_000)
     assert (len(spent), labels_in(spent)) == (3, 2)
+
+
+@pytest.mark.parametrize(("rate_kvb", "labels"), [(1_000, 1), (20_000, 2)])
+def test_labels_are_joined_if_keeping_them_apart_wastes_a_twentieth_of_the_amount(rate_kvb, labels):
+    rows = [(5_000, "tips")] * 400 + [(900_000, "a"), (900_000, "b")]
+    assert labels_in(drafted(rows, 1_000_000, rate_kvb)[1]) == labels
 
 
 def test_labels_are_joined_if_one_alone_would_need_too_many_inputs():
