@@ -122,7 +122,7 @@ def test_a_program_leaves_addresses_for_the_owner_and_the_advice_frees_more(pock
 
 def test_an_imported_wallet_must_be_synced_once(pocket, monkeypatch):
     known, _ = take("known")
-    monkeypatch.setattr("assent._client.addresses.addresses._is_imported", lambda _: True)
+    monkeypatch.setattr("cluster.devices.client_wallets.Proposed.is_imported", True)
     lose_wallet_database()
     pocket.earn(1_000, 1_000, 1_000)
     assert refusal("new") == "used-addresses-unknown"

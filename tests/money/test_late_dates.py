@@ -65,6 +65,6 @@ def test_a_later_client_takes_no_date_from_the_first(pocket, is_viewer):
     party = SimpleNamespace(
         is_viewer=is_viewer, append_records=lambda *records, wallet_id: stored.extend(records)
     )
-    entry = SimpleNamespace(wallet=pocket.wallet, charter=pocket.wallet.charter, made_ms=0)
+    entry = SimpleNamespace(wallet=pocket.wallet, charter=pocket.wallet.charter, made_ms=0, lane=None)
     lane_request._store(party, entry, LaneGiven(1, 2, 0, 0, 0, 2**42))
     assert any(isinstance(record, WalletCreationTime) for record in stored) == is_viewer

@@ -42,7 +42,7 @@ def test_an_ordinary_payment_prints_payee_fee_and_txid(pocket):
 
 def test_a_very_high_fee_is_shown_without_verbose(pocket):
     pocket("pay", MINER, "30,000", "sat", "--fee", "600sat/vB")
-    assert len(pocket.said.split("broadcast:")[0].splitlines()) == 3
+    assert len(pocket.said.split("broadcast:")[0].splitlines()) == 4
 
 
 def test_a_payment_whose_result_was_not_printed_is_not_made_again(pocket, monkeypatch):

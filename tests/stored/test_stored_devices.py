@@ -210,8 +210,10 @@ def test_the_waiting_payment_is_finished_on_the_stored_chain(stored):
         with server.turn:
             chain.mine([server.sent[unfinished["txid"]]])
         assert devices.told("home", "balance")["ready_sats"] == request["change_sats"]
-        clients = len(devices.told("home", "roster", "show")["clients"])  # they take turns at the indexes
-        assert devices.told("home", "receive")["index"] == facts["received"]["index"] + clients
+        clients = len(devices.told("home", "roster", "show")["clients"])
+        # Before release 16, clients that are not enabled took their turn at the indexes.
+        step = clients if int(devices.root.name.partition("-")[2]) < 16 else 1
+        assert devices.told("home", "receive")["index"] == facts["received"]["index"] + step
 
 
 def test_the_policy_change_takes_force_after_its_cooldown(stored):

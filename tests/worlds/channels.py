@@ -197,7 +197,7 @@ class Cluster(Nodes):
         self.news, self.ends, self.payments, self.invoices = [], {}, {}, {}
         self._paths = {
             self.wallet.public.script(path): path
-            for path in (WalletPath(branch, index) for branch in (0, 1) for index in range(3))
+            for path in (WalletPath(branch, index) for branch in (0, 1) for index in range(3 + books))
         }
         script = self.wallet.public.script(WalletPath(0, 0))
         self.blocks.offer(Tx((Input(fresh(), 0, 0),), tuple(Output(sats, script) for sats in COINS_SATS)))

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 import pytest
 from btclib_wallet.psbt import Psbt
 from worlds.evil import EvilCoordinator, signed_by
-from worlds.spends import payment
+from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
@@ -28,7 +28,7 @@ from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 from cluster.signer.node.requests import tickets
 from cluster.signer.node.wallets import wallet_proposals
 from policy.quorum import Conditions, Seat
-from taproot import WalletPath
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 MINUTE = 60_000
 DAY = 24 * 60 * MINUTE
@@ -141,16 +141,20 @@ def test_what_was_the_wallets_own_when_it_was_asked_for_is_so_after_a_restart(
     monkeypatch.setattr("taproot.wallet.MOST_SEARCHED", 0)
     world = World(judges=lambda name: ScriptedJudge(name, asks_what_is_slow))
     wallet = world.make_wallet()
-    document = Psbt.parse(payment(wallet))
-    document.inputs[0].taproot_hd_key_paths = {}
-    view = world.request(wallet, document.serialize(), "slow")
-    assert world.run(lambda: view.state == "asking")
     gap = wallet.public.gap_limit
-    for index in (gap - 1, 2 * gap - 1):
-        far = wallet.public.script(WalletPath(0, index))
-        used = world.coordinator.keygen.wallets[wallet.wallet_id]
-        world.request(used, payment(wallet, script=far, label=str(index)))
-        world.run(ms=5_000)
+
+    def spending(index: int) -> bytes:
+        coins = [Coin(OutPoint(index.to_bytes(32), 0), 100_000, WalletPath(0, index))]
+        return build_psbt(wallet.public, coins=coins, payments=[Payment(STRANGER, 99_500)], fee_sats=500)
+
+    world.request(wallet, spending(gap))
+    world.run(ms=5_000)
+    document = Psbt.parse(spending(gap + 1))
+    document.inputs[0].taproot_hd_key_paths = {}
+    view = world.request(wallet.with_used(gap + 1, 0), document.serialize(), "slow")
+    assert world.run(lambda: view.state == "asking")
+    world.request(wallet, spending(2 * gap - 1))
+    world.run(ms=5_000)
     assert world.coordinator.keygen.wallets[wallet.wallet_id].next_receive == 2 * gap
     world.run(ms=1_000)
     world.restart(who)
