@@ -70,4 +70,5 @@ def test_a_refusal_after_the_command_has_ended_cancels_the_channel(world, lnd):
     for name in ("home", "office"):
         world.cluster.run(name, "refuse", request_id, passphrase=True)
     world.reaches(channel, phase="failed")
-    assert not world.cluster.run(CLIENT, "balance", "--wallet", WALLET).need()["reserved_sats"]
+    balance = world.cluster.run(CLIENT, "balance", "--wallet", WALLET).need()
+    assert balance["reserved_sats"] == balance["channel_reserve_sats"]

@@ -293,7 +293,8 @@ def test_other_devices_get_the_sums_and_the_moves(story, monkeypatch):
     assert purse("balance", *CHANNELS)["in_channels"] == own
     purse.printed("balance")
     assert "712_345sat in open channels" in purse.said
-    assert f"wallet channels: {story.cluster.balance_sats():_}sat available" in purse.said
+    available_sats = story.cluster.balance_sats() - 200_000
+    assert f"wallet channels: {available_sats:_}sat available, 200_000sat kept to close" in purse.said
 
 
 def test_two_closes_in_one_block_each_count_once(story):

@@ -34,8 +34,8 @@ def test_an_ordinary_payment_prints_payee_fee_and_txid(pocket):
     txid = pocket(*PAY)["txid"]
     lines = pocket.said.splitlines()
     assert lines[0] == f"pay 30_000sat to {MINER}"
-    assert [line.split()[0] for line in lines[1:3]] == ["fee:", "broadcast:"]
-    assert (txid in lines[2], len(lines) <= 4) == (True, True)
+    assert [line.split()[0] for line in lines[1:4]] == ["fee:", "spends", "broadcast:"]
+    assert (txid in lines[3], len(lines) <= 5) == (True, True)
     pocket(*PAY, "--verbose")
     assert "change: " in pocket.said
 

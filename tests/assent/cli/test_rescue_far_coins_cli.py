@@ -85,6 +85,7 @@ def test_a_coin_at_an_address_that_was_handed_out_can_be_rescued(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     client_that_spent_at_900(tmp_path)
+    assert run(["address", "--datadir", "client", "--used", "901"]) == 0  # this client has read no chain
     coins = []
     for i, index in enumerate(indexes):
         capsys.readouterr()
