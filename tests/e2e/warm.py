@@ -44,7 +44,6 @@ _LATE = (
     "cluster.process.ownership",
     "cluster.admin.node_handler",
     "btclib_wallet.descriptors",
-    "btclib_wallet.coin_selection",
     "cluster.process.device_snapshots",
     "assent.__main__",
     "assent.cli.commands",

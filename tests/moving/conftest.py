@@ -14,6 +14,8 @@ def started(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Callable[..., MovingWorld]:
     """Return a function that starts a ready set-up, without a wallet."""
+    # The simulated nodes and chain have a fixed date, which may be ahead of the client's real clock.
+    monkeypatch.setattr("assent._client.payment_state.clock._FAR_BEHIND_MS", 2**50)
     return lambda set_up, **how: MovingWorld(set_up, tmp_path, monkeypatch, capsys, **how)
 
 

@@ -111,5 +111,5 @@ for name in sys.argv[1:]:
     __import__(name)
 print([name for name in sys.modules.keys() - before if "btclib" in name and hasattr(sys.modules[name], "__path__")])
 """
-    assert "btclib_wallet.coin_selection" in late
+    assert "btclib_wallet.psbt" in late
     assert subprocess.check_output([sys.executable, "-c", script, *late], text=True) == "[]\n"

@@ -6,7 +6,6 @@ from contextlib import contextmanager
 from functools import lru_cache
 from itertools import count
 from random import Random
-from types import SimpleNamespace
 
 import pytest
 from payments.wallets.history import WalletsHistory
@@ -81,7 +80,6 @@ def steps_of(seed):
 def _seed_randomness(patch, seed):
     random = Random(seed)
     patch.setattr(os, "urandom", random.randbytes)
-    patch.setattr("btclib_wallet.coin_selection.random", SimpleNamespace(Random=lambda: random))
     patch.setattr(nested, "_drawn", count(random.getrandbits(60)))
 
 
