@@ -121,6 +121,7 @@ def test_no_command_does_more_after_more_payments(pocket, monkeypatch, steps):
         return done | {"cancel": steps("cancel", "--wait", "0s")}
 
     history = start_history(pocket)
+    history.next_receive = history.next_change = 980  # a long history has gone past the wallet's own indexes
     pocket("label", MINER, "landlord")
     extend(pocket, history, range(30))
     work("warm-up")

@@ -154,7 +154,8 @@ def test_receipts_are_booked_before_new_seed_words_are_made(purse, monkeypatch):
 def test_an_unsent_payment_on_the_chain_hides_no_receipt_from_the_history(purse):
     [sold] = sell(purse.cluster)
     serve(purse)
-    purse.node.confirm(purse.node.tx([], [(purse.cluster.wallet.public.script(WalletPath(0, 0)), 9_000_000)]))
+    coin = purse.cluster.wallet.public.script(WalletPath(0, 0)), 9_000_000
+    purse.node.confirm(purse.node.tx([], [coin, coin]))  # one stays as the channel's reserve
     for name in purse.cluster.node_names:
         purse.cluster.stop(name)
     purse("pay", MINER, "100000sat", "--fee", "2sat/vB", "--wait", "1s", *CHANNELS, fails=NoQuorum.exit_code)
