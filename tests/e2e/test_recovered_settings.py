@@ -102,7 +102,7 @@ def test_the_settings_come_back_and_are_shown(lost: Lost, source: str) -> None:
     assert (read_config(home).chain, read_config(home).oracle) == (lost.chain, True)
     assert read_config(home.beside("client")).chain == lost.chain
     assert read_config(home.beside("coordinator")).door.payers == ("home",)
-    assert lost.suspended(home) == ["phone"]
+    assert lost.suspended(home) == ["phone", "phone-client"]
     for shown in ("only home may pay", "`assent member resume phone`", "is an oracle", lost.chain[0].where):
         assert shown in said
     assert lost.chain[0].where.encode().hex() not in lost.newest.read_text(), "the settings are sealed"
