@@ -75,6 +75,14 @@ class Terms:
         return [coin for coin in coins if coin.amount_sats > cost]
 
 
+def apart_sats(payments: Sequence[Payment]) -> int:
+    """Return how much fee it is worth to keep labels apart.
+
+    Tokens and phones can set labels too, so this stays below the fee limits of the ready policies.
+    """
+    return min(max(10_000, sum(payment.amount_sats for payment in payments) // 20), 25_000)
+
+
 def _no_labels(coins: Sequence[Coin]) -> list[str]:
     return [""] * len(coins)
 
@@ -88,7 +96,8 @@ def pay(
 ) -> Draft:
     """Return a draft that spends `required`, and those of `coins` that it needs.
 
-    It joins as few labels as it can, and then pays the lowest fee. The same arguments give the same draft.
+    It joins as few labels as `apart_sats` pays for, and then pays the lowest fee.
+    The same arguments give the same draft.
 
     Raises:
         NotEnough: all the coins together do not cover the payments and the fee.
@@ -160,6 +169,7 @@ def _select(
         sum(payment.amount_sats for payment in payments) - sum(coin.amount_sats for coin in required),
         cache(lambda count: terms.fee(len(required) + count, scripts)),
         cache(lambda count: terms.fee(len(required) + count, with_change)),
+        apart_sats(payments),
     )
     if target.missing_sats + target.fee(0) <= 0:
         return []

@@ -27,8 +27,8 @@ _MAX_STEPS = 20_000
 _MAX_SEARCHED_COUNT = 100
 """With more inputs, a set that needs no change saves less than a tenth of the fee."""
 
-_AFFORDABLE_SATS, _AFFORDABLE_PART = 10_000, 20
-"""Keeping labels apart may add this to the fee, or this part of the amount. Tokens and phones can set labels too."""
+_MAX_LABEL_COUNTS = 3
+"""If the fewest labels cost too much, the search tries one more, up to this many searches."""
 
 _SATS = attrgetter("amount_sats")
 
@@ -37,13 +37,14 @@ _SATS = attrgetter("amount_sats")
 class Target:
     """What to add to the `required` coins, which lack `missing_sats` without the fee.
 
-    `fee` and `fee_with_change` take the number of added coins.
+    `fee` and `fee_with_change` take the number of added coins. Keeping labels apart may cost `apart_sats` more.
     """
 
     required: Sequence[Coin]
     missing_sats: int
     fee: Callable[[int], int]
     fee_with_change: Callable[[int], int]
+    apart_sats: int
 
     def cost(self, coins: Sequence[Coin]) -> int:
         """Return the fee with these coins added. It includes change that would be dust."""
@@ -62,11 +63,11 @@ def cheapest(target: Target, coins: Sequence[Coin], labels_of: LabelsOf) -> list
     if len(added_labels) <= (0 if spent_labels else 1):
         return chosen
     groups = _Groups(target, ordered, labels_of(ordered), spent_labels)
-    if len(added_labels) <= groups.needed:
-        return chosen
-    apart = groups.cheapest(target.cost(chosen)) or chosen
-    affordable_sats = max(_AFFORDABLE_SATS, target.missing_sats // _AFFORDABLE_PART)
-    return apart if target.cost(apart) - target.cost(chosen) <= affordable_sats else chosen
+    for count in range(groups.needed, len(added_labels))[:_MAX_LABEL_COUNTS]:
+        apart = groups.cheapest(count, target.cost(chosen))
+        if apart and target.cost(apart) - target.cost(chosen) <= target.apart_sats:
+            return apart
+    return chosen
 
 
 def _cheapest_of(target: Target, ordered: Sequence[Coin], search: SumSearch) -> list[Coin] | None:
@@ -163,11 +164,11 @@ class _Groups:
         places = sorted(chain(self._free, *map(self._places.__getitem__, labels)))
         return list(map(self._ordered.__getitem__, places))
 
-    def cheapest(self, unlabelled_sats: int) -> list[Coin] | None:
-        """Return the cheapest coins with `needed` labels. `unlabelled_sats` is the fee if labels did not matter."""
+    def cheapest(self, count: int, unlabelled_sats: int) -> list[Coin] | None:
+        """Return the cheapest coins with `count` labels. `unlabelled_sats` is the fee if labels did not matter."""
         best, search, tried = None, SumSearch(), set[frozenset[str]]()
         coins_left = _MAX_STEPS + len(self._ordered)
-        for labels in map(frozenset, chain(self._promising(), self._sufficient())):
+        for labels in map(frozenset, chain(self._promising(count), self._sufficient(count))):
             if labels in tried:
                 continue
             tried.add(labels)
@@ -180,24 +181,24 @@ class _Groups:
                 break
         return best
 
-    def _promising(self) -> Iterator[Sequence[str]]:
+    def _promising(self, count: int) -> Iterator[Sequence[str]]:
         """Yield the labels with the most value, and then with the most in the largest 2, 4, 8, ... coins."""
-        yield self._ranked[: self.needed]
+        yield self._ranked[:count]
         for power in range(1, len(self._ordered).bit_length()):
             first = len(self._ordered) - 2**power
             floor_sats, above = self._ordered[first].amount_sats, defaultdict[str, int](int)
             for coin, label in zip(self._ordered[first:], self._labels[first:], strict=True):
                 above[label] += coin.amount_sats - floor_sats
-            richest = nlargest(self.needed, filter(self._worth.__contains__, above), key=above.__getitem__)
-            yield list(dict.fromkeys([*richest, *self._ranked[: self.needed]]))[: self.needed]
+            richest = nlargest(count, filter(self._worth.__contains__, above), key=above.__getitem__)
+            yield list(dict.fromkeys([*richest, *self._ranked[:count]]))[:count]
 
-    def _sufficient(self) -> Iterator[Sequence[str]]:
-        """Yield every set of `needed` labels that has enough value, the richest first."""
+    def _sufficient(self, count: int) -> Iterator[Sequence[str]]:
+        """Yield every set of `count` labels that has enough value, the richest first."""
         worths = [self._worth[label] for label in self._ranked]
         totals = [0.0, *accumulate(worths)]
         picked, worth, place = list[int](), 0.0, 0
         while True:
-            end = place + self.needed - len(picked)
+            end = place + count - len(picked)
             if end == place:
                 yield [self._ranked[rank] for rank in picked]
             if place < end <= len(worths) and worth + totals[end] - totals[place] >= self._missing_sats:

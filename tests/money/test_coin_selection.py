@@ -75,6 +75,35 @@ def test_unconfirmed_change_goes_before_many_coins_if_that_is_cheaper(make, firs
     assert (len(coins), coins[0].startswith(first)) == (count, amount == "0.014BTC")
 
 
+def with_unconfirmed_change(make, unconfirmed, confirmed=()):
+    """Return a wallet in which a payment of 1,000 sat from each coin of `unconfirmed` waits for a block."""
+    pocket = make([*unconfirmed, *confirmed])
+    for number, coin in enumerate(pocket("coins")["coins"]):
+        if (coin["label"], coin["sats"]) in unconfirmed:
+            pocket(
+                "pay", ACME, "1000sat", "--fee", "20sat/vB", "--coins", coin["coin"], "--key", f"k{number}"
+            )
+    return pocket
+
+
+@pytest.mark.parametrize(
+    ("unconfirmed", "confirmed", "labels", "count"),
+    [
+        ([("a", 900_000)], [("tips", 30_000)] * 40, ["a", "tips"], 5),
+        ([("a", 900_000)] * 2, [("tips", 30_000)] * 40, ["a"], 2),
+        ([("savings", 650_000), ("exchange", 550_000), ("savings", 500_000)], [], ["savings"], 2),
+        ([("a", 900_000)], [("tips", 300_000)] * 4, ["tips"], 4),
+        ([("a", 600_000)] * 2, [("b", 600_000), ("c", 600_000)], ["b", "c"], 2),
+    ],
+)
+def test_unconfirmed_change_is_weighed_by_its_labels_and_its_saving(
+    make, unconfirmed, confirmed, labels, count
+):
+    pocket = with_unconfirmed_change(make, unconfirmed, confirmed)
+    preview = pocket("pay", OTHER, "1000000sat", "--fee", "20sat/vB", "--dry-run")
+    assert (sorted(preview["labels"]), len(preview["coins"])) == (labels, count)
+
+
 def test_labels_are_joined_only_if_no_single_one_suffices(make):
     pocket = make([("a", 900_000), ("b", 800_000), *[("c", 400_000)] * 3])
     assert pocket("pay", ACME, "1100000sat", *FEE, "--dry-run")["labels"] == ["c"]

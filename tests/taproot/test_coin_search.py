@@ -84,8 +84,7 @@ def test_no_draft_costs_a_tenth_more_than_the_cheapest_set_with_no_more_labels(s
         fewest = min(labels for _, labels, _ in options)
         if labels_in(spent) > fewest:  # the draft may be a tenth dearer than the cheapest with so few
             apart_sats = 1.1 * min(fee for fee, labels, _ in options if labels == fewest)
-            missing_sats = wanted_sats - sum(sats for sats, _ in given)
-            assert apart_sats - draft.fee_sats > max(10_000, missing_sats // 20), case
+            assert apart_sats - draft.fee_sats > min(max(10_000, wanted_sats // 20), 25_000), case
         rivals = [(fee, count) for fee, labels, count in options if labels <= labels_in(spent)]
         if len(spent) > required:  # a retry whose own coins suffice gets no other
             assert 10 * draft.fee_sats <= 11 * min(rivals)[0], case
@@ -118,6 +117,17 @@ def test_a_few_large_coins_are_found_behind_many_richer_labels():
 def test_labels_are_joined_if_keeping_them_apart_wastes_a_twentieth_of_the_amount(rate_kvb, labels):
     rows = [(5_000, "tips")] * 400 + [(900_000, "a"), (900_000, "b")]
     assert labels_in(drafted(rows, 1_000_000, rate_kvb)[1]) == labels
+
+
+def test_labels_do_not_lift_a_large_payment_over_a_ready_policys_fee_limit():
+    rows = [(100_000, "tips")] * 400 + [(9_000_000, "a"), (9_000_000, "b")]
+    assert drafted(rows, 10_000_000, 20_000)[0].fee_sats == 4_240
+
+
+def test_a_label_that_is_too_dear_does_not_make_a_payment_join_all_others():
+    rows = [(300_000, label) for label in "abcd"] + [(290_000, label) for label in "eeff"]
+    _, spent = drafted(rows + [(5_000, "tips")] * 400, 1_000_000, 20_000)
+    assert {label for _, label in spent} == {"e", "f"}
 
 
 def test_labels_are_joined_if_one_alone_would_need_too_many_inputs():

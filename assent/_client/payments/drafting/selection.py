@@ -17,7 +17,7 @@ from cluster.protocol.records.payments import StopReason
 from policy.profile.wording import sats
 from taproot import MAX_INPUTS, Coin, OutPoint
 from taproot import Payment as Output
-from taproot.choose import Draft, NotEnough, Terms, pay, send_all, spend
+from taproot.choose import Draft, NotEnough, Terms, apart_sats, pay, send_all, spend
 from taproot.leaves import Leaf
 
 __all__ = ["Selector", "ancestors_of", "fee_shortfall", "unlocked_coins"]
@@ -135,22 +135,32 @@ class Selector:
             try:
                 draft = self._pay(inputs, confirmed, outputs)
             except NotEnough:
-                return self._adding(change, inputs, confirmed, outputs)
+                draft = self._adding(change, inputs, confirmed, outputs)
         if not change or len(draft.coins) <= len(inputs) + 1:
             return draft
         fitting = [coin for coin in change if coin.amount_sats >= wanted_sats] or change[:1]
-        coin = min(fitting, key=lambda coin: self._terms_for([*inputs, coin]).extra_sats)
-        with suppress(NotEnough):
-            other = self._pay([*inputs, coin], confirmed, outputs)
-            # A payment from unconfirmed change depends on its parent, which is worth only a real saving.
-            saves_a_tenth = 11 * other.fee_sats < 10 * draft.fee_sats
-            if (
-                saves_a_tenth
-                and not self._joins_more(other.coins, draft)
-                and self._fits(other.coins, scripts)
-            ):
-                return other
+        alone = [min(fitting, key=lambda coin: self._terms_for([*inputs, coin]).extra_sats)]
+        # This search does not know what their ancestors cost, so it only proposes which change to take.
+        proposed = set(self._pay(inputs, [*confirmed, *change], outputs).coins)
+        together = [coin for coin in change if coin in proposed]
+        for added in [alone] if together in ([], alone) else [alone, together]:
+            with suppress(NotEnough):
+                other = self._pay([*inputs, *added], confirmed, outputs)
+                if self._is_better(other, draft, change, outputs) and self._fits(other.coins, scripts):
+                    draft = other
         return draft
+
+    def _is_better(
+        self, other: Draft, draft: Draft, change: Sequence[Coin], outputs: Sequence[Output]
+    ) -> bool:
+        """Return True if `other`, which spends some of the unconfirmed `change`, is to be preferred to `draft`."""
+        saved_sats = draft.fee_sats - other.fee_sats
+        if self._joins_more(other.coins, draft) and saved_sats <= apart_sats(outputs):
+            return False
+        if self._joins_more(draft.coins, other) and not set(draft.coins).isdisjoint(change):
+            return -saved_sats <= apart_sats(outputs)
+        # A payment from unconfirmed change depends on its parent, which is worth only a real saving.
+        return 10 * saved_sats > other.fee_sats
 
     def _adding(
         self,
