@@ -52,7 +52,8 @@ def forget_the_order(pocket):
     [file] = Path("client/regtest").glob("coins-*.sqlite3")
     with closing(sqlite3.connect(file)) as db:
         db.executescript(
-            "DROP TABLE change_use; DROP TABLE coin_source; DROP INDEX change_unspent; PRAGMA user_version = 2"
+            "DROP TABLE change_use; DROP TABLE coin_source; DROP TABLE stale_sources;"
+            " DROP INDEX change_unspent; PRAGMA user_version = 2"
         )
 
 
@@ -123,6 +124,34 @@ def test_change_keeps_the_label_of_its_largest_input(pocket, is_upgraded):
         change_of_a_payment(pocket, sats)
     pocket("rescan")
     assert labels() == ["shop", "shop", "exchange", "holiday"]
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_change_inherits_the_same_label_whenever_that_was_given_or_removed(pocket, is_upgraded):
+    def coin():
+        if is_upgraded:
+            forget_the_order(pocket)
+        [only] = pocket("coins")["coins"]
+        return only
+
+    pocket.earn(900_000)
+    pocket("label", pocket("coins")["coins"][0]["coin"], "savings")
+    change = []
+    for sats in (1_000, 2_000, 3_000):
+        change_of_a_payment(pocket, sats)
+        change.append(coin()["coin"])
+    for place, label, shown in [
+        (2, "mistake", "mistake"),
+        (2, "", "savings"),
+        (0, "shop", "shop"),
+        (1, "holiday", "holiday"),
+        (0, "bakery", "holiday"),
+        (1, "", "bakery"),
+        (0, "", "savings"),
+    ]:
+        with pocket.program() as (wallet, _):
+            wallet.labels.put("output", change[place], label)
+        assert coin()["label"] == shown
 
 
 def test_small_change_on_a_reused_address_is_no_strangers_dust(pocket):

@@ -21,7 +21,7 @@ from assent.events import Event, Progress
 from cluster.devices.client_wallets import ClientWallets
 from cluster.io.storage.witness import Witness
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.labels import Labels
+from cluster.io.walletdb.labels import Labels, pass_on_labels
 from cluster.io.walletdb.swaps import Swaps
 from cluster.process.party import Party
 from cluster.protocol.records.log import Body, Head
@@ -239,4 +239,5 @@ class Ledger:
                     doubt_open_payments(db)
                 if (height - first + 1) % _REPORT_EVERY == 0:
                     self._progress(PaymentsIndexed(height + 1, store.height))
+            pass_on_labels(db)
             db.execute("UPDATE payment_log SET height = ?, hash = ?", (store.height, store.head.hash))

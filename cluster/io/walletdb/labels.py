@@ -12,6 +12,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.schema import TRACE_SOURCES
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord
 from taproot import CHANGE, Coin, OutPoint, WalletPath, address_to_script, script_to_address
@@ -32,6 +33,12 @@ _SOURCE = """
 SELECT c.txid, c.vout, sats, branch, place FROM coin_source s CROSS JOIN coin c
     ON c.txid = source_txid AND c.vout = source_vout WHERE s.txid = ? AND s.vout = ?
 """
+
+_MARK_STALE = """
+INSERT OR IGNORE INTO stale_sources SELECT 1 FROM coin_source CROSS JOIN spend USING (txid, vout)
+    WHERE txid = ? AND vout = ? AND ? <> EXISTS (SELECT 1 FROM label WHERE kind = 'output' AND ref = ? AND label <> '')
+"""
+"""Notes that spent change is about to get its first label, or to lose it."""
 
 _State = tuple[str, bool | None]
 """A label, and whether a coin is spendable."""
@@ -114,18 +121,23 @@ class LabelLog(Protocol):
 
 
 def index_label(db: Connection, entry: LabelRecord) -> None:
-    """Apply a record of the log."""
+    """Apply a record of the log. Call `pass_on_labels` after the last one."""
     key = entry.kind, entry.ref
+    if entry.kind == "output" and (outpoint := _OUTPOINT.fullmatch(entry.ref)):
+        txid, vout = bytes.fromhex(outpoint[1])[::-1], int(outpoint[2])
+        db.execute(_MARK_STALE, (txid, vout, bool(entry.label), entry.ref))
     db.execute("DELETE FROM unrecorded_label WHERE kind = ? AND ref = ?", key)
     if (entry.label, entry.spendable) == _UNSET:
         db.execute("DELETE FROM label WHERE kind = ? AND ref = ?", key)
     else:
         db.execute("REPLACE INTO label VALUES (?, ?, ?, ?)", (*key, entry.label, entry.spendable))
-    if entry.kind == "output" and entry.label and (outpoint := _OUTPOINT.fullmatch(entry.ref)):
-        point = bytes.fromhex(outpoint[1])[::-1], int(outpoint[2])
-        db.execute(
-            "REPLACE INTO coin_source VALUES (?1, ?2, ?1, ?2)", point
-        )  # its change inherits this label
+
+
+def pass_on_labels(db: Connection) -> None:
+    """Find the sources of all change again, if labels were given to change that is already spent, or taken from it."""
+    if db.execute("SELECT 1 FROM stale_sources").fetchone():
+        for statement in TRACE_SOURCES.split(";"):
+            db.execute(statement)
 
 
 def mark_labels_unrecorded(db: Connection) -> None:
@@ -189,6 +201,7 @@ class Labels:
             with self._database.writing() as db:
                 for entry in entries:
                     index_label(db, entry)
+                pass_on_labels(db)
         self._mark()
 
     def were_lost(self) -> bool:

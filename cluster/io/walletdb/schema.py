@@ -62,6 +62,27 @@ UPDATE tx SET removed_at = (SELECT reached FROM scan) WHERE height IS NULL AND f
 _COIN_REF = "".join(f"lower(hex(substr(c.txid, {at}, 1))) || " for at in range(32, 0, -1)) + "':' || c.vout"
 """SQL for the `TXID:INDEX` by which a label names the coin `c`."""
 
+TRACE_SOURCES = f"""
+DELETE FROM coin_source;
+DELETE FROM stale_sources;
+-- Link each change coin to its largest input, and follow each link once, from the sources on.
+CREATE TABLE heir AS SELECT h.txid, h.vout, c.txid AS input_txid, c.vout AS input_vout,
+    EXISTS (SELECT 1 FROM label WHERE kind = 'output' AND ref = {_COIN_REF} AND label <> '') AS is_labelled
+    FROM (SELECT txid, vout, by, row_number() OVER (PARTITION BY by ORDER BY sats DESC, txid DESC, vout DESC) AS rank
+        FROM spend CROSS JOIN coin USING (txid, vout)) c CROSS JOIN coin h ON h.txid = c.by
+    WHERE rank = 1 AND +h.branch = 1;  -- the plus keeps SQLite from reading all change for each transaction
+CREATE INDEX heir_coin ON heir (txid, vout);
+CREATE INDEX heir_input ON heir (input_txid, input_vout);
+WITH RECURSIVE found (txid, vout, source_txid, source_vout) AS (
+    SELECT txid, vout, input_txid, input_vout FROM heir h
+        WHERE is_labelled OR NOT EXISTS (SELECT 1 FROM heir WHERE txid = h.input_txid AND vout = h.input_vout)
+    UNION ALL SELECT h.txid, h.vout, source_txid, source_vout FROM found f
+        CROSS JOIN heir h ON input_txid = f.txid AND input_vout = f.vout WHERE NOT is_labelled)
+INSERT INTO coin_source SELECT * FROM found;
+DROP TABLE heir;
+"""  # noqa: S608
+"""Fills `coin_source` from the whole history."""
+
 _VERSION_3 = f"""
 -- The own change addresses that were ever paid, in the order in which they were last paid or spent from.
 CREATE TABLE change_use (turn INTEGER PRIMARY KEY, place INTEGER UNIQUE) STRICT;
@@ -73,22 +94,11 @@ CREATE INDEX change_unspent ON coin (place) WHERE branch = 1 AND NOT spent AND N
 -- The coin whose label a change coin inherits: the deposit, or labelled change, behind each largest input.
 CREATE TABLE coin_source
     (txid BLOB, vout INTEGER, source_txid BLOB, source_vout INTEGER, PRIMARY KEY (txid, vout)) STRICT, WITHOUT ROWID;
+-- It has a row from the labelling of spent change until `coin_source` is filled again.
+CREATE TABLE stale_sources (is_stale INTEGER PRIMARY KEY) STRICT;
 CREATE TABLE IF NOT EXISTS label
     (kind TEXT, ref TEXT, label TEXT, spendable INTEGER, PRIMARY KEY (kind, ref)) STRICT, WITHOUT ROWID;
--- Link each unlabelled change coin to its largest input, and follow each link once, from the sources on.
-CREATE TABLE heir AS SELECT c.txid, c.vout, i.txid AS input_txid, i.vout AS input_vout
-    FROM (SELECT txid, vout, by, row_number() OVER (PARTITION BY by ORDER BY sats DESC, txid DESC, vout DESC) AS rank
-        FROM spend CROSS JOIN coin USING (txid, vout)) i CROSS JOIN coin c ON c.txid = i.by
-    WHERE rank = 1 AND +c.branch = 1  -- the plus keeps SQLite from reading all change for each transaction
-    AND NOT EXISTS (SELECT 1 FROM label WHERE kind = 'output' AND ref = {_COIN_REF} AND label <> '');
-CREATE INDEX heir_coin ON heir (txid, vout);
-CREATE INDEX heir_input ON heir (input_txid, input_vout);
-WITH RECURSIVE found (txid, vout, source_txid, source_vout) AS (
-    SELECT * FROM heir h WHERE NOT EXISTS (SELECT 1 FROM heir WHERE txid = h.input_txid AND vout = h.input_vout)
-    UNION ALL SELECT h.txid, h.vout, source_txid, source_vout FROM found f
-        CROSS JOIN heir h ON input_txid = f.txid AND input_vout = f.vout)
-INSERT INTO coin_source SELECT * FROM found;
-DROP TABLE heir;
+{TRACE_SOURCES}
 """  # noqa: S608
 
 _STEPS = (_VERSION_1, _VERSION_2, _VERSION_3)

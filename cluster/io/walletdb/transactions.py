@@ -26,8 +26,9 @@ INSERT INTO coin (txid, vout, branch, place, sats) VALUES (?, ?, ?, ?, ?) ON CON
 """
 
 _INHERIT = """
-INSERT OR IGNORE INTO coin_source SELECT ?1, ?2, coalesce(source_txid, ?3), coalesce(source_vout, ?4)
+REPLACE INTO coin_source SELECT ?1, ?2, coalesce(source_txid, ?3), coalesce(source_vout, ?4)
     FROM (SELECT 1) LEFT JOIN coin_source ON txid = ?3 AND vout = ?4
+    AND NOT EXISTS (SELECT 1 FROM label WHERE kind = 'output' AND ref = ?5 AND label <> '')
 """
 
 _INPUTS_OF = " WHERE (txid, vout) IN (SELECT txid, vout FROM spend WHERE by = ?)"
@@ -74,7 +75,9 @@ def store(db: Connection, seen: ChainTx, outputs: Mapping[int, WalletPath], wher
     if spent:
         largest = max(spent, key=lambda point: (spent[point].amount_sats, point))
         change = (vout for vout, path in outputs.items() if path.branch == CHANGE)
-        db.executemany(_INHERIT, [(seen.txid, vout, largest.txid, largest.vout) for vout in change])
+        db.executemany(
+            _INHERIT, [(seen.txid, vout, largest.txid, largest.vout, str(largest)) for vout in change]
+        )
     # Order an unconfirmed transaction after those it conflicts with, even if the clock went back.
     at_s = max(where.at_s, _after_conflicts(db, seen.txid)) if where.height is None else where.at_s
     is_own = len(spent) == len(seen.spends)
