@@ -76,10 +76,7 @@ class Terms:
 
 
 def apart_sats(payments: Sequence[Payment]) -> int:
-    """Return how much fee it is worth to keep labels apart.
-
-    Tokens and phones can set labels too, so this stays below the fee limits of the ready policies.
-    """
+    """Return how much fee it is worth to keep labels apart. It is bounded, since tokens and phones set labels too."""
     return min(max(10_000, sum(payment.amount_sats for payment in payments) // 20), 25_000)
 
 

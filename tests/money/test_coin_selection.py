@@ -1,6 +1,7 @@
 """A payment spends the coins that it needs and shows them, and only `consolidate` merges coins."""
 
 from dataclasses import replace
+from operator import attrgetter, itemgetter
 
 import pytest
 from worlds.paper_money import POLICY, a_home
@@ -9,14 +10,16 @@ from worlds.suppliers import ACME, OTHER
 
 from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.commands.command import PaymentCommand
+from assent._client.payments.drafting.drafting import AttemptTerms, selector_for
 from assent._client.signing.forecasts import Forecast
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.payee_texts import described
 from cluster.errors import Waiting
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.tails import COIN_LABELS, PAYEE_DESCRIPTION
+from cluster.protocol.records.payments import Role
 from cluster.protocol.requests.wallet_payloads import Drafted, DraftTransfer, Payee, QuoteFees
-from taproot import WalletPath
+from taproot import Payment, WalletPath
 
 SAVER = [("old savings", 50_000_000), *(("exchange", 150_000 + 731 * n) for n in range(20))]
 ASKING = POLICY.replace("then: approve", "then: ask")
@@ -75,13 +78,21 @@ def test_unconfirmed_change_goes_before_many_coins_if_that_is_cheaper(make, firs
     assert (len(coins), coins[0].startswith(first)) == (count, amount == "0.014BTC")
 
 
-def with_unconfirmed_change(make, unconfirmed, confirmed=()):
+def with_unconfirmed_change(make, unconfirmed, confirmed=(), rate=20):
     """Return a wallet in which a payment of 1,000 sat from each coin of `unconfirmed` waits for a block."""
     pocket = make([*unconfirmed, *confirmed])
     for number, coin in enumerate(pocket("coins")["coins"]):
         if (coin["label"], coin["sats"]) in unconfirmed:
             pocket(
-                "pay", ACME, "1000sat", "--fee", "20sat/vB", "--coins", coin["coin"], "--key", f"k{number}"
+                "pay",
+                ACME,
+                "1000sat",
+                "--fee",
+                f"{rate}sat/vB",
+                "--coins",
+                coin["coin"],
+                "--key",
+                f"k{number}",
             )
     return pocket
 
@@ -102,6 +113,25 @@ def test_unconfirmed_change_is_weighed_by_its_labels_and_its_saving(
     pocket = with_unconfirmed_change(make, unconfirmed, confirmed)
     preview = pocket("pay", OTHER, "1000000sat", "--fee", "20sat/vB", "--dry-run")
     assert (sorted(preview["labels"]), len(preview["coins"])) == (labels, count)
+
+
+def test_no_cheap_parents_are_paid_for_in_order_to_save_a_label(make):
+    unconfirmed = [("b", 400_000)] * 3
+    pocket = with_unconfirmed_change(make, unconfirmed, [("a", 700_000)], rate=1)
+    preview = pocket("pay", OTHER, "1000000sat", "--fee", "20sat/vB", "--dry-run")
+    assert (sorted(preview["labels"]), len(preview["coins"])) == (["a", "b"], 2)
+
+
+def test_a_generous_parent_makes_up_for_the_cheap_parent_of_a_required_coin(make):
+    pocket = make([("a", 100_000), ("a", 60_000), ("a", 50_000)])
+    for coin, rate in zip(sorted(pocket("coins")["coins"], key=itemgetter("sats"))[1:], (40, 2), strict=True):
+        pocket("pay", ACME, f"{1_000 + rate}sat", "--fee", f"{rate}sat/vB", "--coins", coin["coin"])
+    with pocket.program() as (wallet, _):
+        wallet.sync()
+        selector = selector_for(wallet, wallet.ledger.state(), AttemptTerms(Role.PAY, 20_000, 0), ())
+        largest = max((held.coin for held in selector.candidates.values()), key=attrgetter("amount_sats"))
+        draft = selector.pay([largest], [Payment(bytes([0, 20, *range(20)]), 196_000)])
+    assert len(draft.coins) == 3
 
 
 def test_labels_are_joined_only_if_no_single_one_suffices(make):

@@ -140,15 +140,27 @@ class Selector:
             return draft
         fitting = [coin for coin in change if coin.amount_sats >= wanted_sats] or change[:1]
         alone = [min(fitting, key=lambda coin: self._terms_for([*inputs, coin]).extra_sats)]
-        # This search does not know what their ancestors cost, so it only proposes which change to take.
-        proposed = set(self._pay(inputs, [*confirmed, *change], outputs).coins)
-        together = [coin for coin in change if coin in proposed]
+        together = self._proposed(change, inputs, confirmed, outputs)
         for added in [alone] if together in ([], alone) else [alone, together]:
             with suppress(NotEnough):
                 other = self._pay([*inputs, *added], confirmed, outputs)
                 if self._is_better(other, draft, change, outputs) and self._fits(other.coins, scripts):
                     draft = other
         return draft
+
+    def _proposed(
+        self,
+        change: Sequence[Coin],
+        required: Sequence[Coin],
+        confirmed: Sequence[Coin],
+        outputs: Sequence[Output],
+    ) -> list[Coin]:
+        """Return those of `change` that a payment would take if their ancestors did not count for its fee."""
+        try:
+            spent = set(self._pay(required, [*confirmed, *change], outputs).coins)
+        except NotEnough:  # a generous ancestor can make up for a cheap one of `required`
+            return []
+        return [coin for coin in change if coin in spent]
 
     def _is_better(
         self, other: Draft, draft: Draft, change: Sequence[Coin], outputs: Sequence[Output]
@@ -158,7 +170,7 @@ class Selector:
         if self._joins_more(other.coins, draft) and saved_sats <= apart_sats(outputs):
             return False
         if self._joins_more(draft.coins, other) and not set(draft.coins).isdisjoint(change):
-            return -saved_sats <= apart_sats(outputs)
+            return saved_sats >= 0
         # A payment from unconfirmed change depends on its parent, which is worth only a real saving.
         return 10 * saved_sats > other.fee_sats
 
