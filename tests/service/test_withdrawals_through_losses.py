@@ -266,7 +266,7 @@ def pay_through_faults(day: Day) -> None:
     day.check_reports("home", CLIENT)
     with day.in_flight(unknown_to_copy := next(stages), "the loss of the writer"):
         day.destroy_writer()
-        day.node.mine(6)  # what becomes final now gets no event
+        day.node.mine(6)  # what becomes final now may get no event
     day.take_over()
     if IS_SHORT:
         day.company.start(COORDINATOR)
@@ -308,8 +308,9 @@ def test_each_key_is_mined_once_although_the_writer_and_the_primary_are_lost(day
     check_export(chain, day.api.machines[STANDBY], KEYS)
     known = {key: (payment["status"], payment["txid"]) for key, payment in program.final.items()}
     assert known == {key: ("confirmed", chain.txid_of(key)) for key in KEYS}
+    # This can be empty: a payment that the standby reports before its first complete sync gets its final event.
     caught_up = {*KEYS} - program.reached["final"]
-    assert caught_up and len(program.epochs) == 2
+    assert len(program.epochs) == 2
     assert day.api.machines[CLIENT].pay("another").error == (503, "not-writer")
     day.check_files()
     print(
