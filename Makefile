@@ -1,4 +1,4 @@
-# `make demo` and `make test` need nothing but Python 3.11-3.13 (or uv), make and git.
+# `make demo` and `make test` need nothing but Python 3.14 or 3.13 (or uv), make and git.
 .DEFAULT_GOAL := help
 .PHONY: help demo test collect test-fast tiers releases guards coverage sample test-chain test-pyodide test-pyodide-fast peers peers-ci browser check vectors conformance simulate simulate-channels bench lock docs site env env-lean install phone wheel shell android android-check clean distclean
 
@@ -105,9 +105,10 @@ COMMIT_14 := 23eea9fad152da16245791fec5c761dd429a0972
 
 releases: $(foreach number,13 14 2,build/releases/$(number)/ready)
 
-build/releases/%/ready:
+build/releases/%/ready: | $(READY)
 	@rm -rf $(@D) && mkdir -p $(@D) && git archive $(COMMIT_$*) | tar -x -C $(@D)
-	@PYTHON=$$(sh tools/find-python) $(MAKE) --no-print-directory -C $(@D) $(if $(filter 2,$*),phone,env)
+	@$(OLDER_VENV) $(@D)/python
+	@PYTHON=$$(realpath $(@D)/python/bin/python) $(MAKE) --no-print-directory -C $(@D) $(if $(filter 2,$*),phone,env)
 	@touch $@
 
 # The report is written also when a test fails; the exit code is that of the tests.
@@ -128,11 +129,13 @@ $(PEERS)/btcd:
 	@command -v go > /dev/null || { echo "the Bitcoin node of the tests is built with Go: install it first" >&2; exit 1; }
 	@GOBIN="$(PEERS)" go install github.com/btcsuite/btcd@v0.26.2
 
-# An Electrum server over it, in an environment of its own.
+# Some peers, and our earlier releases, do not run on Assent's Python. uv finds an older one, or downloads it.
+OLDER_VENV := .venv/bin/uv venv --quiet --no-project --clear --python '>=3.11,<3.13'
+
+# An Electrum server over btcd, in an environment of its own.
 $(PEERS)/electrumx/bin/electrumx_server: | $(READY)
-	@"$$(sh tools/find-python)" -m venv --clear "$(PEERS)/electrumx"
-	@"$(PEERS)/electrumx/bin/python" -m pip install --quiet --disable-pip-version-check --no-input \
-		"e-x == 2.0.0" "plyvel == 1.5.1"
+	@$(OLDER_VENV) "$(PEERS)/electrumx"
+	@.venv/bin/uv pip install --quiet --python "$(PEERS)/electrumx" "e-x == 2.0.0" "plyvel == 1.5.1"
 
 CHAIN := $(PEERS)/btcd $(PEERS)/electrumx/bin/electrumx_server
 
@@ -141,22 +144,20 @@ peers-ci: $(CHAIN)
 	@tests/peers/lnd/build
 	@if command -v cargo > /dev/null; then tests/peers/txoo/build; else echo "no cargo: txoo is not built" >&2; fi
 
-# Other people's Lightning apps. They need Python 3.12 or older, and their `bolt11` cannot be imported with bitstring 5.
+# Other people's Lightning apps. Their `bolt11` cannot be imported with bitstring 5.
 PACKAGES_lnurl  := "lnurl == 2.0.2"
 PACKAGES_apps   := "l402-requests == 0.9.0" "pymacaroons == 0.13.0" "nostr-sdk == 0.45.1"
 PACKAGES_lnbits := "lnbits == 1.6.2"
 APPS := $(foreach name,lnurl apps lnbits,$(PEERS)/$(name)/ready)
 
 $(APPS): $(PEERS)/%/ready: | $(READY)
-	@$(PY) -m venv --clear --without-pip "$(@D)"
-	@if $(PY) -c 'import sys; sys.exit(sys.version_info >= (3, 13))'; then \
-		.venv/bin/uv pip install --quiet --python "$(@D)" $(PACKAGES_$*) "bitstring < 5" && touch "$@"; \
-		else echo "Python 3.13: not installed:" $(PACKAGES_$*) >&2; fi
+	@$(OLDER_VENV) "$(@D)"
+	@.venv/bin/uv pip install --quiet --python "$(@D)" $(PACKAGES_$*) "bitstring < 5" && touch "$@"
 
 $(PEERS)/alby/ready:
 	@if command -v npm > /dev/null; then \
 		npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix "$(@D)" \
-		@getalby/sdk@8.0.3 ws@8.18.3 && touch "$@"; else echo "no npm: Alby's SDK is not installed" >&2; fi
+		@getalby/sdk@9.0.0 ws@8.23.4 && touch "$@"; else echo "no npm: Alby's SDK is not installed" >&2; fi
 
 # Installing Debian's Caddy would start a service that listens on every address, so it is only unpacked.
 build/caddy/usr/bin/caddy:
@@ -175,7 +176,7 @@ peers: peers-ci $(APPS) $(PEERS)/alby/ready $(PEERS)/bdk/ready
 # Drives Debian's chromium for the tests of the phone's page; without it they are skipped.
 $(PEERS)/browser/node_modules/playwright-core/package.json:
 	@npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix "$(PEERS)/browser" \
-		playwright-core@1.65.2 axe-core@4.14.1
+		playwright-core@1.66.1 axe-core@4.14.2
 
 browser: $(PEERS)/browser/node_modules/playwright-core/package.json
 
@@ -231,7 +232,7 @@ simulate-channels: $(READY)
 bench: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m bench $(PARTS)
 
-COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --only-binary :all: \
+COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.13 --generate-hashes --only-binary :all: \
 	--no-annotate --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock"
 # uv keeps the versions and hashes that its output file has, so a user's lock starts as a copy of the developers'.
 # hatchling is there to build Assent itself without a download that no hash covers.
@@ -242,7 +243,7 @@ lock: $(READY)
 	@$(COMPILE) pyproject.toml --all-extras -o requirements-dev.lock
 	@$(call user_lock,requirements.lock)
 	@$(call user_lock,requirements-camera.lock,--extra camera)
-	@echo 'zensical == 0.1.6' | $(COMPILE) - -o tools/site.lock
+	@echo 'zensical == 0.1.9' | $(COMPILE) - -o tools/site.lock
 
 docs: $(READY)
 	@$(PY) -m policy.explaining.reference > docs/reference/policy.md.new && mv docs/reference/policy.md.new docs/reference/policy.md

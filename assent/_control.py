@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -18,7 +17,6 @@ from cluster.process.control_socket import control_call
 
 __all__ = ["Process", "Signer"]
 
-R = TypeVar("R", bound=Struct)
 
 Signer = Callable[[bytes], bytes]
 """Signs a message with the node's identity key: `seed.keys(network).identity().sign`."""
@@ -58,7 +56,7 @@ class Process:
         """Return every link, proposal and vote. The field `file` is the text of a members file."""
         return self._call_if_known(member_requests.ExportMembers())
 
-    def _call_if_known(self, request: requests.Request[R]) -> R:
+    def _call_if_known[R: Struct](self, request: requests.Request[R]) -> R:
         """Send a request without fields. Only an older release calls that a usage error, and not all give a code."""
         try:
             return self._call(request)
@@ -69,7 +67,7 @@ class Process:
                 code="process-too-old",
             ) from None
 
-    def _call(self, request: requests.Request[R], timeout_s: float = 30.0) -> R:
+    def _call[R: Struct](self, request: requests.Request[R], timeout_s: float = 30.0) -> R:
         return request.parse_reply(self._send(request.to_json(), timeout_s))
 
     def _send(self, request: dict[str, object], timeout_s: float = 30.0) -> dict[str, object]:

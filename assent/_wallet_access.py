@@ -107,6 +107,6 @@ class WalletAccess:
             with command.reporting_outcome(needs_payment=key is None, key=key):
                 yield command
 
-    def _events(self, after: str | None, every_s: float | None) -> Generator[WalletEvent, None, None]:
+    def _events(self, after: str | None, every_s: float | None) -> Generator[WalletEvent]:
         with self._opened() as wallet:
             yield from follow_events(wallet, after, every_s, self._closed)

@@ -14,7 +14,7 @@ import os
 import time
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -66,7 +66,6 @@ if TYPE_CHECKING:
 
 __all__ = ["Coordinator", "Node", "Signer", "process_of"]
 
-R = TypeVar("R", bound=Struct)
 
 SIMULATION_TIMEOUT_S = 300.0
 
@@ -517,10 +516,10 @@ class Node(Process):
         """Invalidate the tokens of all unlocked terminals."""
         self._call(requests.Lock())
 
-    def _call_as_owner(self, request: requests.Request[R], signer: Signer) -> R:
+    def _call_as_owner[R: Struct](self, request: requests.Request[R], signer: Signer) -> R:
         return self._call_with_proof(request, self._call(requests.GetChallenge()), signer)
 
-    def _call_with_proof(
+    def _call_with_proof[R: Struct](
         self, request: requests.Request[R], challenge: replies.Challenge, signer: Signer
     ) -> R:
         from cluster.admin.proofs import proof_of

@@ -334,7 +334,7 @@ class Wallet(WalletAccess):
 
     def watch(
         self, *, after: str | None = None, follow: bool = True, every_s: float = 10
-    ) -> Generator[WalletEvent, None, None]:
+    ) -> Generator[WalletEvent]:
         """Yield the events after the cursor `after`, or all of them, and sync every `every_s` seconds for more.
 
         It ends when the wallet is closed or, without `follow`, after one sync. Iterate in one thread only. A cursor

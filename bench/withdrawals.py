@@ -14,7 +14,6 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from statistics import median
-from typing import TypeVar
 from unittest import mock
 
 from worlds import btcd
@@ -47,8 +46,6 @@ ROUND_TRIP_S = 0.08
 TURNS = 3
 STRANGER = script_to_address(b"\x00\x14" + bytes(range(20)), Network.REGTEST)
 
-_Result = TypeVar("_Result")
-
 
 @contextmanager
 def beside_peer(
@@ -67,9 +64,9 @@ def beside_peer(
             yield program, link
 
 
-def by_turns(programs: Sequence[Exchange], load: Callable[[Exchange], _Result]) -> list[list[_Result]]:
+def by_turns[Result](programs: Sequence[Exchange], load: Callable[[Exchange], Result]) -> list[list[Result]]:
     """Return each program's results of a load. The order changes with each turn."""
-    results: list[list[_Result]] = [[], []]
+    results: list[list[Result]] = [[], []]
     for turn in range(TURNS):
         for side in (turn % 2, 1 - turn % 2):
             results[side].append(load(programs[side]))

@@ -8,7 +8,6 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 
 from btclib.exceptions import BTClibException, IncompleteMessageError
 from btclib.p2p import (
@@ -36,8 +35,6 @@ _CONNECT_S = 5.0
 
 _SYNCING_FILTER_KVB = 9_000_000
 """A `feefilter` this high (sat/kvB) means initial block download, in which Bitcoin Core sends about 9,171 sat/vB."""
-
-_Answer = TypeVar("_Answer")
 
 
 class ConnectionLost(ChainFault):
@@ -179,7 +176,7 @@ class PeerConnection:
             raise self._lost("no answer in time")
         return message
 
-    def ask(self, payload: Payload, command: str, parse: Callable[[bytes], _Answer]) -> _Answer:
+    def ask[Answer](self, payload: Payload, command: str, parse: Callable[[bytes], Answer]) -> Answer:
         """Send a request and parse its answer."""
         self.send(payload)
         message = self.receive(command)

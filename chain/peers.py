@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
-from typing import TypeVar
 
 from chain.connection import Address, ConnectionLost, PeerConnection
 from chain.connector import Connector
 from chain.discovery import PublicPeers, is_seed_name, same_netgroup
 from chain.source import ChainFault, Reporter
 from taproot import Network
-
-_Answer = TypeVar("_Answer")
 
 _NO_FILTERS = "serves no block filters (Bitcoin Core: blockfilterindex=1, peerblockfilters=1)"
 
@@ -119,9 +116,9 @@ class Peers:
             self._reporter.warn(f"{text}; leaving this peer")
             self._forget(peer.address)
 
-    def first_answer(
-        self, ask: Callable[[PeerConnection], _Answer], lacks: Callable[[PeerConnection], str]
-    ) -> _Answer:
+    def first_answer[Answer](
+        self, ask: Callable[[PeerConnection], Answer], lacks: Callable[[PeerConnection], str]
+    ) -> Answer:
         """Call `ask(peer)` on one peer after another, and return the first successful result.
 
         Peers that fail are disconnected. The result is not cross-checked, so `ask` must verify it.

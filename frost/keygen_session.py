@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from traceback import clear_frames
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from frost.chilldkg import (
     participant_investigate,
@@ -107,10 +107,8 @@ class Acknowledged:
 
 ParticipantStage = Started | Failed | Undecided | Finished | Acknowledged
 
-_Stage = TypeVar("_Stage")
 
-
-def expect_stage(stage: object, kind: type[_Stage]) -> _Stage:
+def expect_stage[Stage](stage: object, kind: type[Stage]) -> Stage:
     """Return `stage` if it is an instance of `kind`, or raise SessionStateError."""
     if not isinstance(stage, kind):
         raise SessionStateError(f"this step needs the state {kind.__name__}, not {type(stage).__name__}")

@@ -126,7 +126,7 @@ class Dealing:
             raise ValueError("the signature of the book is not by the dealer's key") from None
         return _head(network, key, header)
 
-    def _chain(self, start: int) -> Generator[SecretScalar, None, None]:
+    def _chain(self, start: int) -> Generator[SecretScalar]:
         root = SecretScalar.derive("assent/channel/book/shachain", self._seed, self.book_id)
         last = shachain_secret(root, self._bits, start + BLOCK_LOCKS - 1)
         root.wipe()
@@ -135,7 +135,7 @@ class Dealing:
         finally:
             last.wipe()
 
-    def _exit_secrets(self, start: int) -> Generator[SecretScalar, None, None]:
+    def _exit_secrets(self, start: int) -> Generator[SecretScalar]:
         for number in range(start, start + BLOCK_LOCKS):
             # Not a chain: an exit secret that gave an earlier one would complete a revoked commitment.
             secret = SecretScalar.derive(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import msgspec
 from msgspec import Meta, Struct
@@ -51,15 +51,12 @@ class Refusal(Exception):
         self.tag, self.reason = tag, reason
 
 
-_T = TypeVar("_T")
-
-
 def encode(value: object) -> bytes:
     """Return the MessagePack encoding of a value."""
     return msgspec.msgpack.encode(value)
 
 
-def decode(data: bytes, kind: type[_T]) -> _T:
+def decode[T](data: bytes, kind: type[T]) -> T:
     """Parse bytes into a value of `kind`. Raise ValueError if they are malformed or out of bounds."""
     try:
         return msgspec.msgpack.decode(data, type=kind)

@@ -8,24 +8,21 @@ gets the extra leaf.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from curve import tagged_hash
-
-T = TypeVar("T")
 
 MAX_DEPTH = 128
 """The maximum leaf depth that BIP 341 allows."""
 
 
-def folded(first: Sequence[T], second: Sequence[T], join: Callable[[T, T], T]) -> T:
+def folded[T](first: Sequence[T], second: Sequence[T], join: Callable[[T, T], T]) -> T:
     """Reduce leaves to a tree's root with `join`. `first` and `second` form one subtree each; one may be empty."""
     if not first or not second:
         return _halved(first or second, join)
     return join(_halved(first, join), _halved(second, join))
 
 
-def _halved(leaves: Sequence[T], join: Callable[[T, T], T]) -> T:
+def _halved[T](leaves: Sequence[T], join: Callable[[T, T], T]) -> T:
     if len(leaves) == 1:
         return leaves[0]
     middle = (len(leaves) + 1) // 2

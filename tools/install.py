@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tools.locked import PIP_INSTALL, install_lock, say
+from tools.locked import PIP, install_lock, say
 
 ROOT = Path(__file__).resolve().parents[1]
 _OF_EVERY_VENV = re.compile(
@@ -138,7 +138,7 @@ def _build(environment: Path, lock: Path, source: Path) -> None:
     say("installing Assent")
     # Without an index, pip refuses a wheel whose dependencies the lock does not satisfy.
     subprocess.run(
-        [python, *PIP_INSTALL, "--quiet", "--no-index", "--no-build-isolation", source], check=True
+        [python, *PIP, "install", "--quiet", "--no-index", "--no-build-isolation", source], check=True
     )
     subprocess.run([python, "-I", "-c", "import cluster.signer.node"], check=True)
     subprocess.run([environment / "bin" / "assent", "--version"], check=True)

@@ -21,7 +21,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.tier == 'soak' && 360 || 90 }}
     env:
-      PYTHON: python3.11
+      PYTHON: python3.14
       TIER: ${{ inputs.tier }}
       PART: ${{ inputs.part }}
     steps:
@@ -32,15 +32,17 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          python-version: "3.11"
+          python-version: "3.14"
       # Go builds btcd and lnd. Node builds the phone's page and drives the browser.
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: stable
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 20
+          node-version: 26
+      # The runner has several JDKs, and the Android app needs this one.
+      - run: echo "$JAVA_HOME_25_X64/bin" >> "$GITHUB_PATH"
       # The peers and the page's C libraries take minutes to build. Only the scheduled tiers build LDK.
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:

@@ -18,8 +18,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {system: macos-15, python: "3.13"}
-          - {system: ubuntu-24.04-arm, python: "3.12"}
+          - {system: macos-15, python: "3.14"}
+          - {system: ubuntu-24.04-arm, python: "3.14"}
           - {system: ubuntu-24.04, python: "3.13"}
     runs-on: ${{ matrix.system }}
     timeout-minutes: 20

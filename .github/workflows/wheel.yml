@@ -24,17 +24,17 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 40
     env:
-      PYTHON: python3.11
+      PYTHON: python3.14
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          python-version: "3.11"
+          python-version: "3.14"
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 20
+          node-version: 26
           package-manager-cache: false
       # No cache: this wheel handles key shares, so it is built only from the inputs that the locks pin.
       - run: sudo apt-get -qq update && sudo apt-get -qq install -y --no-install-recommends emscripten

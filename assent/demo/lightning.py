@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from assent.demo.chain_server import ChainServer
 from assent.demo.demo import CHAIN_AGE_S, FEE_RATE, KDF_MEMORY_MIB, PROFILES
@@ -25,7 +25,6 @@ from taproot import Network, address_to_script
 
 __all__ = ["LightningDemo"]
 
-_Found = TypeVar("_Found")
 
 WALLET = "channels"
 MEMBERS = ("home", "office", "cloud")
@@ -165,7 +164,7 @@ def _asked(cluster: LocalCluster, name: str) -> RequestShown:
     return _until(f"{name} asks its owner", look, pause_s=0.1)
 
 
-def _until(what: str, look: Callable[[], _Found | None], *, pause_s: float) -> _Found:
+def _until[Found](what: str, look: Callable[[], Found | None], *, pause_s: float) -> Found:
     deadline_s = time.monotonic() + _PATIENCE_S
     while not (found := look()):
         if time.monotonic() > deadline_s:

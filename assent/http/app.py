@@ -140,7 +140,7 @@ class _Endpoint:
             await _response(reply.status, reply.body, route.media_type)(request.scope, request.receive, send)
 
     async def _stream(
-        self, request: Request, route: Route, chunks: AsyncGenerator[bytes, None], send: Send
+        self, request: Request, route: Route, chunks: AsyncGenerator[bytes], send: Send
     ) -> None:
         """Send chunks as they are made. After an error the reply has no end, so that it is not taken as whole."""
         connection = _connection(request)

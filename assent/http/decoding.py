@@ -6,7 +6,6 @@ import json
 import re
 from collections import Counter
 from collections.abc import Sequence
-from typing import TypeVar
 from urllib.parse import parse_qsl
 
 import msgspec
@@ -16,14 +15,13 @@ from cluster.errors import UsageError
 
 __all__ = ["decode_body", "decode_query"]
 
-_Decoded = TypeVar("_Decoded", bound=Struct)
 
 _MAX_PROBLEM_CHARS = 200
 _MAX_PARAMETERS = 16
 _INTEGER_PARAMETERS = frozenset({"limit", "wait"})
 
 
-def decode_body(body: bytes, kind: type[_Decoded]) -> _Decoded:
+def decode_body[Decoded: Struct](body: bytes, kind: type[Decoded]) -> Decoded:
     """Decode a JSON body. An empty one means `{}`. Raise UsageError unless it fits `kind` exactly."""
     try:
         decoded = msgspec.json.decode(body or b"{}", type=kind)
@@ -34,7 +32,7 @@ def decode_body(body: bytes, kind: type[_Decoded]) -> _Decoded:
     return decoded
 
 
-def decode_query(query: bytes, kind: type[_Decoded]) -> _Decoded:
+def decode_query[Decoded: Struct](query: bytes, kind: type[Decoded]) -> Decoded:
     """Decode a query string. Raise UsageError unless it fits `kind` exactly."""
     try:
         pairs = parse_qsl(

@@ -26,11 +26,11 @@ class Exporter:
         self.threads = [WalletThread(progress, datadir, "export", most_queued) for _ in range(_MOST_EXPORTS)]
         self._free = list(self.threads)
 
-    async def stream(self, name: str, token: TokenRecord) -> AsyncGenerator[bytes, None]:
+    async def stream(self, name: str, token: TokenRecord) -> AsyncGenerator[bytes]:
         """Yield the CSV of the wallet `name` in chunks. Fail with `service-busy` if no thread is free."""
         if not self._free:
             raise busy()
-        wallets, started = self._free.pop(), list[Generator[str, None, None]]()
+        wallets, started = self._free.pop(), list[Generator[str]]()
 
         def start(wallet: SyncedWallet) -> bytes:
             started.append(csv_lines(wallet))

@@ -11,7 +11,7 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
@@ -65,7 +65,6 @@ if TYPE_CHECKING:
 
 __all__ = ["Call", "Handlers", "Reply"]
 
-_Input = TypeVar("_Input")
 
 _MOST_QUEUED, _MOST_SLOW = 1_000, 16
 _CHECK_CALLER_S = 1.0
@@ -75,7 +74,7 @@ _REUSE_READINGS_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Call(Generic[_Input]):
+class Call[Input]:
     """A checked request to a route that needs a token.
 
     Attributes:
@@ -86,7 +85,7 @@ class Call(Generic[_Input]):
     """
 
     token: TokenRecord
-    given: _Input
+    given: Input
     wallet: str
     payment: str
     channel: str
@@ -253,7 +252,7 @@ class Handlers:
         info = await self._reads.run(holder, call.token, lambda w: listed_with_id(w, call.payment_id))
         return Reply(bodies.StoredPayment(_shown_to(call.token, info)))
 
-    async def _holder(self, call: Call[_Input], thread: WalletThread | None = None) -> str:
+    async def _holder[Input](self, call: Call[Input], thread: WalletThread | None = None) -> str:
         """Return the wallet of the payment in the path. A repeated key may have returned that of another wallet."""
         find = partial(wallet_with_id, token=call.token, payment_id=call.payment_id)
         return await (thread or self._reads).run(call.wallet, call.token, find) or call.wallet
@@ -274,9 +273,9 @@ class Handlers:
             call, Role.CANCEL, fee_of(call.given.fee_rate), call.given.intent, on_chain=call.given.on_chain
         )
 
-    async def _change(
+    async def _change[Input](
         self,
-        call: Call[_Input],
+        call: Call[Input],
         role: Role,
         fee: Fee,
         intent: str | None,

@@ -4,27 +4,24 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
-from typing import Generic, TypeVar
 
 __all__ = ["Shared"]
 
-_Result = TypeVar("_Result")
 
-
-class Shared(Generic[_Result]):
+class Shared[Result]:
     """Runs one computation at a time for each key, and reuses its result or error for `reuse_s` seconds."""
 
     def __init__(self, reuse_s: float = 0) -> None:
         self._reuse_s = reuse_s
-        self._running: dict[Hashable, asyncio.Future[_Result]] = {}
+        self._running: dict[Hashable, asyncio.Future[Result]] = {}
 
-    async def get(self, key: Hashable, compute: Callable[[], Awaitable[_Result]]) -> _Result:
+    async def get(self, key: Hashable, compute: Callable[[], Awaitable[Result]]) -> Result:
         """Return the result for `key`, and call `compute` unless another caller has."""
         if key not in self._running:
             self._running[key] = asyncio.ensure_future(self._compute(key, compute))
         return await asyncio.shield(self._running[key])
 
-    async def _compute(self, key: Hashable, compute: Callable[[], Awaitable[_Result]]) -> _Result:
+    async def _compute(self, key: Hashable, compute: Callable[[], Awaitable[Result]]) -> Result:
         try:
             return await compute()
         finally:

@@ -8,13 +8,12 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from queue import SimpleQueue
 from threading import Thread
-from typing import Any, TypeVar
+from typing import Any
 
 from cluster.errors import StateError
 
 __all__ = ["WorkThread", "busy", "in_own_thread", "in_time", "settle", "stop_threads"]
 
-_Result = TypeVar("_Result")
 
 _ANSWER_S = 30.0
 _STOP_S = 2.0
@@ -25,7 +24,7 @@ def busy() -> StateError:
     return StateError("too many requests are waiting; repeat this one in a moment", code="service-busy")
 
 
-async def in_time(future: asyncio.Future[_Result]) -> _Result:
+async def in_time[Result](future: asyncio.Future[Result]) -> Result:
     """Return a future's result. If that takes too long, cancel it and raise StateError."""
     timer = future.get_loop().call_later(_ANSWER_S, _give_up, future)
     try:
@@ -34,9 +33,9 @@ async def in_time(future: asyncio.Future[_Result]) -> _Result:
         timer.cancel()
 
 
-async def in_own_thread(task: Callable[[], _Result]) -> _Result:
+async def in_own_thread[Result](task: Callable[[], Result]) -> Result:
     """Return the result of a function that limits its own time. The process can exit while it runs."""
-    future: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()
+    future: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
     Thread(target=_carry_out, args=(task, future), daemon=True).start()
     return await future
 
@@ -63,13 +62,13 @@ class WorkThread:
         self._queue = SimpleQueue[tuple[Callable[[], object], asyncio.Future[Any] | None] | None]()
         self._thread, self._most_queued = Thread(target=self._work, name=name, daemon=True), most_queued
 
-    async def run(self, task: Callable[[], _Result]) -> _Result:
+    async def run[Result](self, task: Callable[[], Result]) -> Result:
         """Return the function's result. Raise StateError if the queue is full, or if the result takes too long."""
         if self._queue.qsize() >= self._most_queued:
             raise busy()
         if self._thread.ident is None:
             self._thread.start()
-        future: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()
+        future: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
         self._queue.put((task, future))
         return await in_time(future)
 

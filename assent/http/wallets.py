@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
-from typing import TypeVar
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.stamps import file_id, file_stamp, log_stamp
@@ -20,8 +19,6 @@ from cluster.protocol.records.tokens import TokenRecord
 from policy.profile.wording import shown
 
 __all__ = ["WalletThread"]
-
-_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,11 +38,13 @@ class WalletThread:
         self._listed_at: bytes | None = None
         self._opened: dict[bytes, _Opened] = {}
 
-    async def run(self, name: str, token: TokenRecord, task: Callable[[SyncedWallet], _Result]) -> _Result:
+    async def run[Result](
+        self, name: str, token: TokenRecord, task: Callable[[SyncedWallet], Result]
+    ) -> Result:
         """Call `task` with the wallet `name` in this thread. Raise ConfigError unless the token may use it."""
         return await self.thread.run(lambda: self._call(self._id_of(name, token), task))
 
-    async def run_own(self, token: TokenRecord, task: Callable[[SyncedWallet], _Result]) -> _Result:
+    async def run_own[Result](self, token: TokenRecord, task: Callable[[SyncedWallet], Result]) -> Result:
         """Act as `run` for the one wallet to which a token is limited."""
         return await self.thread.run(lambda: self._call(token.wallet_id, task))
 
@@ -74,7 +73,7 @@ class WalletThread:
             )
         return wallet_id
 
-    def _call(self, wallet_id: bytes, task: Callable[[SyncedWallet], _Result]) -> _Result:
+    def _call[Result](self, wallet_id: bytes, task: Callable[[SyncedWallet], Result]) -> Result:
         try:
             return task(self._wallet(wallet_id))
         except Exception as error:

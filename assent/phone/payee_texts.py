@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from assent._client.payments.order import Order
 from assent._client.payments.results.paging import payment_with_id
 from assent._client.syncing.state import SyncedWallet
@@ -13,13 +11,12 @@ from cluster.protocol.requests.wallet_payloads import Payload
 
 __all__ = ["described", "texts_shown"]
 
-_Answer = TypeVar("_Answer", bound=Payload)
 
 _MOST_BYTES = 220
 """What a description may take of a tail."""
 
 
-def described(answer: _Answer, order: Order | None) -> _Answer:
+def described[Answer: Payload](answer: Answer, order: Order | None) -> Answer:
     """Return a quote or a draft with the description that its order has from an LNURL's server, if any."""
     if order is None or order.payee_texts is None or not (text := order.payee_texts.description):
         return answer

@@ -5,14 +5,12 @@ from __future__ import annotations
 import os
 import time
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from assent._client.payments.planning.plan import StalePlan
 from assent._client.syncing.state import SyncedWallet
 
 __all__ = ["MAX_TOKENS", "Tokens"]
 
-T = TypeVar("T")
 
 LIFE_S = 600
 """How long a device may take to use a token."""
@@ -22,7 +20,7 @@ MAX_TOKENS = 32
 
 
 @dataclass(slots=True)
-class Tokens(Generic[T]):
+class Tokens[T]:
     """A value for each token. A token is valid only for the device and the wallet that it was issued for."""
 
     _issued: dict[tuple[bytes, str], dict[bytes, tuple[float, T]]] = field(default_factory=dict)

@@ -9,7 +9,6 @@ from contextlib import suppress
 from functools import partial
 from hashlib import sha256
 from threading import Lock
-from typing import TypeVar
 
 from assent._client.addresses.lanes import stored_history
 from assent._client.members.boards import barred_parties
@@ -48,7 +47,6 @@ from cluster.protocol.roster.roster import Roster
 
 __all__ = ["DeviceRequests"]
 
-_Answer = TypeVar("_Answer")
 
 _KEPT_ANSWERS = 8
 """How many answers are kept for the copies of a request that arrive through other coordinators."""
@@ -143,7 +141,7 @@ class DeviceRequests:
         self._waiting[reply] = self._submit(task, thread)
         return reply
 
-    def _submit(self, task: Callable[[], _Answer], thread: bytes) -> Future[_Answer]:
+    def _submit[Answer](self, task: Callable[[], Answer], thread: bytes) -> Future[Answer]:
         with self._tables:
             return self._threads[thread].submit(lambda: self._answer(task))
 
@@ -191,7 +189,7 @@ class DeviceRequests:
             return write_result(failed(refusal), message, self._keys.identity())
         return service.answer(message)
 
-    def _answer(self, task: Callable[[], _Answer]) -> _Answer:
+    def _answer[Answer](self, task: Callable[[], Answer]) -> Answer:
         try:
             return task()
         except ClusterError:

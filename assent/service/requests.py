@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
-from typing import TypeVar
 
 import zmq
 
@@ -34,7 +33,6 @@ from cluster.protocol.keys.seed import ConnectionKeys
 
 __all__ = ["OpenRequests", "RequestNews"]
 
-_Result = TypeVar("_Result")
 
 _LINGER_S = 30.0
 """How long the connection stays open after its last request, since another often follows."""
@@ -108,8 +106,8 @@ class OpenRequests:
         """Stop following requests. Those that have ended unsigned are recorded, so that nobody resumes them."""
         self._call(lambda: None if self._link is None else self._link.forget(request_ids))
 
-    def _call(self, task: Callable[[], _Result]) -> _Result:
-        def guarded() -> _Result:
+    def _call[Result](self, task: Callable[[], Result]) -> Result:
+        def guarded() -> Result:
             with self._disconnecting_on_error():
                 return task()
 

@@ -8,11 +8,9 @@ from concurrent.futures import Future
 from contextlib import suppress
 from queue import SimpleQueue
 from threading import Thread
-from typing import Any, TypeVar
+from typing import Any
 
 __all__ = ["TaskThread"]
-
-_Result = TypeVar("_Result")
 
 
 class TaskThread:
@@ -24,9 +22,9 @@ class TaskThread:
         self._waker: socket.socket | None = None
         Thread(target=self._run, name=name, daemon=True).start()
 
-    def submit(self, task: Callable[[], _Result]) -> Future[_Result]:
+    def submit[Result](self, task: Callable[[], Result]) -> Future[Result]:
         """Queue a function, and return the future of its result. It is skipped if that future is cancelled in time."""
-        future = Future[_Result]()
+        future = Future[Result]()
         self._queue.put((task, future))
         if self._waker is not None:
             with suppress(BlockingIOError):  # it is readable already

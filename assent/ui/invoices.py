@@ -10,7 +10,7 @@ from assent.ui.seats import Facts
 from assent.ui.services import Service
 from cluster.features.phone.device.invoices import InvoiceActs
 from cluster.features.phone.device.wallet_acts import AboutInvoices
-from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
+from cluster.protocol.requests.phone_requests import Result, Wish, expect
 
 __all__ = ["Invoices"]
 
@@ -20,7 +20,7 @@ class _Asking:
     service: Service
     owner: Owner | None = None
 
-    async def __call__(self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
+    async def __call__[Wanted: Result](self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
         return expect(self.service.call(name, wish, self.owner)[1], kind)
 
 

@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
-from typing import TypeVar
 
 from msgspec import Struct, to_builtins
 from msgspec.structs import replace
@@ -40,7 +39,6 @@ from cluster.signer.judge.profiles import Texts
 
 __all__ = ["NodeSeat"]
 
-R = TypeVar("R", bound=Struct)
 
 ALLOWED = requests.by_verb(
     requests.GetStatus, requests.ListWallets, requests.ListOpen, requests.Find,
@@ -130,7 +128,7 @@ class NodeSeat(Node):
         """Return what the node has refused lately."""
         return self._call(ListRefusals())
 
-    def call(self, request: requests.Request[R]) -> R:
+    def call[R: Struct](self, request: requests.Request[R]) -> R:
         """Send one of the dashboard's own requests, which the page cannot make."""
         return self._call(request)
 

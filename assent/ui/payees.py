@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Literal, TypeVar
+from typing import Literal
 
 from msgspec import Struct, structs, to_builtins
 
@@ -26,8 +26,6 @@ from taproot import address_to_script, script_to_address
 from taproot.uri import is_link
 
 __all__ = ["Payees"]
-
-Addressed = TypeVar("Addressed", bound=Form | ReadPayee)
 
 
 class PayeeShown(Struct, frozen=True):
@@ -66,7 +64,7 @@ class Payees:
         typed = Typed.payee(self.resolved(act).to, self.service.wallet(act.wallet).public.network)
         return typed.payee_facts(has_paid=self._ask_node(GetPayee(act.wallet, typed.script.hex())).has_paid)
 
-    def resolved(self, act: Addressed) -> Addressed:
+    def resolved[Addressed: Form | ReadPayee](self, act: Addressed) -> Addressed:
         """Return the act with an address in place of a payee's name. Raise UsageError unless exactly one has it."""
         name = payee_name(without_marks(act.to))
         is_address = looks_like_payee(name)

@@ -25,7 +25,7 @@ from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_
 from cluster.protocol.inputs.forms import form_rate, form_text
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
+from cluster.protocol.requests.phone_requests import Result, Wish, expect
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import SpendOutput
@@ -95,7 +95,9 @@ class Paying(Drafts):
     def _wallet(self, name: str) -> Wallet:
         return self.service.wallet(name)
 
-    async def _ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+    async def _ask[Wanted: Result](
+        self, wallet: Wallet, wish: Wish, kind: type[Wanted]
+    ) -> tuple[bytes, Wanted]:
         client, answer = self.service.call(wallet.charter.name, wish)
         return client, expect(answer, kind)
 

@@ -8,7 +8,7 @@ from typing import Protocol
 from assent._client.relayed.connection import OwnerProof, ServiceConnection
 from assent.ui.passphrase import Owner
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.requests.phone_requests import Result, Wanted, Wish, expect
+from cluster.protocol.requests.phone_requests import Result, Wish, expect
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["NodeRelay", "Service", "ask"]
@@ -24,7 +24,7 @@ class Service(Protocol):
         """Return the answering client's identity key and its answer. Confirming a draft needs the `owner`."""
 
 
-def ask(service: Service, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
+def ask[Wanted: Result](service: Service, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
     """Send a request that needs no passphrase, and return the answer. Raise the error that it reports."""
     return expect(service.call(name, wish)[1], kind)
 

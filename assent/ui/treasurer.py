@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
-from typing import TypeVar
 
 from msgspec import to_builtins
 from msgspec.structs import replace
@@ -54,7 +53,6 @@ from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["Treasurer"]
 
-T = TypeVar("T")
 
 IDLE_S = 600
 """How long the keys are kept after the last request. An open page makes one every few seconds."""
@@ -128,7 +126,7 @@ class Treasurer:
             lambda link: read_policies(link.connection, link.wallet(name), lambda: link.has_freeze_waiting)
         )
 
-    def connected(self, task: Callable[[PersonConnection], T]) -> T:
+    def connected[T](self, task: Callable[[PersonConnection], T]) -> T:
         """Run one of an approver's workflows on the connection."""
         return self._run(lambda link: task(link.connection))
 
@@ -139,13 +137,13 @@ class Treasurer:
             time.sleep(_LOOK_EVERY_S)
         return None
 
-    def _run(self, task: Callable[[_Link], T]) -> T:
+    def _run[T](self, task: Callable[[_Link], T]) -> T:
         if time.time() - self._used_s > IDLE_S:  # the computer has just woken up
             self._keys = None
         self._used_s = time.time()
         return self._thread.submit(self._work, task).result()
 
-    def _work(self, task: Callable[[_Link], T]) -> T:
+    def _work[T](self, task: Callable[[_Link], T]) -> T:
         if self._link is not None and (self._keys is None or self._link.person.next_roster is not None):
             self._disconnect()
         keys = self.require_unlocked()

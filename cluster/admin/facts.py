@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from cluster.admin.replies import AddressWindow, GrantLeftHere, GrantShown
 from cluster.admin.status_replies import Complaint
@@ -37,10 +37,7 @@ class Chartered(Protocol):
         """The wallet's agreed parameters."""
 
 
-C = TypeVar("C", bound=Chartered)
-
-
-def called(name: str, wallets: Iterable[C]) -> C:
+def called[C: Chartered](name: str, wallets: Iterable[C]) -> C:
     """Return the wallet called `name`, or the only wallet if `name` is empty. Then channel wallets come last.
 
     Raises StateError if none matches, and UsageError if several do.
@@ -53,7 +50,7 @@ def called(name: str, wallets: Iterable[C]) -> C:
     return matches[0]
 
 
-def all_called(name: str, wallets: Iterable[C]) -> list[C]:
+def all_called[C: Chartered](name: str, wallets: Iterable[C]) -> list[C]:
     """Return the wallets that `covered` chooses. Raise StateError if there is none."""
     if matches := covered(name, wallets, lambda wallet: (wallet.charter.name, wallet.charter.spec)):
         return matches

@@ -7,7 +7,7 @@ them and the owner's signature covers them. A `wallet` field may be empty if onl
 from __future__ import annotations
 
 from functools import cache
-from typing import Any, ClassVar, Generic, Self, TypeVar, get_args, get_type_hints
+from typing import Any, ClassVar, Self, get_args, get_type_hints
 
 from msgspec import Struct, ValidationError, convert
 from msgspec.structs import asdict
@@ -29,10 +29,8 @@ from cluster.admin.request_fields import (
 )
 from cluster.errors import PeerError
 
-R = TypeVar("R", bound=Struct)
 
-
-class Request(Struct, Generic[R], frozen=True, tag_field="do"):
+class Request[R: Struct](Struct, frozen=True, tag_field="do"):
     """A request whose reply has the type `R`."""
 
     needs_proof: ClassVar[bool] = False

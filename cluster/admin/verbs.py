@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -14,12 +14,11 @@ from cluster.admin.request_fields import Json
 from cluster.admin.requests import Request, field_readers
 from cluster.admin.status_replies import Alarm
 from cluster.errors import UsageError
-from cluster.protocol.machine.parts import Feature, M, Parts
+from cluster.protocol.machine.parts import Feature, Parts
 from cluster.protocol.machine.step import Now, Step
 
 __all__ = ["Check", "Controlled", "Proof", "Result", "Verb", "VerbTable", "query"]
 
-S = TypeVar("S", bound=Struct)
 
 Result = tuple[Struct, Step | None]
 """A reply, and the records to commit before it is sent."""
@@ -96,7 +95,7 @@ class VerbTable:
 
 
 @dataclass(frozen=True)
-class Controlled(Feature[M]):
+class Controlled[M](Feature[M]):
     """A feature with verbs, which are always there, and with status sections and alarms once it is loaded."""
 
     verbs: Callable[[M], Iterable[Verb]] = lambda machine: ()
@@ -104,13 +103,13 @@ class Controlled(Feature[M]):
     alarms: Callable[[M, Now], Iterable[Alarm]] = lambda machine, now: ()
 
 
-def controlled(parts: Parts[M], *, loaded: bool = False) -> list[Controlled[M]]:
+def controlled[M](parts: Parts[M], *, loaded: bool = False) -> list[Controlled[M]]:
     """Return the features that add to a machine's control socket, or only the loaded ones."""
     features = (feature for feature in parts.features if not loaded or feature.name in parts.loaded)
     return [feature for feature in features if isinstance(feature, Controlled)]
 
 
-def with_sections(status: S, machine: M, parts: Parts[M], now: Now) -> S:
+def with_sections[S: Struct, M](status: S, machine: M, parts: Parts[M], now: Now) -> S:
     """Add the features' sections that are not empty. One without a field of its own goes under `features`."""
     sections = [feature.status(machine, now) for feature in controlled(parts, loaded=True)]
     filled = {name: value for section in sections for name, value in section.items() if value}

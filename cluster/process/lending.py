@@ -8,7 +8,9 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.admin.requests import GetClientSecret, R, Request, SignAsClient
+from msgspec import Struct
+
+from cluster.admin.requests import GetClientSecret, Request, SignAsClient
 from cluster.admin.sessions import LONGEST_MS, Sessions, token_digest
 from cluster.errors import AuthenticationError, StateError
 from cluster.io.storage.datadir import DataDir
@@ -56,7 +58,7 @@ class LentKeys:
         """Fetch from the running node the client's secret key for encrypted connections to coordinators."""
         return TransportKey(bytes.fromhex(self._call(GetClientSecret(self._token)).secret))
 
-    def _call(self, request: Request[R]) -> R:
+    def _call[R: Struct](self, request: Request[R]) -> R:
         return request.parse_reply(control_call(self._node.control_socket, request.to_json()))
 
 

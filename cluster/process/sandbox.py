@@ -24,6 +24,7 @@ _PR_SET_NO_NEW_PRIVS = 38
 class _Beneath(ctypes.Structure):
     """The C struct `landlock_path_beneath_attr`: a Linux sandbox rule that allows access beneath one path."""
 
+    _layout_ = "ms"  # the only layout that ctypes packs; without bit fields it is also that of GCC
     _pack_ = 1
     _fields_ = (("allowed_access", ctypes.c_uint64), ("parent_fd", ctypes.c_int32))
 

@@ -1,11 +1,9 @@
 """The one-time pads that encrypt a dealer's values, and the wiping of intermediate secrets."""
 
-from typing import Self, TypeVar
+from typing import Self
 
 from curve import Point, SecretBytes, SecretScalar
 from frost.reshare.epoch import TAG, ReshareProposal
-
-_Secret = TypeVar("_Secret", SecretScalar, SecretBytes)
 
 
 class Scratch:
@@ -14,7 +12,7 @@ class Scratch:
     def __init__(self) -> None:
         self._secrets: list[SecretScalar | SecretBytes] = []
 
-    def hold(self, secret: _Secret) -> _Secret:
+    def hold[Secret: (SecretScalar, SecretBytes)](self, secret: Secret) -> Secret:
         """Return `secret`, and wipe it at the end of the block."""
         self._secrets.append(secret)
         return secret

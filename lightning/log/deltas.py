@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from itertools import compress, count
 from operator import is_not
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -17,7 +16,6 @@ WHOLE_EVERY = 256
 
 _LISTS = tuple(name for name in State.__struct_fields__ if isinstance(getattr(State(), name), tuple))
 
-_T = TypeVar("_T")
 
 Run = tuple[U32, U32, U32]
 """Items that a list keeps: their position in it, their position in the earlier list, and their number."""
@@ -31,7 +29,7 @@ class Difference(Value, frozen=True):
     kept: dict[str, tuple[Run, ...]]
 
 
-def changed(before: Sequence[_T], after: Sequence[_T]) -> list[_T]:
+def changed[T](before: Sequence[T], after: Sequence[T]) -> list[T]:
     """Return the items of `after` that may be new. Every other is the same object as one of `before`."""
     if len(before) == len(after):
         return [] if before is after else list(compress(after, map(is_not, before, after)))
@@ -87,7 +85,7 @@ def completed(before: State, partial: Difference) -> State:
     return replace(partial.rest, **lists)
 
 
-def _split(before: tuple[_T, ...], after: tuple[_T, ...]) -> tuple[tuple[_T, ...], tuple[Run, ...]]:
+def _split[T](before: tuple[T, ...], after: tuple[T, ...]) -> tuple[tuple[T, ...], tuple[Run, ...]]:
     """Return the new items of a list, and the runs of the others."""
     if before is after:
         return (), ((0, 0, len(before)),)
@@ -99,11 +97,11 @@ def _split(before: tuple[_T, ...], after: tuple[_T, ...]) -> tuple[tuple[_T, ...
     return _split_moved(before, after)
 
 
-def _split_moved(before: tuple[_T, ...], after: tuple[_T, ...]) -> tuple[tuple[_T, ...], tuple[Run, ...]]:
+def _split_moved[T](before: tuple[T, ...], after: tuple[T, ...]) -> tuple[tuple[T, ...], tuple[Run, ...]]:
     places, staying = dict(zip(map(id, before), count(), strict=False)), set(map(id, after))
     # A state from another machine has equal items that are other objects.
     equal = {before[at]: at for key, at in places.items() if key not in staying}
-    new, runs = list[_T](), list[Run]()
+    new, runs = list[T](), list[Run]()
     for at, item in enumerate(after):
         source = places.pop(id(item)) if id(item) in places else equal.pop(item, None)
         if source is None:
@@ -115,7 +113,7 @@ def _split_moved(before: tuple[_T, ...], after: tuple[_T, ...]) -> tuple[tuple[_
     return tuple(new), tuple(runs)
 
 
-def _joined(before: tuple[_T, ...], new: tuple[_T, ...], runs: Sequence[Run]) -> tuple[_T, ...]:
+def _joined[T](before: tuple[T, ...], new: tuple[T, ...], runs: Sequence[Run]) -> tuple[T, ...]:
     items, room = list(new), len(before)
     for at, source, length in runs:
         room -= length

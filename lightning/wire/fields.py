@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
-from typing import Annotated, Any, NamedTuple, TypeVar, get_type_hints
+from typing import Annotated, Any, NamedTuple, get_type_hints
 
 from msgspec import Struct
 
@@ -61,9 +61,6 @@ class Message(Struct, frozen=True, kw_only=True):
     extra: Records = ()
 
 
-_M = TypeVar("_M", bound=Message)
-
-
 class _Layout(NamedTuple):
     fixed: dict[str, Form]
     records: dict[int, tuple[str, Form]]
@@ -90,7 +87,7 @@ def write_fields(message: Message) -> bytes:
     return head + write_records((*records, *message.extra))
 
 
-def read_fields(kind: type[_M], reader: Reader) -> _M:
+def read_fields[M: Message](kind: type[M], reader: Reader) -> M:
     """Parse the bytes that follow a message's type number."""
     fixed, known = _layout(kind)
     values: dict[str, Any] = {name: form.read(reader) for name, form in fixed.items()}

@@ -99,18 +99,6 @@ def whole(place: Path) -> Iterator[Path]:
             new.rename(place)
 
 
-def unpack(archive: Path, place: Path) -> None:
-    """Extract a tar archive's regular files into `place`. Debian 12's Python has no `extractall` filter."""
-    with tarfile.open(archive) as members:
-        for member in members:
-            file = place / member.name
-            if not file.resolve().is_relative_to(place.resolve()):
-                raise BuildError(f"{archive.name} would write {member.name}, which is outside of its folder")
-            if member.isfile() and (content := members.extractfile(member)) is not None:
-                file.parent.mkdir(parents=True, exist_ok=True)
-                file.write_bytes(content.read())
-
-
 def _cached_directory(name: str, locks: tuple[str | Path, ...], fill: Callable[[Path], None]) -> Path:
     digest = hashlib.sha256(b"".join((HERE / lock).read_bytes() for lock in locks)).hexdigest()[:16]
     directory = cache() / f"{name}-{digest}"
@@ -150,7 +138,8 @@ def _sources(directory: Path) -> None:
             environment={"PYTHONPATH": str(tools)},
         )
         for archive in (*archives.iterdir(), _crate(Path(work))):
-            unpack(archive, directory)
+            with tarfile.open(archive) as members:
+                members.extractall(directory, filter="data")
 
 
 def _crate(work: Path) -> Path:

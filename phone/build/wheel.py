@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import shutil
 import sys
+import tarfile
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from assent._device.phone.page_files import publish_page
 from cluster.errors import ClusterError
-from phone.build.inputs import ROOT, BuildError, run, unpack
+from phone.build.inputs import ROOT, BuildError, run
 
 FILE_TIME = {"SOURCE_DATE_EPOCH": "1580601600"}
 """The time of every file in the wheel. It is hatchling's default, which a builder's environment could override."""
@@ -23,7 +24,8 @@ def wheel(page: Path, into: Path) -> Path:
     """Build the wheel in `into` and return its path. Raise ConfigError if the page does not match its hashes."""
     with TemporaryDirectory() as folder:
         work = Path(folder)
-        unpack(_built("sdist", ROOT, work), work / "source")
+        with tarfile.open(_built("sdist", ROOT, work)) as members:
+            members.extractall(work / "source", filter="data")
         [source] = (work / "source").iterdir()
         publish_page(page, source / "assent" / "shipped" / "phone")
         into.mkdir(parents=True, exist_ok=True)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterable, MutableSequence, Sequence
-from typing import TypeAlias, cast
+from typing import cast
 
 from policy.budget.bookings import EVER_MS, WALLET, Booked, Booking, Party, Scope
 from policy.budget.series import Series, push
@@ -20,7 +20,7 @@ _NO_HEIGHT = -1
 FEW = 8
 """A recipient or grant with up to this many spends is indexed by a plain list; its prefix sums are built on demand."""
 
-_Few: TypeAlias = "int | array[int]"
+type _Few = int | array[int]
 
 
 def _coin(outpoint: OutPoint) -> bytes:

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence, Set
 from dataclasses import replace
-from typing import TypeVar
 
 from policy.comparing.layers import Layer, Layers
 from policy.profile.channels import Accept, ChannelRule, forward_rules, loop_out_rules, total_cap
 from policy.profile.routing import ForwardRule, LoopOutRule
-
-R = TypeVar("R")
 
 
 def at_least_as_strict_on_channels(new_layers: Layers, old_layers: Layers) -> bool:
@@ -42,7 +39,7 @@ def _keeps_sums(new: Layers, old: Layer) -> bool:
     return bool(rules) and _keeps(rules, loop_out_rules([old.channels]), _LOOP_OUT_SUMS)
 
 
-def _keeps(new: Sequence[R], old: Sequence[R], parts: Sequence[Callable[[R, R], bool]]) -> bool:
+def _keeps[R](new: Sequence[R], old: Sequence[R], parts: Sequence[Callable[[R, R], bool]]) -> bool:
     """Return True if some new rule keeps each part of each old one. No rules allow nothing."""
     if not new or not old:
         return not new

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -18,8 +17,6 @@ from policy.profile.read_values import Context, read_bool, read_unit
 from policy.profile.tree import Node
 from policy.profile.units import Unit
 from policy.profile.values import Value
-
-V = TypeVar("V", bound=Value)
 
 CHAIN = "this node's own chain backend, or the profile's oracles"
 """The `source` label of conditions and rules that need facts of the chain."""
@@ -54,7 +51,7 @@ class Condition:
     places: frozenset[str] = frozenset({WHEN})
 
 
-def typed(
+def typed[V: Value](
     kind: type[V], check: Callable[[V, Profile, Facts], Said]
 ) -> Callable[[Value, Profile, Facts], Said]:
     """Adapt a condition's `check`, written for values of type `kind`, to the generic signature of `Condition.check`."""
@@ -66,7 +63,7 @@ def typed(
     return run
 
 
-def ordered(kind: type[V], narrower: Callable[[V, V], bool]) -> Callable[[Value, Value], bool]:
+def ordered[V: Value](kind: type[V], narrower: Callable[[V, V], bool]) -> Callable[[Value, Value], bool]:
     """Adapt a strictness comparison of two `kind` values to `Condition.narrower`. Other types compare as False."""
 
     def run(a: Value, b: Value) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 from policy.judging import channel_tags as tags
 from policy.judging.facts import Facts
@@ -27,7 +26,7 @@ BUDGETS = frozenset(
 )
 """The rules that a loop out under `channels.loop_out` is exempt from."""
 
-_PaymentCheck: TypeAlias = Callable[[Profile, Facts, ChannelPayment], Findings]
+type _PaymentCheck = Callable[[Profile, Facts, ChannelPayment], Findings]
 
 
 def _allowed(profile: Profile, _facts: Facts, _payment: ChannelPayment) -> Findings:

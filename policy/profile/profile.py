@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from curve import tagged_hash
 from policy.profile.actions import Action, Ask, plain_conditions
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from policy.profile.channels import ChannelRule
     from policy.profile.oracles import OracleRule
 
-T = TypeVar("T")
 
 _BALANCE_KEYS = frozenset({"balance_share_up_to", "balance_share_above", "keeps"})
 
@@ -30,7 +29,7 @@ SCHEMA = 1
 
 
 @dataclass(frozen=True, slots=True)
-class Written(Generic[T]):
+class Written[T]:
     """A value and the line it was written on; the line is 0 for a default."""
 
     value: T
@@ -156,7 +155,7 @@ class Profile:
     def __hash__(self) -> int:
         return hash(self.digest)
 
-    def value(self, setting: Setting[T]) -> T | None:
+    def value[T](self, setting: Setting[T]) -> T | None:
         """Return the effective value of `setting` in this policy file, or None if the file sets no limit.
 
         An unset value takes its default. In a file that extends a parent profile, only `baseline` settings have
@@ -170,7 +169,7 @@ class Profile:
             return setting.default if inherited is None else setting.looser(cast("T | None", inherited.value))
         return None if self.base is not None and not setting.tighten_only else setting.default
 
-    def line(self, setting: Setting[T]) -> int:
+    def line[T](self, setting: Setting[T]) -> int:
         """Return the line that sets `setting`, or 0 if the default applies."""
         entry = self.written.get(setting.key)
         return 0 if entry is None else entry.line

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Generic, TypeVar, cast
+from typing import cast
 
 from policy.profile.units import COUNT, RATE, SATS, SHARE, VSIZE, Unit
-
-T = TypeVar("T")
 
 
 class Stricter(Enum):
@@ -19,7 +17,7 @@ class Stricter(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Setting(Generic[T]):
+class Setting[T]:
     """The definition of one single-valued profile setting, such as `limits.fee.max`.
 
     A `default` of None means no limit. If `required`, the profile must set a value. If `tighten_only`, the

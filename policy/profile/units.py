@@ -9,14 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from policy.profile import wording
 from policy.profile.tree import Node, ProfileError, Scalar, kind_of
 from policy.profile.wording import shown
 from taproot.spend import MAX_MONEY_SATS
-
-T = TypeVar("T")
 
 _QUANTITY = re.compile(
     r"(?P<whole>[0-9]{1,16}|[0-9]{1,3}(?P<mark>[_, '])[0-9]{3}(?:(?P=mark)[0-9]{3}){0,4})"
@@ -38,7 +35,7 @@ class NotAQuantity(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Unit(Generic[T]):
+class Unit[T]:
     """A kind of quantity, with its parser, its formatter and an example."""
 
     name: str

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import TypeVar
 
 from curve import tagged_hash
 from policy.judging.tags import CHAIN_TAGS
@@ -48,8 +47,6 @@ from policy.profile.wording import shown
 from policy.reading.swaps import read_case_swap
 from policy.verdict import Outcome
 from taproot import is_lightning_payee, offer_of
-
-T = TypeVar("T")
 
 MAX_CASES = 500
 MAX_NODES = 127
@@ -151,11 +148,11 @@ def _by_channel(fields: Fields, pays: tuple[CasePayment, ...]) -> bool:
     return True
 
 
-def _maybe(node: Node | None, read: Callable[[Node], T]) -> T | None:
+def _maybe[T](node: Node | None, read: Callable[[Node], T]) -> T | None:
     return None if node is None else read(node)
 
 
-def _each(node: Node | None, read: Callable[[Node], T]) -> tuple[T, ...]:
+def _each[T](node: Node | None, read: Callable[[Node], T]) -> tuple[T, ...]:
     return () if node is None else tuple(read(item) for item in one_or_more(node, "write at least one"))
 
 

@@ -168,12 +168,12 @@ def test_a_jar_that_cannot_be_fetched_gets_one_line(tmp_path, monkeypatch):
 
 def test_missing_tools_get_one_line(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert refusal(tmp_path).endswith("run: apt install aapt openjdk-17-jdk-headless zipalign")
+    assert refusal(tmp_path).endswith("run: apt install aapt openjdk-25-jdk-headless zipalign")
 
 
 def test_another_compiler_is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(programs, "JDK", "21")
-    assert "needs javac 21, and found javac 17" in refusal(tmp_path)
+    assert "needs javac 21, and found javac 25" in refusal(tmp_path)
 
 
 def test_neither_the_wheel_nor_the_page_that_a_gateway_serves_has_the_app(tmp_path):

@@ -67,7 +67,8 @@ def test_ldk_is_built_only_for_the_tiers_that_use_it(tmp_path, tier, target):
 @pytest.mark.parametrize(("tier", "is_installed"), [("ci", False), ("all", True), ("soak", True)])
 def test_java_is_installed_only_for_the_tiers_that_use_it(tmp_path, tier, is_installed):
     calls = run_gate(tmp_path, 0, has_sudo=False, TIER=tier)
-    assert any("apksigner" in call and "jdk" in call for call in calls) == is_installed
+    assert any("apksigner" in call for call in calls) == is_installed
+    assert any("jdk" in call for call in calls) == is_installed
 
 
 def workflow(name):

@@ -36,22 +36,22 @@ def find_python(tmp_path: Path, *, found: dict[str, str], python: str | None = N
 
 def test_a_suitable_python_is_taken(tmp_path: Path) -> None:
     code, out, _ = find_python(
-        tmp_path, found={"python3": "exit 1", "python3.12": "echo ok", "python3.11": "echo ok"}
+        tmp_path, found={"python3": "exit 1", "python3.14": "echo ok", "python3.13": "echo ok"}
     )
-    assert (code, out) == (0, "python3.12\n")
+    assert (code, out) == (0, "python3.14\n")
 
 
 def test_no_suitable_python_is_said_with_a_remedy(tmp_path: Path) -> None:
     code, out, err = find_python(tmp_path, found={"python3": "exit 1"})
     assert (code, out) == (1, "")
-    assert "needs Python 3.11, 3.12 or 3.13" in err
+    assert "needs Python 3.14 or 3.13" in err
     assert "make PYTHON=" in err
 
 
 def test_a_chosen_python_that_does_not_fit_is_not_replaced(tmp_path: Path) -> None:
     code, out, err = find_python(tmp_path, found={"python3": "echo ok", "mine": "exit 1"}, python="mine")
     assert (code, out) == (1, "")
-    assert err.startswith("PYTHON=mine is not a Python 3.11")
+    assert err.startswith("PYTHON=mine is not a Python 3.14")
 
 
 def test_a_program_that_only_succeeds_is_no_python(tmp_path: Path) -> None:
@@ -86,10 +86,10 @@ def test_uv_downloads_a_python_only_if_it_has_none(tmp_path: Path, has_one: bool
         ),
         ({"apt": ""}, "sudo apt install pipx && pipx install uv"),
         ({"apt": "", "pipx": ""}, "pipx install uv"),
-        ({"dnf": ""}, "sudo dnf install python3.12"),
-        ({"brew": ""}, "brew install python@3.13"),
+        ({"dnf": ""}, "sudo dnf install python3.14"),
+        ({"brew": ""}, "brew install python@3.14"),
         ({"pacman": ""}, "sudo pacman -S uv"),
-        ({"uv": "exit 2"}, "uv python install 3.13"),
+        ({"uv": "exit 2"}, "uv python install 3.14"),
     ],
 )
 def test_the_remedy_is_one_command_for_this_system(

@@ -14,7 +14,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
 PACKAGES = PROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
-PYTHONS = [(3, 11), (3, 12), (3, 13)]
+PYTHONS = [(3, 13), (3, 14)]
 
 # The only hosts that may be linked. No package index is named, because the user's settings choose it.
 KNOWN_HOSTS = {"github.com", "json-schema.org", "www.apache.org", "schemas.android.com", "www.w3.org"}
@@ -64,13 +64,14 @@ def texts() -> list[tuple[str, str]]:
 
 def test_supported_pythons_are_said_once_and_the_same() -> None:
     project = PROJECT["project"]
-    assert project["requires-python"] == ">=3.11,<3.14"
+    assert project["requires-python"] == ">=3.13,<3.15"
     said = [c.rsplit(" ", 1)[1] for c in project["classifiers"] if re.search(r":: 3\.\d+$", c)]
     assert said == [f"{major}.{minor}" for major, minor in PYTHONS]
     finder = (ROOT / "tools" / "find-python").read_text(encoding="utf-8")
     assert f"{PYTHONS[0]} <= sys.version_info[:2] <= {PYTHONS[-1]}" in finder
-    assert PROJECT["tool"]["ruff"]["target-version"] == "py311"
-    assert PROJECT["tool"]["mypy"]["python_version"] == "3.11"
+    assert PROJECT["tool"]["ruff"]["target-version"] == "py313"
+    assert PROJECT["tool"]["mypy"]["python_version"] == "3.13"
+    assert (ROOT / ".python-version").read_text(encoding="utf-8") == f"{said[-1]}\n"
 
 
 def test_the_application_is_not_meant_for_an_index() -> None:

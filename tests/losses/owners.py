@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from btclib.tx import Tx
 from e2e import warm
@@ -33,8 +33,6 @@ HOUR_S = 3_600
 DAY_S = 24 * HOUR_S
 WAITS = 5
 """The exit code of a command whose work is not finished yet."""
-
-T = TypeVar("T")
 
 
 class Owners:
@@ -159,7 +157,7 @@ class Owners:
             words += [option, *values[option]]
         return words
 
-    def until(self, look: Callable[[], T], what: str) -> T:
+    def until[T](self, look: Callable[[], T], what: str) -> T:
         """Repeat `look` until it returns something."""
         end = time.monotonic() + PATIENCE_S
         while not (result := look()):

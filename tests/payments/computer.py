@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from types import SimpleNamespace
-from typing import TypeVar
 
 from payments.coordinator import Connection, Coordinator
 from payments.stand_ins import CONFIG, MemoryStore
@@ -25,8 +24,6 @@ from cluster.io.storage.store import Store
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
 from cluster.protocol.records.log import Record
-
-_Kept = TypeVar("_Kept")
 
 
 class Crash(BaseException):
@@ -131,7 +128,7 @@ class Computer:
         self._wallet.others = ()
         return self._wallet
 
-    def keep(self, process: AbstractContextManager[_Kept]) -> _Kept:
+    def keep[Kept](self, process: AbstractContextManager[Kept]) -> Kept:
         """Enter a context that lasts until the computer stops."""
         return self._stack.enter_context(process)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import subprocess
-import tarfile
 import zipfile
 from pathlib import Path
 
@@ -14,7 +13,7 @@ from worlds.pairings import raises_code
 
 from assent._device.phone.page_files import page_folder, publish_page
 from cluster.errors import ConfigError
-from phone.build.inputs import ROOT, BuildError, fetched, unpack
+from phone.build.inputs import ROOT, fetched
 from phone.build.page import OURS, _write_manifest
 from phone.build.wheel import _built, wheel
 
@@ -37,21 +36,6 @@ def test_the_library_exports_all_that_is_asked_of_it() -> None:
 def test_nothing_reads_the_annotations_of_functions_which_the_page_lacks() -> None:
     assert used(r"singledispatch|inspect\.signature|__annotations__|get_annotations") == set()
     assert used(r"get_type_hints\((\w+)") == {"request_type"}  # a class
-
-
-@pytest.mark.parametrize("outside", ["../beside", "{tmp}/beside"])
-def test_an_archive_is_unpacked_into_its_folder_alone(tmp_path: Path, outside: str) -> None:
-    with tarfile.open(tmp_path / "source.tar", "w") as archive:
-        archive.add(__file__, "source/file")
-        link = tarfile.TarInfo("source/link")
-        link.type, link.linkname = tarfile.SYMTYPE, "file"
-        archive.addfile(link)
-        archive.addfile(tarfile.TarInfo(outside.format(tmp=tmp_path)))
-    with pytest.raises(BuildError, match="outside of its folder"):
-        unpack(tmp_path / "source.tar", tmp_path / "place")
-    [file] = (tmp_path / "place" / "source").iterdir()
-    assert file.read_bytes() == Path(__file__).read_bytes()
-    assert not (tmp_path / "beside").exists()
 
 
 @pytest.mark.slow

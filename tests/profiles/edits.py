@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from datetime import UTC, timedelta, timezone
 from random import Random
-from typing import TypeVar
 
 from profiles.harness import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, output, spend
 from worlds.values import replace
@@ -31,7 +30,6 @@ from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Vel
 from policy.quorum import Conditions
 from taproot import LeafFacts, Network, OutPoint, Spend, SpendOutput, WalletPath
 
-T = TypeVar("T")
 HOUR, DAY = 3_600_000, 24 * 3_600_000
 THIRD = b"\x51\x20" + b"\x44" * 32
 PLACES = (FRIEND, STRANGER, THIRD)
@@ -41,7 +39,7 @@ PEOPLE_ROLES = ("treasurer", "security")
 ZONES = (Zone("UTC", UTC), Zone("Test/East", timezone(timedelta(hours=9))))
 
 
-def some(r: Random, items: tuple[T, ...], most: int) -> frozenset[T]:
+def some[T](r: Random, items: tuple[T, ...], most: int) -> frozenset[T]:
     return frozenset(r.sample(items, r.randint(0, min(most, len(items)))))
 
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import inspect
 import re
+from enum import EnumType
 from importlib import import_module
 from operator import attrgetter
-from typing import Any
+from typing import Any, NewType, is_protocol
 
 from stored.archives import PROJECT, ROOT
 
@@ -63,12 +64,14 @@ def described(value: Any) -> dict[str, list[str]]:
     named = [p for p in parameters if p.kind not in {p.VAR_POSITIONAL, p.VAR_KEYWORD}]
     classes = value.__mro__ if isinstance(value, type) else ()
     ours = [cls for cls in classes if cls is value or cls.__module__.partition(".")[0] in PACKAGES]
-    members = {name for cls in ours for name in (*vars(cls), *vars(cls).get("__annotations__", ()))}
-    return {
+    names = {name for cls in ours for name in (*vars(cls), *inspect.get_annotations(cls))}
+    members = {"members": sorted(name for name in names if not name.startswith("_"))}
+    if isinstance(value, EnumType | NewType) or is_protocol(value):
+        return members  # their signatures are Python's, and differ between its versions
+    return members | {
         "parameters": [p.name for p in parameters],
         "positional": [p.name for p in named if p.kind is not p.KEYWORD_ONLY],
         "required": [p.name for p in named if p.default is p.empty],
-        "members": sorted(name for name in members if not name.startswith("_")),
     }
 
 
@@ -80,10 +83,12 @@ def taken_away(before: Table, now: Table) -> list[str]:
 
 
 def _broken(old: dict[str, list[str]], new: dict[str, list[str]]) -> list[str]:
+    found = [f"member {name} is gone" for name in old["members"] if name not in new["members"]]
+    if "parameters" not in old or "parameters" not in new:
+        return found
     public = [name for name in old["parameters"] if not name.startswith("_")]
-    found = [f"parameter {name} is gone" for name in public if name not in new["parameters"]]
+    found += [f"parameter {name} is gone" for name in public if name not in new["parameters"]]
     found += [f"{name} is required now" for name in new["required"] if name not in old["required"]]
-    found += [f"member {name} is gone" for name in old["members"] if name not in new["members"]]
     # The table of release 2 does not say which parameters were positional.
     positional = [name for name in old.get("positional", new["positional"]) if name in public]
     moved = (name for name in positional if new["positional"][public.index(name) :][:1] != [name])

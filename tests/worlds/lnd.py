@@ -17,7 +17,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing, contextmanager
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from worlds.btcd import Btcd, free_port, peers, trusting
 from worlds.waiting import PATIENCE_S, polls
@@ -41,8 +41,6 @@ _FLAGS = (
     f"--http-header-timeout={PATIENCE_S}s",
 )
 
-Found = TypeVar("Found")
-
 
 class LndError(Exception):
     """lnd refused a call, or a payment failed."""
@@ -60,7 +58,7 @@ def program() -> Path:
     return Path(os.environ.get("ASSENT_LND") or peers() / version() / "lnd")
 
 
-def until(what: str, look: Callable[[], Found]) -> Found:
+def until[Found](what: str, look: Callable[[], Found]) -> Found:
     """Poll `look` and return its first true result, retrying after `LndError` and `OSError`."""
     errors: list[Exception] = []
     for _ in polls(lambda: f"waited until {what}; last error: {errors[-1:]}"):
@@ -114,7 +112,7 @@ class Lnd:
         with closing(self._line()) as line:
             return json.load(self._answer(line, method, path, fields))
 
-    def stream(self, method: str, path: str, **fields: object) -> Generator[Any, None, None]:
+    def stream(self, method: str, path: str, **fields: object) -> Generator[Any]:
         """Yield the updates of a streaming call. The call starts on the first iteration."""
         with closing(self._line()) as line:
             for said in map(json.loads, self._answer(line, method, path, fields)):
@@ -211,7 +209,7 @@ class Lnd:
         payments = self("GET", "/v1/payments?include_incomplete=true&reversed=true&max_payments=20")
         return next(each for each in payments["payments"] if each["payment_request"] == invoice)
 
-    def _sending(self, invoice: str, more: dict[str, object]) -> Generator[Any, None, None]:
+    def _sending(self, invoice: str, more: dict[str, object]) -> Generator[Any]:
         return self.stream(
             "POST", "/v2/router/send", payment_request=invoice, timeout_seconds=PATIENCE_S, **more
         )

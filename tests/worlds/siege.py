@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from itertools import combinations
-from typing import TypeVar
 
 import msgspec
 from profiles.shipped import ENTERPRISE, file_of, texts
@@ -46,8 +45,6 @@ from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
-
-T = TypeVar("T")
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 BTC = 100_000_000
@@ -232,7 +229,7 @@ class Siege:
         """Propose a request to one node and return its replies."""
         return self.evil.propose(self.names[role], request)
 
-    def _heard(self, role: str, tell: Callable[[str, T], list[Message]], what: T) -> str:
+    def _heard[T](self, role: str, tell: Callable[[str, T], list[Message]], what: T) -> str:
         """Summarise a node's reply, or its new complaints if it does not reply."""
         disk = self.world.seats[self.names[role]].disk
         height = len(disk)

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from time import monotonic, sleep  # bound here, because some tests replace them with a simulated clock
-from typing import TypeVar
 
 PATIENCE_S = 200
 """Long enough for a busy machine, and shorter than the timeout for hung tests."""
 
-Result = TypeVar("Result")
 
-
-def eventually(look: Callable[[], Result], message: object = "", *, pause_s: float = 0.1) -> Result:
+def eventually[Result](look: Callable[[], Result], message: object = "", *, pause_s: float = 0.1) -> Result:
     """Return the first true result of `look`. Fail at the deadline with `message`, which may be a function."""
     turns = polls(message, pause_s=pause_s)
     while True:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import TypeVar
 
 from assent._client.session import ClientSession
 from assent.node import Node
@@ -32,7 +31,6 @@ __all__ = [
     "with_learned_names",
 ]
 
-T = TypeVar("T")
 
 WhyNot = Callable[[str], str]
 """Says why the proposal of a payee with some name cannot be paid by it. It returns "" if there is none."""
@@ -40,7 +38,7 @@ WhyNot = Callable[[str], str]
 _LOOK_S = 10.0
 
 
-def with_learned_names(
+def with_learned_names[T](
     read: Callable[[], T], typed: Sequence[str], labels: Labels, *sources: Callable[[], WhyNot | None]
 ) -> T:
     """Return `read()`. While a name in `typed` is no payee's, learn from the next source, and read again."""

@@ -12,7 +12,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import ClassVar, Protocol, TypeVar
+from typing import ClassVar, Protocol
 
 from assent._client.approver.shown_ids import check_prefix, store_shown
 from assent._client.parsing.values import rescue_coordinator_of
@@ -50,7 +50,6 @@ __all__ = [
     "wallet_title",
 ]
 
-View_co = TypeVar("View_co", covariant=True)
 
 LOOK_S = 30.0
 """Seconds to wait for a coordinator to send its list of requests or policy changes, and the listed items."""
@@ -144,11 +143,11 @@ class OpenRequests:
     unreadable: Mapping[bytes, str]
 
 
-class Listing(Protocol[View_co]):
+class Listing[View](Protocol):
     """The interface shared by an approver's two downloaded lists: signing requests, and proposed policy changes."""
 
     @property
-    def views(self) -> Mapping[bytes, View_co]:
+    def views(self) -> Mapping[bytes, View]:
         """The signing requests or policy changes that were parsed successfully, by id."""
 
     @property
@@ -237,12 +236,12 @@ def find_request(connection: PersonConnection, prefix: str, progress: Progress) 
     raise Refused(f"cannot read the request ({codes[0]}), so no reply was sent", code="request-unreadable")
 
 
-def find_shown(
+def find_shown[View](
     connection: PersonConnection,
     prefix: str,
     fetch: Callable[[set[bytes]], Iterable[bytes]],
-    listing: Listing[View_co],
-) -> tuple[View_co | None, list[str]]:
+    listing: Listing[View],
+) -> tuple[View | None, list[str]]:
     """Look up a signing request or a policy change by the hex `prefix` of its id, trying each coordinator in
     turn.
 

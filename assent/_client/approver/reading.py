@@ -10,7 +10,7 @@ from assent._client.approver.calling import call_service
 from cluster.admin.facts import called
 from cluster.errors import PeerError
 from cluster.process.device_connection import PersonConnection, now
-from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
+from cluster.protocol.requests.phone_requests import Result, Wish, expect
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["ApproverReader", "fetch_wallets"]
@@ -37,6 +37,6 @@ class ApproverReader:
         """Look up the wallet `name`, or the only one. Raise PeerError if no coordinator lists the wallets."""
         return cls(connection, called(name, fetch_wallets(connection)))
 
-    def ask(self, wish: Wish, kind: type[Wanted]) -> Wanted:
+    def ask[Wanted: Result](self, wish: Wish, kind: type[Wanted]) -> Wanted:
         """Send a request that only reads, and return the answer. Raise the service's error, or PeerError."""
         return expect(call_service(self.connection, self.wallet.wallet_id, wish), kind)

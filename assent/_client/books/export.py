@@ -66,9 +66,7 @@ def period_of(first: date | None, last: date | None) -> Period:
     )
 
 
-def csv_lines(
-    wallet: SyncedWallet, period: Period = _ALWAYS, *, with_unpaid: bool = False
-) -> Generator[str, None, None]:
+def csv_lines(wallet: SyncedWallet, period: Period = _ALWAYS, *, with_unpaid: bool = False) -> Generator[str]:
     """Return the header and the rows as of the last sync, each with its line ending. Encode them as UTF-8.
 
     `with_unpaid` adds the payments that have moved no money. All rows come from one snapshot, which blocks no other
@@ -93,7 +91,7 @@ def check_target(path: Path, *, replace: bool) -> None:
         )
 
 
-def write_csv(lines: Generator[str, None, None], path: Path, *, replace: bool) -> Exported:
+def write_csv(lines: Generator[str], path: Path, *, replace: bool) -> Exported:
     """Write the lines of `csv_lines` to a private file, whole or not at all. Raise StateError on failure."""
     count = 0
 
@@ -109,9 +107,7 @@ def write_csv(lines: Generator[str, None, None], path: Path, *, replace: bool) -
     return Exported(str(path), count - 1)
 
 
-def _lines(
-    wallet: SyncedWallet, log: EventLog, period: Period, *, with_unpaid: bool
-) -> Generator[str, None, None]:
+def _lines(wallet: SyncedWallet, log: EventLog, period: Period, *, with_unpaid: bool) -> Generator[str]:
     index_signers(wallet.ledger)
     with wallet.book.reading():
         require_complete(wallet, log)

@@ -30,7 +30,7 @@ def confirming_absence(datadir: DataDir) -> Iterator[None]:
         raise
 
 
-def confirmed_export(wallet: SyncedWallet, lines: Generator[str, None, None]) -> Generator[str, None, None]:
+def confirmed_export(wallet: SyncedWallet, lines: Generator[str]) -> Generator[str]:
     """Yield the `csv_lines` of an export with unpaid payments, or raise NotKept before the first."""
     with closing(lines):
         header = next(lines)  # this takes the snapshot

@@ -7,7 +7,7 @@ host's unverified account, and its text is escaped.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -67,9 +67,6 @@ _MIN_PREFIX = 4
 class _Identified(Protocol):
     @property
     def id(self) -> str: ...
-
-
-_Found = TypeVar("_Found", bound=_Identified)
 
 
 class BookInfo(Struct, frozen=True):
@@ -185,7 +182,9 @@ def book_info(header: BookHeader, roster: Roster | None) -> BookInfo:
     return BookInfo(header.id.hex(), header.bits, dealer)
 
 
-def find_channel(channels: Sequence[_Found], prefix: str, lister: str = "assent channel list") -> _Found:
+def find_channel[Found: _Identified](
+    channels: Sequence[Found], prefix: str, lister: str = "assent channel list"
+) -> Found:
     """Return the channel whose id starts with `prefix`. Raise UsageError unless there is exactly one."""
     matches = [channel for channel in channels if channel.id.startswith(prefix.lower())]
     if len(prefix) < _MIN_PREFIX or len(matches) > 1:

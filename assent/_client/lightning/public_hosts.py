@@ -18,7 +18,7 @@ __all__ = ["connect_public"]
 
 _NAT64 = ip_network("64:ff9b::/96")
 _RESERVED = ip_network("192.0.0.0/24")
-"""Python before 3.11.10 calls most of this range global."""
+"""Python calls two anycast addresses of this range global, which a router of the local network may answer."""
 
 
 def connect_public(

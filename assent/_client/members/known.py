@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from assent.node import process_of
 from cluster.admin.member_replies import MembersShown
@@ -21,9 +20,6 @@ RESTARTING = frozenset({"datadir-in-use", "not-running", "control-connection-los
 
 
 _ASKS = 3
-
-
-_Known = TypeVar("_Known")
 
 
 def node_beside(client: DataDir) -> DataDir | None:
@@ -48,7 +44,7 @@ def known_members(datadir: DataDir, timeout_s: float | None = None) -> MembersSh
     return ask_or_look_up(datadir, ask, look_up)
 
 
-def ask_or_look_up(datadir: DataDir, ask: Callable[[], _Known], look_up: Callable[[], _Known]) -> _Known:
+def ask_or_look_up[Known](datadir: DataDir, ask: Callable[[], Known], look_up: Callable[[], Known]) -> Known:
     """Ask a party's process, or else look in its records. Choose again if the process starts or stops meanwhile."""
     asks_left = _ASKS
     while True:

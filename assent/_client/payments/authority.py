@@ -9,7 +9,6 @@ from __future__ import annotations
 import time
 from collections import Counter
 from dataclasses import dataclass
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -32,7 +31,6 @@ from taproot import CHANGE, Spend
 
 __all__ = ["Authority", "conforms"]
 
-_Instructed = TypeVar("_Instructed", AttemptRecord, QueuedRecord, ChannelOrderRecord)
 _Step = AttemptRecord | QueuedRecord | ChannelOrderRecord
 
 _TAGS = {
@@ -55,7 +53,9 @@ class Authority:
         """Return the authority of an unlocked client."""
         return cls(client.keys.identity(), client.party.need_roster().cluster_id, wallet_id)
 
-    def sign(self, payment: PaymentRecord, step: _Instructed) -> _Instructed:
+    def sign[Instructed: (AttemptRecord, QueuedRecord, ChannelOrderRecord)](
+        self, payment: PaymentRecord, step: Instructed
+    ) -> Instructed:
         """Return a step of a payment with a signature that covers it and that payment."""
         signed = sign_instruction(self.identity, self.cluster_id, self.wallet_id, _digest(payment, step))
         return replace(step, instruction=signed)

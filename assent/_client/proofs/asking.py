@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -53,8 +52,6 @@ __all__ = [
 
 _LATE_WAIT_S = 10.0
 """How long the coordinators get to say whether an expired request was signed in time."""
-
-T = TypeVar("T")
 
 
 class _RefusedEarlier(Exception):
@@ -145,7 +142,7 @@ def withdraw(client: ClientSession, requests: Sequence[ClientRequest]) -> Withdr
     return Withdrawn(request_ids, is_confirmed)
 
 
-def renewing(client: ClientSession, prove: Callable[[Asking], T], asking: Asking) -> T:
+def renewing[T](client: ClientSession, prove: Callable[[Asking], T], asking: Asking) -> T:
     """Call `prove`, and once more if it only found an earlier refusal, which may have been taken back since."""
     try:
         return prove(asking)

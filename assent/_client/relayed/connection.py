@@ -24,7 +24,7 @@ from cluster.process.config import read_config
 from cluster.process.lending import LentKeys, stored_token
 from cluster.protocol.members.copies import newest_roster
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.phone_requests import PhoneRequest, Result, Wanted, Wish, expect, open_result
+from cluster.protocol.requests.phone_requests import PhoneRequest, Result, Wish, expect, open_result
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -85,7 +85,7 @@ class ServiceConnection:
                 return None
         return OwnerProof(token=token)
 
-    def ask(self, wish: Wish, kind: type[Wanted]) -> Wanted:
+    def ask[Wanted: Result](self, wish: Wish, kind: type[Wanted]) -> Wanted:
         """Send a request that needs no passphrase, and return the answer. Raise the service's error, or RelayError."""
         return expect(self.call(wish)[1], kind)
 

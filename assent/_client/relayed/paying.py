@@ -43,7 +43,7 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.tails import COIN_LABELS, PAYEE_DESCRIPTION
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
-from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
+from cluster.protocol.requests.phone_requests import Result, Wish, expect
 from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import (
@@ -156,7 +156,7 @@ class RelayedCommand:
         self._confirmed = "" if confirmed is None else confirmed.payment_hash.hex()
         return self._follow(GetStanding(payment_id, "pay", ""), confirmed)
 
-    def confirm(self, wish: Wish, kind: type[Wanted]) -> Wanted:
+    def confirm[Wanted: Result](self, wish: Wish, kind: type[Wanted]) -> Wanted:
         """Have the user confirm the summary, and send the instruction."""
         proof, self.may_be_stored = self.authorise(), True
         try:
@@ -350,7 +350,9 @@ class RelayedCommand:
                 self._reported.add(event)
                 self.progress(event)
 
-    def _ask(self, wish: Wish, kind: type[Wanted], proof: OwnerProof | None = None) -> tuple[bytes, Wanted]:
+    def _ask[Wanted: Result](
+        self, wish: Wish, kind: type[Wanted], proof: OwnerProof | None = None
+    ) -> tuple[bytes, Wanted]:
         client, result = self.service.call(wish, proof)
         if isinstance(result, Failed) and result.payment is not None:
             self.payment = result.payment

@@ -18,7 +18,7 @@ from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, ADDRESS_REUSED, CH
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.leaf_tails import openings_in, warnings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinShown, CoinsShown, GetCoins
-from cluster.protocol.requests.phone_requests import Wanted, Wish
+from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
     AddressTaken,
@@ -56,7 +56,7 @@ class Reader(Protocol):
     def wallet(self) -> Wallet:
         """The wallet as this device itself knows it."""
 
-    def ask(self, wish: Wish, kind: type[Wanted]) -> Wanted:
+    def ask[Wanted: Result](self, wish: Wish, kind: type[Wanted]) -> Wanted:
         """Send a request, and return the answer. Raise the service's error, or PeerError."""
 
 

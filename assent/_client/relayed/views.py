@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from msgspec import ValidationError, convert
 from msgspec.structs import replace
@@ -20,8 +19,6 @@ from cluster.protocol.requests.phone_requests import Result, expect
 from cluster.protocol.requests.wallet_payloads import PaymentShown, Standing, VerdictShown
 
 __all__ = ["fetch_texts", "info_of", "result_of"]
-
-T = TypeVar("T")
 
 
 def fetch_texts(
@@ -76,7 +73,7 @@ def _escaped(verdicts: tuple[VerdictShown, ...]) -> tuple[VerdictShown, ...]:
     return tuple(replace(said, node=one_line(said.node), reach=one_line(said.reach)) for said in verdicts)
 
 
-def _converted(value: object, kind: type[T]) -> T:
+def _converted[T](value: object, kind: type[T]) -> T:
     try:
         return convert(value, kind, from_attributes=True)
     except ValidationError:

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import partial
-from typing import TypeVar
 
 from assent._client.members.known import node_beside
 from assent.node import Node
@@ -22,8 +21,6 @@ __all__ = ["NodeActivity", "NodeAnswer", "ask_own_node"]
 _WAIT_S = 1.0
 _MAX_FETCHES = 16
 _TURN_S = 0.1
-
-_Reply = TypeVar("_Reply")
 
 
 class NodeAnswer(Enum):
@@ -112,7 +109,7 @@ def _ask(
     activity.is_complete = True
 
 
-def _reply_to(call: Callable[[], _Reply], meanwhile: Callable[[], None] | None) -> _Reply:
+def _reply_to[Reply](call: Callable[[], Reply], meanwhile: Callable[[], None] | None) -> Reply:
     if meanwhile is None:
         return call()
     from concurrent.futures import ThreadPoolExecutor, wait  # imported late: only the service needs it

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 from cluster.errors import UsageError
 from cluster.io.state_store.config import wrong_at
@@ -13,12 +12,11 @@ from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, ne
 
 __all__ = ["address_of", "check_distinct", "entries_of", "flag_at", "number_of", "quantity_at"]
 
-_T = TypeVar("_T")
 _MAX_ENTRIES = 16
 _LISTEN = "write a port, or an IP address of this machine and a port, like 127.0.0.1:8733"
 
 
-def entries_of(node: Node | None, parse: Callable[[Node], _T], hint: str) -> tuple[_T, ...]:
+def entries_of[T](node: Node | None, parse: Callable[[Node], T], hint: str) -> tuple[T, ...]:
     """Parse each entry of an optional list."""
     if node is None or (isinstance(node, Sequence) and not node.items):
         return ()

@@ -46,7 +46,7 @@ class EventsWait(Event, frozen=True):
 
 def watch(
     wallet: SyncedWallet, config: Config, *, after: int, confirmations: int, every_s: int | None, relay: bool
-) -> Generator[Activity, None, None]:
+) -> Generator[Activity]:
     """Follow the chain, and yield each deposit, payment and reorg that affects the wallet.
 
     Args:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -27,7 +26,6 @@ __all__ = [
     "with_fingerprint",
 ]
 
-T = TypeVar("T")
 
 _ADVICE = {
     ASK_NUMBER: "approve again with {number} and the number that the requesting device shows",
@@ -60,7 +58,7 @@ def find_matter(node: Node, typed_id: str) -> Matter:
     return only_match(matches, prefix, "assent pending")
 
 
-def only_match(matches: Sequence[T], prefix: str, list_command: str) -> T:
+def only_match[T](matches: Sequence[T], prefix: str, list_command: str) -> T:
     """Return the single item found for an id prefix. Raise UsageError if there is none, or several."""
     if not matches:
         raise UsageError(f"this node knows no id {prefix}; `{list_command}` lists the ids", code="unknown-id")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -49,15 +48,12 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return self.kept is not None and all(device.kept for device in self.kept.sitting)
 
 
-Kept = TypeVar("Kept", Progress, Invited)
-
-
 def store_progress(datadir: DataDir, role: str, what: Progress | Invited) -> None:
     """Write a progress file atomically."""
     write_private(_file(datadir, role), encode(what))
 
 
-def load_progress(datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
+def load_progress[Kept: (Progress, Invited)](datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
     """Read a set-up's progress file, or return None. Raise StateError if it is malformed or from another version."""
     path = _file(datadir, role)
     if not path.exists():

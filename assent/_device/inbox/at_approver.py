@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from assent._client.approver.approver import OpenRequest, find_request, list_requests
 from assent._client.approver.payees import find_payees, list_payees
@@ -35,7 +35,6 @@ __all__ = [
     "waiting_parts",
 ]
 
-T = TypeVar("T")
 
 Listed = OpenRequest | ChangeShown | PayeeProposed
 Entry = RequestView | ChangeView | PayeeProposed | MemberChange
@@ -132,7 +131,7 @@ def find_or_report(
     return _find_payment(connection, typed, progress)
 
 
-def _if_known(find: Callable[[], T]) -> T | None:
+def _if_known[T](find: Callable[[], T]) -> T | None:
     try:
         return find()
     except UsageError as error:

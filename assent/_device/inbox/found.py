@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from cluster.errors import UsageError, one_line
 from policy.profile.wording import shown
@@ -13,12 +13,9 @@ if TYPE_CHECKING:
 
 __all__ = ["Found", "found_proposal", "id_digits", "no_open_request", "unknown_id"]
 
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
-
 
 @dataclass(frozen=True, slots=True)
-class Found(Generic[T_co]):
+class Found[T]:
     """The entry that a typed id means.
 
     Attributes:
@@ -27,7 +24,7 @@ class Found(Generic[T_co]):
             keys, and a thief there could answer with any request.
     """
 
-    entry: T_co
+    entry: T
     id: str
     doubt: str = ""
 
@@ -40,7 +37,7 @@ class Found(Generic[T_co]):
             )
 
 
-def found_proposal(entry: T, proposal_id: str, digits: str) -> Found[T]:
+def found_proposal[T](entry: T, proposal_id: str, digits: str) -> Found[T]:
     """Return a proposed payee or policy change whose id begins with `digits`.
 
     Its author can try ids until one begins like a few digits that mean something else, such as a payment's key.

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from msgspec.structs import replace
 
 from cluster.admin.pending import Matter, RequestShown
@@ -13,10 +11,8 @@ from policy.profile.lock_words import blocks_ahead, height_line
 
 __all__ = ["with_lock_distance"]
 
-M = TypeVar("M", bound=Matter)
 
-
-def with_lock_distance(node: DataDir, matter: M) -> M | RequestShown:
+def with_lock_distance[M: Matter](node: DataDir, matter: M) -> M | RequestShown:
     """Return a request with how far ahead its lock is, if the node, which may have no chain backend, cannot tell."""
     if not isinstance(matter, RequestShown) or not matter.locked or matter.lock_blocks_ahead is not None:
         return matter

@@ -7,7 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import TypeVar
 
 from msgspec import Struct, ValidationError, convert, structs
 
@@ -38,7 +37,6 @@ __all__ = [
     "read_parties",
 ]
 
-_Reply = TypeVar("_Reply", bound=Struct)
 
 TIMEOUT_S = 3.0
 """How long a process may take to answer before it counts as down."""
@@ -218,7 +216,7 @@ def _is_removed(client: DataDir) -> bool:
     return False
 
 
-def _call(datadir: DataDir, request: requests.Request[_Reply]) -> _Reply:
+def _call[Reply: Struct](datadir: DataDir, request: requests.Request[Reply]) -> Reply:
     return request.parse_reply(control_call(datadir.control_socket, request.to_json(), TIMEOUT_S))
 
 

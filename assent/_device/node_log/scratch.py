@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterator
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from msgspec import msgpack
 
@@ -15,7 +15,6 @@ from assent._device.node_log.entries import Entry
 
 __all__ = ["Scratch", "Table"]
 
-T = TypeVar("T")
 
 _TABLES = """
 PRAGMA temp_store = FILE;
@@ -27,7 +26,7 @@ BEGIN;
 """
 
 
-class Table(Generic[T]):
+class Table[T]:
     """Values of one type, by key. The tables share one of SQLite's, in which their keys start with `tag`."""
 
     def __init__(self, connection: sqlite3.Connection, tag: bytes, kind: type[T]) -> None:
@@ -71,7 +70,7 @@ class Scratch:
         self._connection.executescript(_TABLES)
         self._decoder: msgpack.Decoder[Any] = msgpack.Decoder(Entry)
 
-    def table(self, name: str, kind: type[T]) -> Table[T]:
+    def table[T](self, name: str, kind: type[T]) -> Table[T]:
         """Create a table."""
         return Table(self._connection, f"{name}/".encode(), kind)
 

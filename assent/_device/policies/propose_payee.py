@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from typing import TypeVar
 
 from assent._device.policies.allow_payee import Payee
 from assent._device.policies.policies import policy_for
@@ -27,8 +26,6 @@ __all__ = [
 
 _RECEIPTS_S, _POLL_S = 3.0, 0.1
 
-P = TypeVar("P", bound=PayeeProposed)
-
 
 def takes_proposals(node: Node, wallet: str, list_name: str) -> bool:
     """Return True if the node's policy has `change.payees`, and `list_name` is that list or empty."""
@@ -50,7 +47,7 @@ def propose_at_node(node: Node, payee: Payee, wallet: str, signer: Signer) -> Pa
     return with_receipts(node, node.propose_payee([payee.address], payee.note, signer, wallet=wallet))
 
 
-def with_receipts(node: Node, proposal: P) -> P:
+def with_receipts[P: PayeeProposed](node: Node, proposal: P) -> P:
     """Return a proposal once every node has reported on it, or after a few seconds."""
     deadline = time.monotonic() + _RECEIPTS_S
     while any(other.state == "unknown" for other in proposal.nodes) and time.monotonic() < deadline:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from msgspec import Struct
 
@@ -49,7 +49,6 @@ __all__ = [
     "verified_part",
 ]
 
-E = TypeVar("E", bound=Reachable)
 
 Sharings = Callable[[bytes], Sequence[str]]
 """Describes the epochs in which the node with this identity key has a share."""
@@ -132,7 +131,7 @@ def check_name(
     )
 
 
-def entry_of_seed(
+def entry_of_seed[E: Reachable](
     roster: Roster,
     entries: Sequence[E],
     name: str,

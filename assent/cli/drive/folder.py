@@ -10,7 +10,6 @@ from contextlib import suppress
 from fnmatch import fnmatchcase
 from hashlib import sha256
 from pathlib import Path
-from typing import TypeVar
 
 from assent.cli.drive import removable_media
 from assent.events import Level
@@ -23,8 +22,6 @@ __all__ = ["Folder"]
 POLL_S = 0.2
 _SETTLING_POLLS = 10
 """How often a file must be read unchanged before it counts as damaged, and not as still being copied."""
-
-T = TypeVar("T")
 
 
 class Folder:
@@ -70,7 +67,7 @@ class Folder:
         names = [file.name.lower() for file in self._files(among)]
         return bool(names) and name not in names
 
-    def wait(
+    def wait[T](
         self, pattern: str, accept: Callable[[Content], T | None], check: Callable[[], None] = lambda: None
     ) -> T:
         """Repeat `poll` until it has a result, with no time limit. `check` runs in between, and raises to stop."""
@@ -79,7 +76,7 @@ class Folder:
             self._sleep(POLL_S)
         return result
 
-    def poll(self, pattern: str, accept: Callable[[Content], T | None]) -> T | None:
+    def poll[T](self, pattern: str, accept: Callable[[Content], T | None]) -> T | None:
         """Offer each new bundle whose name matches `pattern` to `accept`, and return its first result, if any.
 
         `accept` gets a bundle only once. It returns None to skip it silently, or raises UsageError to skip it with

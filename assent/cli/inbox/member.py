@@ -8,7 +8,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 import click
 
@@ -42,7 +41,6 @@ from taproot import Network
 
 __all__ = ["approve_as_member"]
 
-T = TypeVar("T")
 
 _BACKEND = (
     "This member must see the chain by itself, best through a server that you run: http://127.0.0.1:8332 for Bitcoin "
@@ -251,12 +249,14 @@ class _Approval:
         question, own = "File or folder for the backup, best on another disk", self._node.datadir.backup_dir
         return self._choose(self._given.backup, question, str(own), partial(backup_path, self._charter))
 
-    def _choose(self, given: str, question: str, default: str | None, check: Callable[[str], T]) -> T | None:
+    def _choose[T](
+        self, given: str, question: str, default: str | None, check: Callable[[str], T]
+    ) -> T | None:
         if given:
             return check(given)
         return self._ask(question, default, check) if self._asks else None
 
-    def _ask(self, question: str, default: str | None, check: Callable[[str], T]) -> T:
+    def _ask[T](self, question: str, default: str | None, check: Callable[[str], T]) -> T:
         while True:
             try:
                 return check(click.prompt(question, default=default, err=True).strip() or default or "")

@@ -8,7 +8,6 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TypeVar
 
 import click
 
@@ -31,7 +30,6 @@ from cluster.process.gateway_config import (
 
 __all__ = ["Answers", "Questions"]
 
-_T = TypeVar("_T")
 
 _APP, _BOTH, _NO_APP, _NO_PAGE = "a", "b", "no-app", "no-page"
 _PAGE_WAYS = ("1", "2", "3", "4")
@@ -240,7 +238,7 @@ class Questions:
             question, default or "here", lambda text: "" if text == "here" else _page_url(text)
         )
 
-    def _prompt(self, question: str, default: str, parse: Callable[[str], _T]) -> _T:
+    def _prompt[T](self, question: str, default: str, parse: Callable[[str], T]) -> T:
         while True:
             try:
                 return parse(click.prompt(question, default=default or None, err=True).strip())

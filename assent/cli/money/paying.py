@@ -6,7 +6,7 @@ import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from assent._client.addresses.payee_names import (
     check_names,
@@ -40,8 +40,6 @@ __all__ = [
     "unlockable",
     "unpaid_on_usage_error",
 ]
-
-T = TypeVar("T")
 
 
 @contextmanager
@@ -124,7 +122,7 @@ def unpaid_on_usage_error(*, may_be_paid: bool = False) -> Iterator[None]:
         raise
 
 
-def read_with_names(call: Call, command: PaymentCommand, read: Callable[[], T], typed: Sequence[str]) -> T:
+def read_with_names[T](call: Call, command: PaymentCommand, read: Callable[[], T], typed: Sequence[str]) -> T:
     """Read the payees, and ask the nodes for any name that has no label here yet."""
     wallet, datadir = command.wallet, call.locate("client")
     charter, labels = wallet.known.wallet.charter, wallet.labels

@@ -88,7 +88,7 @@ def _add_code(collector: Collector, code: str) -> tuple[Collector, str]:
     return collector, f"  {progress}" if progress.have else "  this QR code is not part of a bundle"
 
 
-def _video_frames(device: str) -> Generator[MatLike, None, None]:
+def _video_frames(device: str) -> Generator[MatLike]:
     import cv2
 
     is_number = re.fullmatch(r"[0-9]{1,2}", device) is not None

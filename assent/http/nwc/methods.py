@@ -7,7 +7,7 @@ import json
 import time
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import msgspec
 
@@ -37,7 +37,6 @@ from cluster.protocol.records.tokens import Scope, TokenRecord
 
 __all__ = ["Methods"]
 
-_Parsed = TypeVar("_Parsed")
 _Params = dict[str, object]
 
 _METHODS = {
@@ -230,7 +229,7 @@ def _news(
     return events[-1].cursor if events else cursor, news
 
 
-def _parse(params: _Params, kind: type[_Parsed]) -> _Parsed:
+def _parse[Parsed](params: _Params, kind: type[Parsed]) -> Parsed:
     try:
         return msgspec.convert(params, kind, strict=False)
     except (msgspec.ValidationError, ValueError) as error:

@@ -6,7 +6,6 @@ import asyncio
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 from weakref import WeakValueDictionary
 
 from assent._client.channels.payments.intake import CHANNEL_INTAKE
@@ -31,7 +30,6 @@ from taproot import Invoice
 
 __all__ = ["AppError", "Payer"]
 
-_Result = TypeVar("_Result")
 
 _STORE_RETRY_S = 1.0
 _FEE_S, _LOOK_AGAIN_S = 3.0, 30.0
@@ -58,10 +56,10 @@ class Payer:
         self._thread, self._identity = thread, keys.identity()
         self._changes = WeakValueDictionary[tuple[bytes, bytes], asyncio.Event]()
 
-    async def read(self, token: TokenRecord, read: Callable[[Ledger], _Result]) -> _Result:
+    async def read[Result](self, token: TokenRecord, read: Callable[[Ledger], Result]) -> Result:
         """Call `read` in one transaction, once all stored records are indexed."""
 
-        def task(wallet: SyncedWallet) -> _Result:
+        def task(wallet: SyncedWallet) -> Result:
             with wallet.ledger.locked():
                 pass  # a crash or a busy database may have left a stored payment out of the index
             with wallet.book.reading():

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
 
 Steps = Callable[[str, int, int], None]
 """Receives what is being checked, how many items are done, and how many there are."""
@@ -18,7 +15,7 @@ def unwatched(what: str, done: int, total: int) -> None:
     """Ignore progress."""
 
 
-def paced(what: str, items: Sequence[T], steps: Steps) -> Iterator[T]:
+def paced[T](what: str, items: Sequence[T], steps: Steps) -> Iterator[T]:
     """Yield the items, and report after every `EVERY` of them."""
     for done, item in enumerate(items, 1):
         yield item

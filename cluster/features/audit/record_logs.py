@@ -5,15 +5,12 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from msgspec.structs import replace
 
 from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.log import GENESIS, Body, Head, Record, record_hash
 from cluster.protocol.records.table import read
-
-B = TypeVar("B", bound=Body)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +72,7 @@ class RecordLog:
         """The time of the newest record by the machine's own clock, or 0 for an empty log."""
         return self.entries[-1].body.at_ms if self.entries else 0
 
-    def of(self, kind: type[B]) -> Iterator[tuple[Entry, B]]:
+    def of[B: Body](self, kind: type[B]) -> Iterator[tuple[Entry, B]]:
         """Yield the records of one type, in order."""
         for entry in self.entries:
             if isinstance(entry.body, kind):

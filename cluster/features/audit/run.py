@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import TypeVar
 
 from msgspec import structs
 
@@ -47,8 +46,6 @@ from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.profile import Profile
-
-T = TypeVar("T")
 
 Session = dict[bytes, tuple[RecordLog, Entry]]
 """Where each node has recorded its signature in one session, by identity key."""
@@ -115,7 +112,7 @@ class Run:
                 session[log.identity] = log, entry
         return sessions
 
-    def paced(self, what: str, items: Sequence[T]) -> Iterator[T]:
+    def paced[T](self, what: str, items: Sequence[T]) -> Iterator[T]:
         """Yield the items, and report progress if there are many."""
         return paced(what, items, self.steps)
 

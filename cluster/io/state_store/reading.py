@@ -6,7 +6,6 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -31,8 +30,6 @@ __all__ = ["Found", "batches_between", "batches_with", "list_objects", "look", "
 
 TRIES = 5
 """How many times to read the head and last batch when a concurrent write makes them inconsistent."""
-
-S = TypeVar("S", bound=Struct)
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,7 +196,7 @@ def _get(store: StateStore, role: bytes, sealer: Sealer) -> KeyValue:
         raise StoreFault(Code.DAMAGED, str(error)) from None
 
 
-def _decoded(data: bytes, kind: type[S]) -> S:
+def _decoded[S: Struct](data: bytes, kind: type[S]) -> S:
     """Parse a decrypted backup object as `kind`. Raise StoreFault if it is malformed."""
     try:
         return decode(data, kind)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from cluster.io.state_store import vss_messages as messages
 from cluster.io.state_store.http_connection import HttpConnection
@@ -36,7 +35,6 @@ Login = Callable[[], str]
 SIGNING_CONSTANT = b"VSS Signature Authorizer Signing Salt Constant.................."
 """The domain separation prefix of a login signature."""
 
-T = TypeVar("T")
 
 TOO_LARGE = 413
 
@@ -145,7 +143,7 @@ class VssStore:
                     f"{self.where}: got HTTP status {status} without a VSS error; is the URL right?"
                 )
 
-    def _read(self, read: Callable[[], T]) -> T:
+    def _read[T](self, read: Callable[[], T]) -> T:
         try:
             return read()
         except messages.BadReply as error:

@@ -211,7 +211,7 @@ class Store:
         for height in self.heights_backwards(kind, wallet_id):
             yield self.at(height)[0]
 
-    def heights_backwards(self, kind: str, wallet_id: bytes) -> Generator[int, None, None]:
+    def heights_backwards(self, kind: str, wallet_id: bytes) -> Generator[int]:
         """Yield the heights of the records that `backwards` yields."""
         self._check_readable()
         query = "SELECT height FROM record WHERE kind = ? AND wallet_id = ? ORDER BY height DESC"

@@ -6,7 +6,7 @@ import re
 import time
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 import msgspec
@@ -104,9 +104,6 @@ class _ReverseOffer(Struct, rename="camel"):
     timeout_block_height: int
     onchain_amount: int
     miner_fee_invoice: object = None
-
-
-_Reply = TypeVar("_Reply", _Offer, _ReverseOffer)
 
 
 class _Status(Struct, rename="camel"):
@@ -277,9 +274,9 @@ def _connection(url: str, connector: Connector, timeout_s: float) -> HttpConnect
     )
 
 
-def _request_offer(
-    url: str, connector: Connector, route: str, kind: type[_Reply], request: dict[str, object]
-) -> _Reply:
+def _request_offer[Reply: (_Offer, _ReverseOffer)](
+    url: str, connector: Connector, route: str, kind: type[Reply], request: dict[str, object]
+) -> Reply:
     try:
         with closing(_connection(url, connector, PATIENCE_S)) as connection:
             headers = {"Content-Type": "application/json"}

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
@@ -49,8 +47,6 @@ MAX_FILE_BYTES = 8 * 1024 * 1024
 """Size limit of a file: more than the largest request and order and the roster links, in hex."""
 
 AnyEvidence = Evidence | DealingEvidence | OracleEvidence
-
-S = TypeVar("S", bound=Struct)
 
 
 class EvidenceError(ValueError):
@@ -187,7 +183,7 @@ def read_evidence(data: bytes) -> AnyEvidence:
         raise EvidenceError(f"the evidence file is damaged ({error})") from None
 
 
-def _parsed(data: bytes, form: type[S]) -> S:
+def _parsed[S: Struct](data: bytes, form: type[S]) -> S:
     try:
         return msgspec.json.decode(data, type=form)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from msgspec import Meta, Struct
 
@@ -51,8 +51,6 @@ MAX_TRIES = 64
 
 FORKED = "records-forked"
 """The evidence kind for a node with two conflicting log heads: its disk was rolled back, or it runs twice."""
-
-T = TypeVar("T")
 
 
 class _OtherEpoch(NotProven):

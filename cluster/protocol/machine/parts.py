@@ -6,16 +6,12 @@ from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Generic, TypeVar
 
 from cluster.errors import StateError
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import Body
-
-M = TypeVar("M")
-P = TypeVar("P", bound="Part")
 
 Receive = Callable[[Message, Turn], None]
 
@@ -60,7 +56,7 @@ class Part:
 
 
 @dataclass(frozen=True)
-class Feature(Generic[M]):
+class Feature[M]:
     """Tells a machine how to load a part: at once, or when `is_needed(machine, wallet_id)` holds for a wallet.
 
     A part gets no record from before it was loaded. So if it keeps records, a wallet must need it from the start.
@@ -71,7 +67,7 @@ class Feature(Generic[M]):
     is_needed: Callable[[M, bytes], bool] | None = None
 
 
-class Parts(Generic[M]):
+class Parts[M]:
     """One machine's table from message kind to handler, and its parts: the features' in their order, then the rest."""
 
     def __init__(self, machine: M, features: Iterable[Feature[M]], guard: Guard = nullcontext) -> None:
@@ -91,14 +87,14 @@ class Parts(Generic[M]):
             raise ValueError(f"two handlers own the message kind {taken[0]}")
         self.receivers |= added
 
-    def add(self, part: P, place: int | None = None) -> P:
+    def add[P: Part](self, part: P, place: int | None = None) -> P:
         """Add a part, by default after all others, and return it."""
         self.route(part.kinds, part.receive)
         self.quiet |= part.quiet
         self._parts.insert(len(self._parts) if place is None else place, part)
         return part
 
-    def find(self, part_type: type[P]) -> P | None:
+    def find[P: Part](self, part_type: type[P]) -> P | None:
         """Return the part of this type, or None if there is none."""
         return next((part for part in self._parts if isinstance(part, part_type)), None)
 

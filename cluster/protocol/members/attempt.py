@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TypeVar
 
 from cluster.protocol.members.dealing_statements import (
     Accused,
@@ -31,8 +30,6 @@ from frost.reshare import (
     read_contribution,
     verify_certificate,
 )
-
-D = TypeVar("D", bound=Dealing)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +104,7 @@ class Attempt:
         """The roster changes that a dealer's owner must have approved."""
         return self.target.changes - self.parent.target.changes
 
-    def of_kind(self, kind: type[D]) -> Iterator[tuple[bytes, Said, D]]:
+    def of_kind[D: Dealing](self, kind: type[D]) -> Iterator[tuple[bytes, Said, D]]:
         """Yield the author, the statement and the body of each statement of one kind, in the order of their ids."""
         for _, said in sorted(self.said.items()):
             if isinstance(said.body, kind):

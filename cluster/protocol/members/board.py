@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from cluster.protocol.members.attempt import Said
 from cluster.protocol.members.dealings import Dealings
@@ -56,16 +55,14 @@ PROPOSAL_WINDOW_MS = 86_400_000
 VOTE_WINDOW_MS = 3_600_000
 """At most MAX_VERSIONS proposals of one author are stored a day, and as many versions of one vote an hour."""
 
-S_co = TypeVar("S_co", bound=Proposal | Vote | Countdown, covariant=True)
-
 
 @dataclass(frozen=True, slots=True)
-class Signed(Generic[S_co]):
+class Signed[S: Proposal | Vote | Countdown]:
     """A verified statement with its decoded body. `stored_ms` has the times at which its last versions arrived."""
 
     id: bytes
     statement: Statement
-    body: S_co
+    body: S
     stored_ms: tuple[int, ...] = ()
 
     @property

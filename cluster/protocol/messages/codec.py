@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import msgspec
 from msgspec import Struct
@@ -36,8 +36,6 @@ _MALFORMED = (msgspec.DecodeError, UnicodeDecodeError, RecursionError, ValueErro
 
 _MAX_CACHED_BYTES = 4096
 """The largest message whose signature check is cached."""
-
-S = TypeVar("S")
 
 
 class BadMessage(Exception):
@@ -90,7 +88,7 @@ def _body_decoder(kind: Kind) -> msgspec.msgpack.Decoder[Body]:
     return msgspec.msgpack.Decoder(KINDS[kind].body)
 
 
-def decode(data: bytes, kind: type[S], table: Sequence[Field[Any]] = FIELDS) -> S:
+def decode[S](data: bytes, kind: type[S], table: Sequence[Field[Any]] = FIELDS) -> S:
     """Decode a struct, raising ValueError unless `data` is its canonical encoding and has no unknown even field."""
     try:
         value = msgspec.msgpack.decode(data, type=kind)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
-from typing import Annotated, Any, Generic, TypeVar, get_args
+from typing import Annotated, Any, get_args
 
 from msgspec import Meta, Struct, msgpack
 from msgspec.structs import asdict, astuple, fields, replace
@@ -23,8 +23,6 @@ MAX_TAIL_BYTES = 256
 """The size limit of an encoded tail. It is small, so that 128 signed messages with tails fit into one relay."""
 
 Tail = tuple[tuple[Annotated[int, Meta(ge=0, le=65_535)], bytes], ...]
-T = TypeVar("T")
-E = TypeVar("E", bound="Extensible")
 
 _encode = msgpack.Encoder().encode
 
@@ -40,7 +38,7 @@ class UnknownField(ValueError):
 
 
 @dataclass(frozen=True)
-class Field(Generic[T]):
+class Field[T]:
     """A field in the tail of the class named `struct`, and of its subclasses."""
 
     number: int
@@ -61,7 +59,7 @@ class Field(Generic[T]):
                 return content if encode(content) == data else None
         return None
 
-    def put(self, value: E, content: T, readers: Collection[int]) -> E:
+    def put[E: Extensible](self, value: E, content: T, readers: Collection[int]) -> E:
         """Return `value` with this field. `readers` has the revision of everyone who will read it, or 0 if unknown.
 
         Unless all of them read tails, an odd field is left out, and an even one raises ValueError.
@@ -75,7 +73,7 @@ class Field(Generic[T]):
             raise ValueError(f"this {self.name} does not fit into a {type(value).__name__}")
         return grown
 
-    def drop(self, value: E) -> E:
+    def drop[E: Extensible](self, value: E) -> E:
         """Return `value` without this field."""
         return replace(value, ext=tuple(it for it in value.ext if it[0] != self.number))
 
@@ -268,7 +266,7 @@ FIELDS: tuple[Field[Any], ...] = (
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 
 
-def marked(record: E, flag: Field[bool], *, is_set: bool) -> E:
+def marked[E: Extensible](record: E, flag: Field[bool], *, is_set: bool) -> E:
     """Return a record with `flag` if `is_set`, and otherwise unchanged."""
     return flag.put(record, is_set, [TAIL_REVISION]) if is_set else record
 

@@ -6,7 +6,7 @@ to its request. `wallet_payloads` has the requests and their answers.
 
 from __future__ import annotations
 
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from msgspec import Meta
 from nacl.exceptions import BadSignatureError
@@ -144,7 +144,6 @@ Result = (
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
     | ChannelFundsShown
 )  # fmt: skip
-Wanted = TypeVar("Wanted", bound=Result)
 
 
 class _Answer(Payload, frozen=True):
@@ -234,7 +233,9 @@ def write_result(result: Result, question: bytes, identity: Identity) -> bytes:
     return _sign(_Answer(result), identity, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
 
 
-def read_result(data: bytes, question: bytes, roster: Roster, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+def read_result[Wanted: Result](
+    data: bytes, question: bytes, roster: Roster, kind: type[Wanted]
+) -> tuple[bytes, Wanted]:
     """Verify a reply and return the client's identity key and the result.
 
     Raises:
@@ -261,7 +262,7 @@ def own_result(data: bytes) -> Result:
     return decode(decode(data, _Signed).body, _Answer).result
 
 
-def expect(result: Result, kind: type[Wanted]) -> Wanted:
+def expect[Wanted: Result](result: Result, kind: type[Wanted]) -> Wanted:
     """Return `result` if it is of `kind`. Raise the error that it reports, or else PeerError."""
     if isinstance(result, Declined):
         raise Refused(f"the first device declined: {one_line(result.words)}", code="phone-request-declined")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Annotated, Protocol, TypeVar
+from typing import Annotated, Protocol
 
 import msgspec
 from msgspec import Meta
@@ -110,14 +110,11 @@ def text_id_in(request: Message) -> bytes:
     return b""
 
 
-_Signed_contra = TypeVar("_Signed_contra", contravariant=True)
+class _Subject[Signed](Protocol):
+    def finalise(self, signed: Signed) -> bytes: ...
 
 
-class _Subject(Protocol[_Signed_contra]):
-    def finalise(self, signed: _Signed_contra) -> bytes: ...
-
-
-def witnesses_of(subject: _Subject[_Signed_contra], signed: _Signed_contra) -> tuple[tuple[bytes, ...], ...]:
+def witnesses_of[Signed](subject: _Subject[Signed], signed: Signed) -> tuple[tuple[bytes, ...], ...]:
     """Return one verified witness for each path of `subject.proof`. Raise BadRequest if a signature is invalid."""
     return read_witnesses(subject.finalise(signed))
 

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import SignedMessage
@@ -135,10 +135,6 @@ def _is_hex(text: str) -> bool:
     return not set(text) - set("0123456789abcdef")
 
 
-W = TypeVar("W", bound=FullRequest)
-T = TypeVar("T", bound=Trace)
-
-
 @dataclass(frozen=True, slots=True)
 class _Failure:
     request_id: bytes
@@ -147,7 +143,7 @@ class _Failure:
     purpose: Purpose
 
 
-class RequestStore(Generic[W, T]):
+class RequestStore[W: FullRequest, T: Trace]:
     """A machine's signing requests by id. `whole` holds full requests, and `ended` holds summaries of finished
     ones.
 

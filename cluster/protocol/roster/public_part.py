@@ -6,7 +6,7 @@ compare the finished roster's fingerprint.
 
 from __future__ import annotations
 
-from typing import Annotated, Literal, TypeVar
+from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta, Struct
@@ -52,8 +52,6 @@ HOST_KEYS = LISTED_KEYS
 _DOMAIN = b"assent/public-part/v1\x00"
 
 Role = Literal["node", "coordinator", "client", "person", "viewer"]
-
-E = TypeVar("E", bound=Entry)
 
 
 class PublicPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -223,6 +221,6 @@ def own_entry(roster: Roster, part: PublicPart) -> Reachable:
     raise RosterError(f"{part.name} is not in the roster: no entry has its identity key")
 
 
-def _checked(entry: E, kind: type[E]) -> E:
+def _checked[E: Entry](entry: E, kind: type[E]) -> E:
     """Validate an entry by encoding and decoding it, since only the decoder checks sizes and patterns."""
     return decode(encode(entry), kind)

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import TYPE_CHECKING, Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated
 
 from mnemonic import Mnemonic
 from msgspec import Meta, Struct
@@ -143,10 +143,7 @@ class ReceiverEntry(Reachable, frozen=True):
     wallet_id: Bytes32 | None = None
 
 
-E = TypeVar("E", bound=Entry)
-
-
-def _find_entry(entries: tuple[E, ...], identity: bytes) -> E | None:
+def _find_entry[E: Entry](entries: tuple[E, ...], identity: bytes) -> E | None:
     for entry in entries:
         if entry.identity == identity:
             return entry

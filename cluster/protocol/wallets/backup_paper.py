@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Mapping, Sequence
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from msgspec import Meta, Struct
 from msgspec.structs import replace
@@ -17,8 +17,6 @@ from cluster.protocol.wallets import backup_codes
 from cluster.protocol.wallets.backup_channels import Rules
 from cluster.protocol.wallets.backup_codes import BackupError, Code
 from cluster.protocol.wallets.backup_contents import MAX_FILE_BYTES, VERSION, Backup, Decoded, Links, Sharing
-
-S = TypeVar("S", bound=Struct)
 
 
 class _Links(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -109,7 +107,7 @@ def _with_printed_links(backup: Backup, data: bytes) -> Backup:
     return backup.with_links(links.links, links.epoch, links.sharing)
 
 
-def _decoded(encoded: bytes, kind: type[S]) -> S:
+def _decoded[S: Struct](encoded: bytes, kind: type[S]) -> S:
     try:
         return decode(encoded, kind)
     except ValueError as error:

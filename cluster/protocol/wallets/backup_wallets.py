@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TypeVar
 
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.wallets.backup_codes import BackupError
 from cluster.protocol.wallets.backup_contents import VERSION, Backup, OtherWallet
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet
-
-T = TypeVar("T")
 
 
 def backup_of(
@@ -60,7 +57,7 @@ def every_wallet(read: Sequence[tuple[Backup, Wallet]]) -> list[tuple[Backup, Wa
     return in_order(by_id.values(), lambda pair: pair[1].charter)
 
 
-def in_order(wallets: Iterable[T], charter_of: Callable[[T], Charter]) -> list[T]:
+def in_order[T](wallets: Iterable[T], charter_of: Callable[[T], Charter]) -> list[T]:
     """Sort wallets so that, if a recovery leaf of wallet A uses the key of wallet B, then B comes before A.
 
     A wallet that depends on one missing from `wallets` comes last.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable
 from functools import lru_cache
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from cluster.protocol.wallets.charter import FROST_SCHEME, Charter
 
@@ -13,7 +13,6 @@ TRUSTED = (
     "channels still trust the dealer of a book while it deals, and cryptography that no outsider has reviewed"
 )
 
-_Item = TypeVar("_Item")
 
 _SUFFIX = re.compile(r"(.+) LN1 f=([1-9]) host=([0-9a-f]{16})")
 
@@ -67,7 +66,7 @@ def is_channel_scheme(text: str) -> bool:
     return _SUFFIX.fullmatch(text) is not None
 
 
-def meant(name: str, wallets: Iterable[_Item], facts: Callable[[_Item], tuple[str, str]]) -> list[_Item]:
+def meant[Item](name: str, wallets: Iterable[Item], facts: Callable[[Item], tuple[str, str]]) -> list[Item]:
     """Return the wallets that `name` can mean. `facts` returns a wallet's name, and text that ends with its `spec`.
 
     An empty name means any wallet, but a channel wallet only if there is no other.
@@ -86,7 +85,7 @@ def how_to_empty(name: str) -> str:
     )
 
 
-def covered(name: str, wallets: Iterable[_Item], facts: Callable[[_Item], tuple[str, str]]) -> list[_Item]:
+def covered[Item](name: str, wallets: Iterable[Item], facts: Callable[[Item], tuple[str, str]]) -> list[Item]:
     """Return the wallets that a freeze or a thaw covers: the named one, or else all, with channel wallets last."""
     matches = (wallet for wallet in wallets if name in {"", facts(wallet)[0]})
     return sorted(matches, key=lambda wallet: is_channel_scheme(facts(wallet)[1]))

@@ -79,7 +79,8 @@ def _compile_resources(source: Path, framework: Path, work: Path, content: Path)
 
 def _compile_java(folders: list[Path], framework: Path, classes: Path) -> None:
     files = [file for folder in folders for file in sorted(folder.rglob("*.java"))]
-    options = ("-Xlint:all", "-Werror", "--release", "8", "-encoding", "UTF-8", "-proc:none")
+    # dx reads only Java 8's class files, a level that javac warns of.
+    options = ("-Xlint:all,-options", "-Werror", "--release", "8", "-encoding", "UTF-8", "-proc:none")
     run("javac", *options, "-classpath", framework, "-d", classes, _ANNOTATION, *files)
     shutil.rmtree(classes / "android")
 

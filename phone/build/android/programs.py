@@ -8,7 +8,7 @@ from pathlib import Path
 
 from phone.build.inputs import BuildError
 
-JDK = "17"
+JDK = "25"
 """Another compiler produces other bytes, and so another hash."""
 
 PACKAGES = {

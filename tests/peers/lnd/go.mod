@@ -1,6 +1,6 @@
 module assent.test/lnd
 
-go 1.25.13
+go 1.27
 
 require github.com/lightningnetwork/lnd v0.21.3-beta
 

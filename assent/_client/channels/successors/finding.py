@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -27,7 +26,6 @@ __all__ = ["ENDING", "Invitations", "Successor", "funded_successor", "funding_id
 
 MAX_ATTEMPTS = 64
 
-_Stored = TypeVar("_Stored", bound=Value)
 
 ENDING = frozenset({ChannelPhase.CLOSING, ChannelPhase.FORCE_CLOSING, ChannelPhase.CLOSED})
 
@@ -188,7 +186,7 @@ class Invitations:
         self.own = invitation
 
 
-def read_file(path: Path, kind: type[_Stored]) -> _Stored:
+def read_file[Stored: Value](path: Path, kind: type[Stored]) -> Stored:
     """Return what a renewal has stored. Raise StateError if the file is damaged."""
     try:
         return decode(read_private(path), kind)

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, fields
-from typing import TypeVar
 
 from cluster.errors import UsageError
 from cluster.features.airgap.device.pool import Pools, PoolStorage
@@ -47,8 +46,6 @@ from cluster.signer.node.owner_commands import OwnerCommand
 from cluster.signer.node.vault import Vault
 from policy.judging import tags
 from policy.judging.facts import ChainFacts, ChainUnknown
-
-T = TypeVar("T")
 
 
 @contextmanager
@@ -208,7 +205,7 @@ class SignerRun:
         """Pass the owner's reply or command to the node. Raise NothingToAnswer if it does not apply."""
         self._apply_step(self.node.answer(reply, self.now, self.premises.entropy()))
 
-    def do(self, act: Callable[[Turn], T]) -> T:
+    def do[T](self, act: Callable[[Turn], T]) -> T:
         """Run `act` as one step of the node. Its records are saved before its result or BadMessage is passed on."""
         outcomes: list[T | BadMessage] = []
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TypeVar
 
 from cluster.features.channels.host import receiver_requests, resting
 from cluster.features.channels.host.client_states import ClientStates
@@ -52,8 +51,6 @@ BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
 
 OFFER_EVERY_MS = 1_000
 """Members judge at most one peer's offer in this time, since anybody can connect and make one."""
-
-_T = TypeVar("_T")
 
 
 class Host:
@@ -394,7 +391,7 @@ class Host:
         self._announced = {peer: announced for peer, announced in signed if peer in served}
 
 
-def _read(message: Message, kind: type[_T]) -> _T:
+def _read[T](message: Message, kind: type[T]) -> T:
     assert isinstance(message.body, ChannelPayload)
     try:
         return decode(message.body.payload, kind)

@@ -6,14 +6,11 @@ Jobs keep nothing that matters: whatever must outlast one is stored, and the nex
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sequence
-from typing import TypeVar
 
 from cluster.features.channels.host.troubles import unexpected
 from lightning.values import Refusal
 
-_T = TypeVar("_T")
-
-Job = Generator[None, None, _T]
+type Job[T] = Generator[None, None, T]
 Action = Callable[[], Job[None] | None]
 """Does something at once, or returns the job that does it. Either may raise `Refusal`."""
 
@@ -23,7 +20,7 @@ _MAX_ACTIONS = 256
 """The most actions of one worker in one turn, so that no peer can keep the coordinator busy."""
 
 
-def in_order(jobs: Sequence[Job[_T]], take: Callable[[_T], None]) -> Job[None]:
+def in_order[T](jobs: Sequence[Job[T]], take: Callable[[T], None]) -> Job[None]:
     """Run jobs side by side, and give `take` their results in order. A refusal waits for the jobs before its own."""
     ended: dict[int, Refusal | StopIteration] = {}
     for awaited in range(len(jobs)):

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from cluster.features.channels.host import signing
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.jobs import Job
@@ -27,15 +25,13 @@ LND_ADVICE = "open it with `lncli openchannel --private --channel_type taproot`"
 
 Terms = wire.OpenChannel | wire.AcceptChannel
 
-_M = TypeVar("_M", bound=Message)
-
 
 def interrupted(why: str = "the connection to the peer ended") -> Refusal:
     """Return the refusal for an opening that cannot be resumed."""
     return Refusal(Trouble.INTERRUPTED, f"{why} before the channel was agreed; open it again")
 
 
-def expect(hosted: Hosted, kind: type[_M], *talks: Talk, most_ms: int = PEER_REPLY_MS) -> Job[_M]:
+def expect[M: Message](hosted: Hosted, kind: type[M], *talks: Talk, most_ms: int = PEER_REPLY_MS) -> Job[M]:
     """Return the next message of the first talk, which must be of this kind. The peer's error may come in any."""
     first = talks[0]
 

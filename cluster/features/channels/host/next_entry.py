@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 from cluster.features.channels.host.troubles import Trouble
 from lightning.group import Group
@@ -18,8 +17,6 @@ _MAX_BYTES, _SIGN_BYTES = MAX_ENTRY_BYTES // 2, MAX_ENTRY_BYTES // 4
 
 _TAKE_BYTES = 3 * _MAX_BYTES // 4
 """Peers decide how many `take` steps wait, so those leave space for payments, facts and accepts."""
-
-_S = TypeVar("_S", bound=Step)
 
 
 class NextEntry:
@@ -50,7 +47,7 @@ class NextEntry:
         self.steps += steps
         self._bytes += len(encode(steps))
 
-    def add_each(self, steps: Sequence[_S]) -> list[tuple[_S, Refusal]]:
+    def add_each[S: Step](self, steps: Sequence[S]) -> list[tuple[S, Refusal]]:
         """Add those of `steps` that are valid, and return the others. It is cheaper than `add` for each."""
         try:
             if steps:

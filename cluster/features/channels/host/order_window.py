@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Generic, TypeVar
-
 WINDOW_BYTES = 64 * 1024
 """A link of 50 kB/s carries this in little over a second."""
 
@@ -13,14 +11,12 @@ FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 4_000, 30_000
 KEEP_MS = 15_000
 """How long a question waits to be sent. It outlasts its round, so that a slow member also books the payment."""
 
-_Asker = TypeVar("_Asker")
 
-
-class OrderWindow(Generic[_Asker]):
+class OrderWindow[Asker]:
     """Holds encoded orders. Messages are numbered in the order in which they are sent, and so answered."""
 
     def __init__(self) -> None:
-        self._waiting: dict[bytes, tuple[_Asker, int]] = {}
+        self._waiting: dict[bytes, tuple[Asker, int]] = {}
         self._under_way: dict[bytes, int] = {}
         """By order, the number of its message."""
         self._pause_ms = FIRST_PAUSE_MS
@@ -31,13 +27,13 @@ class OrderWindow(Generic[_Asker]):
         """True if an order waits to be sent."""
         return bool(self._waiting)
 
-    def put(self, order: bytes, asker: _Asker, now_ms: int) -> None:
+    def put(self, order: bytes, asker: Asker, now_ms: int) -> None:
         """Queue an order, unless it is under way. A repeat keeps its place in the queue."""
         self._note_silence(now_ms)
         if order not in self._under_way:
             self._waiting[order] = asker, now_ms + KEEP_MS
 
-    def take(self, now_ms: int) -> list[tuple[bytes, _Asker]]:
+    def take(self, now_ms: int) -> list[tuple[bytes, Asker]]:
         """Remove and return the oldest orders that fit into the window. Call `note_sent` for each."""
         self._note_silence(now_ms)
         room = WINDOW_BYTES - sum(map(len, self._under_way))

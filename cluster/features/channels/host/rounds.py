@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Generic, TypeVar
 
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.jobs import Job
@@ -45,21 +44,19 @@ NONCE_WAIT_MS = 50
 _CATCH_UP_EVERY_MS, _LONGEST_CATCH_UP_MS = 1_000, 30_000
 """The pause between two states for one member. It doubles while the last one may still be under way."""
 
-_R = TypeVar("_R", bound=Reply)
-
 
 @dataclass(slots=True)
-class Answers(Generic[_R]):
+class Answers[R: Reply]:
     """The outcome of a round so far. `waiting` holds the members without a final answer."""
 
     waiting: set[int]
-    good: dict[int, _R] = field(default_factory=dict)
+    good: dict[int, R] = field(default_factory=dict)
     refused: dict[int, Refused] = field(default_factory=dict)
     took_ms: dict[int, int] = field(default_factory=dict)
     """How long each of the `good` replies took."""
 
     def add(
-        self, member: int, reply: Reply, kind: type[_R], is_valid: Callable[[int, _R], bool], took_ms: int
+        self, member: int, reply: Reply, kind: type[R], is_valid: Callable[[int, R], bool], took_ms: int
     ) -> None:
         """File a member's reply. One that is not ready yet is asked again."""
         if isinstance(reply, Refused):
@@ -151,16 +148,16 @@ class Rounds:
             for order in self._sender.answer(member, ask, newest, self._context.now_ms):
                 self.tell((member,), order)
 
-    def ask(
+    def ask[R: Reply](
         self,
         order: Order,
-        kind: type[_R],
+        kind: type[R],
         *,
         need: int,
         members: Iterable[int] | None = None,
-        is_valid: Callable[[int, _R], bool] = lambda member, reply: True,
-        is_enough: Callable[[Answers[_R]], bool] = lambda answers: True,
-    ) -> Job[Answers[_R]]:
+        is_valid: Callable[[int, R], bool] = lambda member, reply: True,
+        is_enough: Callable[[Answers[R]], bool] = lambda answers: True,
+    ) -> Job[Answers[R]]:
         """Ask `members`, or all, until `need` valid replies are enough, or no more can be expected."""
         (answers,) = yield from self.ask_each(
             (order,),
@@ -172,20 +169,20 @@ class Rounds:
         )
         return answers
 
-    def ask_each(
+    def ask_each[R: Reply](
         self,
         orders: Sequence[Order],
-        kind: type[_R],
+        kind: type[R],
         *,
         need: int,
         members: Iterable[int] | None = None,
-        is_valid: Callable[[int, int, _R], bool] = lambda index, member, reply: True,
-        is_enough: Callable[[int, Answers[_R]], bool] = lambda index, answers: True,
-        on_end: Callable[[int, Answers[_R]], None] = lambda index, answers: None,
-    ) -> Job[list[Answers[_R]]]:
+        is_valid: Callable[[int, int, R], bool] = lambda index, member, reply: True,
+        is_enough: Callable[[int, Answers[R]], bool] = lambda index, answers: True,
+        on_end: Callable[[int, Answers[R]], None] = lambda index, answers: None,
+    ) -> Job[list[Answers[R]]]:
         """Do `ask` for many orders at once. The functions get an order's index; `on_end` as soon as its round ends."""
         asked = set(range(self._group.n) if members is None else members)
-        outcomes = [Answers[_R](set(asked)) for _ in orders]
+        outcomes = [Answers[R](set(asked)) for _ in orders]
         open_ones, inbox = dict(enumerate(outcomes)), Inbox()
         pause_ms = RESEND_MS + self._members.round_trip_ms
         sendings = 0
@@ -220,7 +217,7 @@ class Rounds:
             inbox.lacking = min(answers.lacking(need, reachable) for answers in open_ones.values())
             yield
 
-    def _repeat_certificate(self, rounds: Iterable[Answers[_R]]) -> None:
+    def _repeat_certificate[R: Reply](self, rounds: Iterable[Answers[R]]) -> None:
         """Send silent members the certificate that may have been lost with their order, or they would refuse it."""
         if (certificate := self._records.certificate) is not None:
             silent = {member for answers in rounds for member in answers.waiting - answers.refused.keys()}
@@ -228,8 +225,8 @@ class Rounds:
             self.tell(sorted(silent - self._reminded), Certified(certificate))
             self._reminded |= silent
 
-    def _put(
-        self, orders: Sequence[Order], open_ones: Mapping[int, Answers[_R]], inbox: Inbox, sending: int
+    def _put[R: Reply](
+        self, orders: Sequence[Order], open_ones: Mapping[int, Answers[R]], inbox: Inbox, sending: int
     ) -> None:
         is_backlog = isinstance(orders[0], Deferrable) and len(open_ones) > STEADY_ORDERS
         spares_refusers = is_backlog and sending not in {1, 2, 4}
@@ -237,26 +234,26 @@ class Rounds:
             members = answers.waiting - answers.refused.keys() if spares_refusers else answers.waiting
             self._outbox.put(sorted(members), orders[index], (inbox, index))
 
-    def ask_quorum(
+    def ask_quorum[R: Reply](
         self,
         order: Order,
-        kind: type[_R],
+        kind: type[R],
         need: int,
-        is_valid: Callable[[int, _R], bool] = lambda member, reply: True,
-    ) -> Job[dict[int, _R]]:
+        is_valid: Callable[[int, R], bool] = lambda member, reply: True,
+    ) -> Job[dict[int, R]]:
         """Return valid replies of `need` members, or raise their refusal."""
         answers = yield from self.ask(order, kind, need=need, is_valid=is_valid)
         if len(answers.good) < need:
             raise self.failure(answers, need)
         return answers.good
 
-    def ask_signers(
+    def ask_signers[R: Reply](
         self,
         order: Order,
-        kind: type[_R],
+        kind: type[R],
         signers: Sequence[int],
-        is_valid: Callable[[int, _R], bool],
-    ) -> Job[list[_R]]:
+        is_valid: Callable[[int, R], bool],
+    ) -> Job[list[R]]:
         """Return a valid reply of each signer in order, or blame those who gave none and raise Refusal."""
         answers = yield from self.ask(order, kind, need=len(signers), members=signers, is_valid=is_valid)
         missing = [signer for signer in signers if signer not in answers.good]
@@ -271,7 +268,7 @@ class Rounds:
             Trouble.MEMBER_FAULT, f"{names} did not answer; other signers are tried if there are any"
         )
 
-    def failure(self, answers: Answers[_R], need: int) -> Refusal:
+    def failure[R: Reply](self, answers: Answers[R], need: int) -> Refusal:
         """Return the reason why a round has too few replies, with the names of those who give it."""
         refusers = answers.commonest_refusal()
         answered = answers.good.keys() | answers.refused.keys()
@@ -280,14 +277,14 @@ class Rounds:
         refused = answers.refused[refusers[0]]
         return Refusal(refused.tag, f"{refused.reason} ({', '.join(map(self._members.name, refusers))})")
 
-    def is_refused(self, answers: Answers[_R], need: int) -> bool:
+    def is_refused[R: Reply](self, answers: Answers[R], need: int) -> bool:
         """Return True if so many members have finally refused that asking again cannot find `need` others."""
         return len(answers.refused.keys() - answers.waiting) > self._group.n - need
 
-    def _is_hopeless(self, answers: Answers[_R], need: int, reachable: Iterable[int]) -> bool:
+    def _is_hopeless[R: Reply](self, answers: Answers[R], need: int, reachable: Iterable[int]) -> bool:
         expected = answers.waiting.intersection(reachable)
         return not expected or (len(answers.good) + len(expected) < need and self._is_explained(answers))
 
-    def _is_explained(self, answers: Answers[_R]) -> bool:
+    def _is_explained[R: Reply](self, answers: Answers[R]) -> bool:
         """Return True if an honest member is among those who finally refused for one reason."""
         return len(set(answers.commonest_refusal()) - answers.waiting) > self._group.f

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from cluster.features.channels.host.context import Context
 from cluster.protocol.records.channels import ChannelItemRecord
@@ -12,23 +12,21 @@ from cluster.protocol.records.past import channel_item_mark
 from cluster.protocol.records.table import read
 from lightning.values import decode, encode
 
-_T = TypeVar("_T")
-
 MOST_TOGETHER = 4
 """The values in a record of a `PackedShelf`. Snapshots come by the count of records, so more would cost memory."""
 
 
-class Shelf(Generic[_T]):
+class Shelf[T]:
     """The newest value for each key. `open` holds those that every start replays, by first key, oldest first."""
 
-    def __init__(self, context: Context, wallet_id: bytes, name: str, kind: type[_T]) -> None:
+    def __init__(self, context: Context, wallet_id: bytes, name: str, kind: type[T]) -> None:
         self._context, self._wallet_id, self._name, self._kind = context, wallet_id, name, kind
-        self.open: dict[bytes, _T] = {}
+        self.open: dict[bytes, T] = {}
         self._open_payloads: dict[bytes, bytes] = {}
         self._ended: dict[bytes, bytes] = {}
         self._ended_before: dict[bytes, bytes] = {}
 
-    def put(self, value: _T, key: bytes, *more_keys: bytes, is_open: bool) -> None:
+    def put(self, value: T, key: bytes, *more_keys: bytes, is_open: bool) -> None:
         """Store a value, in place of any with these keys. Only one that has ended may have several."""
         assert not (is_open and more_keys)
         turn, payload = self._context.turn, encode(value)
@@ -44,7 +42,7 @@ class Shelf(Generic[_T]):
             ChannelItemRecord(turn.now.wall_ms, b"", self._name, (key, *more_keys), False), self._wallet_id
         )
 
-    def get(self, key: bytes) -> _T | None:
+    def get(self, key: bytes) -> T | None:
         """Return the newest value with this key, open or ended."""
         if key in self.open:
             return self.open[key]
@@ -83,16 +81,16 @@ class Shelf(Generic[_T]):
                 yield self.payloads_in(item)[key]
 
 
-class PackedShelf(Shelf[_T]):
+class PackedShelf[T](Shelf[T]):
     """Ended values with one key each. Several may share a record, since even a deleted one takes 166 bytes."""
 
-    _held: dict[bytes, _T] | None = None
+    _held: dict[bytes, T] | None = None
 
     @contextmanager
     def together(self) -> Iterator[None]:
         """Store what is put inside the block at its end, even if it raises. Blocks cannot be nested."""
         assert self._held is None
-        self._held = held = dict[bytes, _T]()
+        self._held = held = dict[bytes, T]()
         try:
             yield
         finally:
@@ -104,7 +102,7 @@ class PackedShelf(Shelf[_T]):
                     ChannelItemRecord(turn.now.wall_ms, payload, self._name, some, False), self._wallet_id
                 )
 
-    def put(self, value: _T, key: bytes, *more_keys: bytes, is_open: bool) -> None:
+    def put(self, value: T, key: bytes, *more_keys: bytes, is_open: bool) -> None:
         """Store an ended value, in place of any with its key."""
         assert not is_open
         assert not more_keys
@@ -113,7 +111,7 @@ class PackedShelf(Shelf[_T]):
         else:
             self._held[key] = value
 
-    def get(self, key: bytes) -> _T | None:
+    def get(self, key: bytes) -> T | None:
         """Return the newest value with this key."""
         return self._held[key] if self._held and key in self._held else super().get(key)
 
@@ -130,12 +128,12 @@ class Shelves(dict[str, Shelf[Any]]):
         super().__init__()
         self._context, self._wallet_id = context, wallet_id
 
-    def add(self, name: str, kind: type[_T]) -> Shelf[_T]:
+    def add[T](self, name: str, kind: type[T]) -> Shelf[T]:
         """Return a new shelf. It must be made with the wallet, before its records are replayed."""
         shelf = self[name] = Shelf(self._context, self._wallet_id, name, kind)
         return shelf
 
-    def add_packed(self, name: str, kind: type[_T]) -> PackedShelf[_T]:
+    def add_packed[T](self, name: str, kind: type[T]) -> PackedShelf[T]:
         """Return a new shelf whose values may share a record."""
         shelf = self[name] = PackedShelf(self._context, self._wallet_id, name, kind)
         return shelf

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
-from typing import TypeVar
 
 from lightning.log.sizes import max_channels
 from lightning.log.state import State
 from lightning.views import Claim
 
-_T = TypeVar("_T")
 
-
-def fair_share(items: Sequence[_T], most: int, channel_of: Callable[[_T], Hashable]) -> tuple[_T, ...]:
+def fair_share[T](items: Sequence[T], most: int, channel_of: Callable[[T], Hashable]) -> tuple[T, ...]:
     """Return at most so many items in their order: each channel's first, then each one's second, and so on."""
     if len(items) <= most:
         return tuple(items)
@@ -25,7 +22,7 @@ def fair_share(items: Sequence[_T], most: int, channel_of: Callable[[_T], Hashab
     return tuple(items[place] for place in sorted(chosen))
 
 
-def in_turn(items: Sequence[_T], most: int, turn: int) -> tuple[_T, ...]:
+def in_turn[T](items: Sequence[T], most: int, turn: int) -> tuple[T, ...]:
     """Return at most so many items. Each turn continues where the one before has ended."""
     start = turn * most % len(items) if len(items) > most else 0
     return (*items[start:], *items[:start])[:most]

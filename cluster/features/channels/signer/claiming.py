@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Done, Publish
 from cluster.features.channels.protocol.payment_orders import ShowPreimage
@@ -46,8 +45,6 @@ from lightning.views import ChannelView, Claim, HtlcClue
 
 FRESH_MS = 120_000
 """How long a view of the chain counts as fresh after the chain backend last confirmed it."""
-
-_T = TypeVar("_T")
 
 
 class Kept(Value, frozen=True):
@@ -302,7 +299,7 @@ class Claiming:
     def _approved(self, claim: Claim) -> ClaimTx:
         return self._by_any_view(lambda view: view.approved(claim))[1]
 
-    def _by_any_view(self, judge: Callable[[ClaimView], _T]) -> tuple[ClaimView, _T]:
+    def _by_any_view[T](self, judge: Callable[[ClaimView], T]) -> tuple[ClaimView, T]:
         """Return the first view that does not refuse, with its result. Else raise the own view's Refusal."""
         self._refresh()
         try:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from cluster.features.channels.protocol.exchange import Answer, Ask, ShownEntry, Summary
 from cluster.features.channels.protocol.orders import (
@@ -41,8 +41,6 @@ IDLE_MS, BUSY_MS = 60_000, 10_000
 
 PAUSE_MS = 1_000
 """The shortest pause between two looks at the duties, and between two answers to one fellow."""
-
-_V = TypeVar("_V", bound=Value)
 
 
 class Heard(NamedTuple):
@@ -83,14 +81,14 @@ class Exchange:
     def register(fellows: Fellows, by_wallet: Mapping[bytes, Exchange]) -> None:
         """Have each item of a fellow passed to the exchange of its wallet."""
 
-        def on(
-            kind: type[_V],
-            take: Callable[[Exchange, Fellow, _V, Turn], None],
+        def on[V: Value](
+            kind: type[V],
+            take: Callable[[Exchange, Fellow, V, Turn], None],
             per_s: int,
             *,
             guests: bool = False,
         ) -> None:
-            def handle(sender: Fellow, item: _V, turn: Turn) -> None:
+            def handle(sender: Fellow, item: V, turn: Turn) -> None:
                 if (exchange := by_wallet.get(sender.wallet_id)) is not None:
                     exchange._has_heard = True
                     take(exchange, sender, item, turn)

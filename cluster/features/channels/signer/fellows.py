@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
-from typing import Annotated, Any, NamedTuple, TypeVar
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
@@ -29,7 +29,6 @@ HEARD_MS = 360_000
 BYTES_PER_S, LEAST_BYTES, BURST_S = 2**20, 8 * 1024, 20
 """A fellow's allowance of bytes, the least that a message counts as, and for how long allowances can be saved."""
 
-_V = TypeVar("_V", bound=Value)
 _Items = Annotated[tuple[msgspec.Raw, ...], msgspec.Meta(max_length=MAX_ITEMS)]
 
 
@@ -69,10 +68,10 @@ class Fellows:
         self._heard: dict[bytes, tuple[int, bytes]] = {}
         self._paid_until_ms: dict[tuple[bytes, object], float] = {}
 
-    def on(
+    def on[V: Value](
         self,
-        kind: type[_V],
-        handle: Callable[[Fellow, _V, Turn], None],
+        kind: type[V],
+        handle: Callable[[Fellow, V, Turn], None],
         *,
         per_s: int = 5,
         from_guests: bool = False,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -60,8 +59,6 @@ MAX_VERDICTS_AN_HOUR = 64
 """Each verdict is stored, so a hostile host must not get them without limit."""
 
 _NO_CHAIN = "this member's chain backend is missing or behind; see `chain:` in its config.yaml"
-
-_Asks = TypeVar("_Asks", OpenChannel, TryChannel, CloseChannel, NameHost)
 
 
 class Judging:
@@ -357,15 +354,17 @@ class Judging:
 
     # Clients' messages.
 
-    def read_request(
-        self, request: SignedMessage | None, kind: type[_Asks], turn: Turn
-    ) -> tuple[bytes, _Asks]:
+    def read_request[Asks: (OpenChannel, TryChannel, CloseChannel, NameHost)](
+        self, request: SignedMessage | None, kind: type[Asks], turn: Turn
+    ) -> tuple[bytes, Asks]:
         """Return the client of a valid request, and what it asks. Raise Refusal if that client is suspended."""
         message, asks = self._read(request, kind, turn)
         self._check_not_suspended(message.header.sender)
         return message.header.sender, asks
 
-    def _read(self, request: SignedMessage | None, kind: type[_Asks], turn: Turn) -> tuple[Message, _Asks]:
+    def _read[Asks: (OpenChannel, TryChannel, CloseChannel, NameHost)](
+        self, request: SignedMessage | None, kind: type[Asks], turn: Turn
+    ) -> tuple[Message, Asks]:
         """Verify that a client of the roster signed this request for this wallet, and that it has not expired."""
         if request is None:
             raise Refusal(tags.REQUEST, "no client has asked for this")

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
 from operator import attrgetter
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -40,7 +39,6 @@ from lightning.notes import ChannelNote, channel_of
 from lightning.revocation import RevocationProof
 from lightning.values import MAX_CHANNELS, Refusal
 
-_T = TypeVar("_T")
 _ID = attrgetter("proposal.channel")
 
 
@@ -393,5 +391,5 @@ def _merged(
     )
 
 
-def _distinct(values: Iterable[_T]) -> tuple[_T, ...]:
+def _distinct[T](values: Iterable[T]) -> tuple[T, ...]:
     return tuple(dict.fromkeys(values))

@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable
-from typing import Generic, TypeVar
-
-_K = TypeVar("_K", bound=Hashable)
 
 
-class Patience(Generic[_K]):
+class Patience[K: Hashable]:
     """Finds the keys that have been there at every look for `wait_ms`. They are in `late`."""
 
     def __init__(self, wait_ms: int) -> None:
         self._wait_ms = wait_ms
-        self._late_at_ms: dict[_K, int] = {}
-        self.late: set[_K] = set()
+        self._late_at_ms: dict[K, int] = {}
+        self.late: set[K] = set()
 
-    def look(self, keys: Iterable[_K], now_ms: int) -> None:
+    def look(self, keys: Iterable[K], now_ms: int) -> None:
         """Take the keys that are there now."""
         self._late_at_ms = {key: self._late_at_ms.get(key, now_ms + self._wait_ms) for key in keys}
         self.late = {key for key, at_ms in self._late_at_ms.items() if at_ms <= now_ms}

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterable, Sequence
 from itertools import islice, takewhile
-from typing import TypeVar
 
 from chain.blocks import transactions
 from chain.headers import Headers, work_of
@@ -39,9 +38,7 @@ from cluster.protocol.oracles.attestations import hash256
 from cluster.protocol.oracles.proofs import AttestedBlock, check_proof, coin_tag
 from taproot import PublicWallet
 
-_T = TypeVar("_T")
-
-Steps = Generator[ChainQuery | range | None, ChainAnswer | None, _T]
+type Steps[T] = Generator[ChainQuery | range | None, ChainAnswer | None, T]
 """Work that yields queries for a coordinator. A range asks the oracles to attest these heights, and gets None."""
 
 _BIRTH_SLACK_S = 2 * 86_400
@@ -210,7 +207,7 @@ class BlockSync:
         proven.add(headers.header_at(height), block, sixth_s, found, self._addresses.paths)
 
 
-def _ask(query: ChainQuery, expected: type[_T]) -> Steps[_T]:
+def _ask[T](query: ChainQuery, expected: type[T]) -> Steps[T]:
     answer = yield query
     if isinstance(answer, expected):
         return answer

@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from chain.blocks import raw_block
 from chain.source import ChainFault, ChainTx, Source
@@ -37,8 +36,6 @@ from cluster.protocol.oracles.addresses import Addresses
 from cluster.protocol.oracles.attestations import hash256
 from cluster.protocol.oracles.proofs import make_proof
 from cluster.protocol.wallets.wallet import Wallet
-
-_T = TypeVar("_T")
 
 _CACHED_BLOCKS = 4
 
@@ -94,7 +91,7 @@ class Prover:
         block, start = next(self._blocks(source, first, first)), query.piece * PIECE_BYTES
         return BlockPiece(raw_block(block.header, block.transactions)[start : start + PIECE_BYTES])
 
-    def _with_source(self, read: Callable[[Source], _T]) -> _T | ChainUnavailable:
+    def _with_source[T](self, read: Callable[[Source], T]) -> T | ChainUnavailable:
         try:
             source = self._source = self._source or self._connect()
             self._height = source.follow().height

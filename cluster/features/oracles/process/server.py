@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 import zmq
 
@@ -37,9 +36,6 @@ _OPTIONS = {
     zmq.SocketOption.BACKLOG: 128,
     **KEEPALIVE_OPTIONS,
 }
-
-_Key = TypeVar("_Key")
-_Value = TypeVar("_Value")
 
 
 class OracleServer:
@@ -127,7 +123,7 @@ class OracleServer:
             send_message(self.socket, peer, data)
 
 
-def _remember(table: dict[_Key, _Value], key: _Key, value: _Value) -> None:
+def _remember[Key, Value](table: dict[Key, Value], key: Key, value: Value) -> None:
     table[key] = value
     if len(table) > _REMEMBERED:
         del table[next(iter(table))]

@@ -23,7 +23,7 @@ from cluster.features.phone.device.wallet_acts import AboutDrafts, Form, GetFees
 from cluster.protocol.inputs.forms import at_field, without_marks
 from cluster.protocol.inputs.names import check_unlike, may_be_label
 from cluster.protocol.requests.draft_checks import check_bump, check_cancel
-from cluster.protocol.requests.phone_requests import Wanted, Wish
+from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import Drafted, DraftTransfer
 from cluster.protocol.wallets.wallet import Wallet
@@ -84,7 +84,9 @@ class Drafting(Drafts):
     def _wallet(self, name: str) -> Wallet:
         return called(name, self.running.wallets)
 
-    async def _ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+    async def _ask[Wanted: Result](
+        self, wallet: Wallet, wish: Wish, kind: type[Wanted]
+    ) -> tuple[bytes, Wanted]:
         return await self._first.ask(wallet, wish, kind)
 
     def _ask_node(

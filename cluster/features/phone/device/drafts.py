@@ -25,7 +25,7 @@ from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
-from cluster.protocol.requests.phone_requests import Wanted, Wish
+from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import CHANGE, SpendOutput
@@ -80,7 +80,9 @@ class Drafts(ABC):
         """Return a wallet as this device itself knows it."""
 
     @abstractmethod
-    async def _ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+    async def _ask[Wanted: Result](
+        self, wallet: Wallet, wish: Wish, kind: type[Wanted]
+    ) -> tuple[bytes, Wanted]:
         """Ask the wallet service, and return the answering client's identity key and its answer."""
 
     @abstractmethod

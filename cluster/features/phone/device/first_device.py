@@ -20,7 +20,7 @@ from cluster.protocol.requests.phone_requests import (
     MAX_HISTORY,
     Holdings,
     PhoneRequest,
-    Wanted,
+    Result,
     Wish,
     addressed_to,
     read_result,
@@ -94,7 +94,9 @@ class FirstDevice:
     world: PhoneHost
     carry: Callable[[bytes], Awaitable[bytes]]
 
-    async def ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+    async def ask[Wanted: Result](
+        self, wallet: Wallet, wish: Wish, kind: type[Wanted]
+    ) -> tuple[bytes, Wanted]:
         """Send a request, and return the answering client's identity key and its verified answer.
 
         A first device cannot say that it does not know a request, but it then answers an older one.

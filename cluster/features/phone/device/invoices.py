@@ -29,7 +29,7 @@ from cluster.protocol.messages.tails import (
 )
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import invoice_payloads as payloads
-from cluster.protocol.requests.phone_requests import Wanted, Wish
+from cluster.protocol.requests.phone_requests import Result, Wish
 from taproot import Invoice, Network
 from taproot.invoices import NotProven, read_invoice
 
@@ -42,7 +42,7 @@ _MAX_DESCRIPTION_CHARS = 150
 class Ask(Protocol):
     """A way to the wallet service."""
 
-    async def __call__(self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
+    async def __call__[Wanted: Result](self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
         """Send a request by the wallet `name`, and return the answer. Raise the error that it reports."""
 
 
@@ -177,7 +177,7 @@ class InvoiceActs:
             raise _about_another("invoice")
         return {**facts, "qr": _qr_rows(shown.invoice)}
 
-    async def _ask_payments(
+    async def _ask_payments[Wanted: Result](
         self, name: str, wish: payloads.GetLightning | payloads.GetChannelPayment, kind: type[Wanted]
     ) -> Wanted:
         return await self._ask(name, READS_BLINDED.put(wish, content=True, readers=[TAIL_REVISION]), kind)

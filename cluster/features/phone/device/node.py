@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import TypeVar
 
 from msgspec import Struct, to_builtins
 
@@ -48,7 +47,6 @@ from curve import blind
 
 __all__ = ["ANCHOR", "LENT_MS", "PhoneNode", "new_anchor"]
 
-R = TypeVar("R", bound=Struct)
 
 LENT_MS = 5 * 60_000
 """How long the share stays unlocked for an approved payment or a change of nodes that waits for other nodes."""
@@ -213,7 +211,7 @@ class PhoneNode:
             case _:
                 return await self._answered(request)
 
-    async def call(self, request: Request[R]) -> R:
+    async def call[R: Struct](self, request: Request[R]) -> R:
         """Run a node control request that does not need the owner's signature, and return the parsed reply."""
         return request.parse_reply(await self._answered(request.to_json()))
 

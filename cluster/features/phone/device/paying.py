@@ -33,7 +33,7 @@ from cluster.protocol.requests.channel_payloads import (
     GetAbilities,
 )
 from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, PayeeTextsShown
-from cluster.protocol.requests.phone_requests import Wanted, Wish
+from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import (
@@ -203,7 +203,7 @@ class Paying(Drafting):
         if self._approvals is not None:
             await self._approvals.apply()
 
-    async def _ask_first(self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
+    async def _ask_first[Wanted: Result](self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
         return (await self._first.ask(called(name, self.running.wallets), wish, kind))[1]
 
     async def _approve(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from cluster.features.phone.device.device import coordinator_of
 from cluster.features.phone.device.host import Journal, PhoneHost
@@ -18,8 +18,6 @@ SIGNATURE_BYTES = 64
 
 LONGEST_MS = 500
 """The longest time between ticks. It is short because the phone may have slept in between."""
-
-Reply = TypeVar("Reply")
 
 
 class Machine(Protocol):
@@ -78,7 +76,7 @@ class Running:
 
         return await self.answer(step)
 
-    async def answer(self, act: Callable[[Now, bytes], tuple[Reply, Step | None]]) -> Reply:
+    async def answer[Reply](self, act: Callable[[Now, bytes], tuple[Reply, Step | None]]) -> Reply:
         """Advance the state machine like `do`, for an `act` that returns (reply, step). Return the reply."""
         async with self._lock:
             self._journal.check()

@@ -15,7 +15,7 @@ import java.util.regex.Pattern;
 
 /** The web view and its settings. */
 final class Page extends WebView {
-    /** The page's Python is tested in Node 20, which has this version's engine. Its own scripts need 110. */
+    /** The page's Python has run in Node 20, which has this version's engine. Its own scripts need 110. */
     static final int OLDEST_CHROMIUM = 113;
     private static final Pattern CHROMIUM = Pattern.compile("Chrome/([0-9]{1,6})\\.");
 
