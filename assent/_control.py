@@ -11,6 +11,7 @@ from cluster.admin.member_replies import BoardCopy, MembersShown
 from cluster.admin.replies import BackupFile, EvidenceFile
 from cluster.admin.status_replies import EvidenceShown
 from cluster.errors import ConfigError, StateError, UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import control_call
@@ -103,6 +104,6 @@ def _not_running(datadir: DataDir, role: str) -> StateError:
 def _is_paired_device(datadir: DataDir) -> bool:
     """Guess from the neighbouring files whether `assent start` or `assent join` created this data directory."""
     if datadir.root.name == "coordinator":
-        return DataDir(datadir.root.parent, datadir.network).config_file.exists()
+        return exists(DataDir(datadir.root.parent, datadir.network).config_file)
     anchor = datadir.root / f"{datadir.network}.anchor"
-    return anchor.exists() or datadir.beside("coordinator").config_file.exists()
+    return exists(anchor) or exists(datadir.beside("coordinator").config_file)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import ssl
 from contextlib import closing
 from http.client import HTTPConnection
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from chain.connector import Connector
+from chain.tls import client_context
 
 if TYPE_CHECKING:
     from urllib.request import Request
@@ -30,9 +30,7 @@ def transport_for(url: str, connector: Connector) -> HttpTransport:
         with closing(HTTPConnection(host, port)) as connection:
             connection.sock = connector.connect(host, port, connector.timeout_s(host, timeout_s))
             if secure:
-                connection.sock = ssl.create_default_context().wrap_socket(
-                    connection.sock, server_hostname=host
-                )
+                connection.sock = client_context().wrap_socket(connection.sock, server_hostname=host)
             connection.request("POST", request.selector or "/", request.data, dict(request.header_items()))
             reply = connection.getresponse()
             return reply.status, reply.read(DEFAULT_MAX_BODY_SIZE + 1)  # the library refuses a longer one

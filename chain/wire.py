@@ -11,6 +11,7 @@ from hashlib import sha256
 from chain.connection import parsing_reply
 from chain.connector import DIRECT, Connector, join_address
 from chain.source import ChainFault
+from chain.tls import client_context
 
 _MOST_BYTES = 64 * 1024 * 1024
 _WAIT_S = 10.0
@@ -37,7 +38,7 @@ class TextConnection:
                 self._socket = self._start_tls(self._socket, host, pinned)
 
     def _start_tls(self, plain: socket.socket, host: str, pinned: bytes) -> socket.socket:
-        context = ssl.create_default_context()
+        context = client_context()
         if pinned:
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         try:

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import PeerError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import ClientConnection, check_member
@@ -50,7 +51,7 @@ def require_coordinator(party: Party) -> None:
 def is_hosted_coordinator_stopped(party: Party) -> bool:
     """Return True if this client's device hosts a coordinator of the roster, and that process is not running."""
     device = DataDir(party.datadir.root.parent, party.datadir.network)
-    if device.beside("client").path != party.datadir.path or not device.config_file.exists():
+    if device.beside("client").path != party.datadir.path or not exists(device.config_file):
         return False
     hosted = device.beside("coordinator")
     identity = own_identity_beside(hosted.database)

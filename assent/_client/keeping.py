@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from assent._client.datadir.store_use import NotKept, must_keep, uses_store
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import Keys
@@ -88,7 +89,7 @@ def is_kept(datadir: DataDir, height: int) -> bool:
 
 def finish_uploads(datadir: DataDir) -> None:
     """Give the uploads that `is_kept` has started a moment before the process ends. A failure is no error."""
-    if datadir.store_role_file.exists():
+    if exists(datadir.store_role_file):
         _uploader(datadir).finish()
 
 

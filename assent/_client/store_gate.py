@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from assent._client.datadir.stamps import file_stamp, log_stamp
 from assent._client.keeping import NotKept, must_keep
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
 
@@ -47,7 +48,7 @@ class StoreGate:
     @property
     def is_on(self) -> bool:
         """True if the client has a store now. Otherwise every future is done at once."""
-        has_role, stamp = self._role_file.exists(), file_stamp(self._config_file)
+        has_role, stamp = exists(self._role_file), file_stamp(self._config_file)
         if has_role or self._setting != (stamp, False):
             with suppress(ClusterError):  # whatever opens the log reports an invalid config.yaml
                 self._setting = stamp, must_keep(self.datadir)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from cluster.io.presence import is_dir
+
 __all__ = ["HOME", "shipped"]
 
 HOME = Path(__file__).resolve().parents[2]
@@ -13,4 +15,4 @@ HOME = Path(__file__).resolve().parents[2]
 def shipped(folder: str) -> Path:
     """Return the `docs`, `configs` or `deploy` directory, which is inside the package when installed from a wheel."""
     inside = HOME / "assent" / "shipped" / folder
-    return inside if inside.is_dir() else HOME / folder
+    return inside if is_dir(inside) else HOME / folder

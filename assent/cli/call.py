@@ -18,6 +18,7 @@ from assent._device.directory.locating import NETWORKS, find_datadir
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import ClusterError, UsageError, WrongPassphrase
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private
 from cluster.process.hardening import conceal_process
@@ -115,11 +116,11 @@ class Call(Struct, frozen=True):
         Unless it `may_be_pending`, a newcomer's device first becomes a member, or raises Waiting if it cannot yet.
         """
         datadir = find_datadir(self.datadir, self.network, role)
-        if role == "client" and datadir.store_role_file.exists():
+        if role == "client" and exists(datadir.store_role_file):
             from assent.cli.at_standby import acting_party
 
             datadir = acting_party(self.datadir, datadir)
-        if not may_be_pending and datadir.pending_file.exists():
+        if not may_be_pending and exists(datadir.pending_file):
             from assent._device.newcomers.pending import require_member
 
             require_member(datadir, self.keep_passphrase, self.output.report)
@@ -134,7 +135,7 @@ class Call(Struct, frozen=True):
     def locate_if_any(self, role: str = "") -> DataDir | None:
         """Return the selected data directory, or None if `--datadir` was omitted and no default directory exists."""
         networks = NETWORKS if self.network is None else (self.network,)
-        if self.datadir is None and not any(DataDir.locate(None, name).path.exists() for name in networks):
+        if self.datadir is None and not any(exists(DataDir.locate(None, name).path) for name in networks):
             return None
         return self.locate(role)
 
@@ -171,7 +172,7 @@ class Call(Struct, frozen=True):
 
 def _shared_with_store(datadir: DataDir, seed: Seed) -> Seed:
     """Let the command write to a client's state store, also after it has wiped `seed`."""
-    if datadir.store_role_file.exists():
+    if exists(datadir.store_role_file):
         from assent._client.keeping import unlock_store
 
         unlock_store(datadir, seed.copy().keys(datadir.network))
@@ -183,7 +184,7 @@ def _store_of(call: Call) -> AbstractContextManager[None]:
         return nullcontext()
     try:
         datadir = find_datadir(call.datadir, call.network, "client")
-        if not datadir.store_role_file.exists():
+        if not exists(datadir.store_role_file):
             return nullcontext()
     except (ClusterError, OSError):  # the command needs no data directory, or reports this itself
         return nullcontext()

@@ -10,6 +10,7 @@ import click
 from assent.cli.call import Call, common
 from assent.cli.terminal import in_btc
 from cluster.errors import UsageError
+from cluster.io.presence import exists
 
 __all__ = ["demo"]
 
@@ -40,7 +41,7 @@ def demo(call: Call, *, directory: Path | None, lightning: bool) -> None:
     from cluster.process.serving import check_backend
 
     check_backend()
-    if directory is not None and directory.exists():
+    if directory is not None and exists(directory):
         raise UsageError(f"--dir {directory} already exists; choose a new directory", code="datadir-exists")
     root = directory.absolute() if directory else Path(tempfile.mkdtemp(prefix="assent-demo-")) / "cluster"
 

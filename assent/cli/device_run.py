@@ -22,6 +22,7 @@ from assent.cli.service_resume import resume
 from assent.events import Event, Level
 from assent.log import FORMAT_VARIABLE, Log
 from cluster.errors import ConfigError, StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 
@@ -104,7 +105,7 @@ def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
             purpose = "payments finish by themselves" if roles == ["client"] else "this device can sign"
             if read_config(datadir).role == "viewer":
                 purpose = "buyers get invoices" if is_receiver(datadir) else "deposits are reported"
-            if datadir.pending_file.exists() and "node" in roles:
+            if exists(datadir.pending_file) and "node" in roles:
                 purpose = (
                     "it joins, and gets its share, once the owners have approved and the delay has passed"
                 )

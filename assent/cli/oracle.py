@@ -32,6 +32,7 @@ from assent.log import Log
 from cluster.errors import StateError, UsageError, one_line
 from cluster.features.oracles.process.settings import DEFAULT_LISTEN, OracleSettings
 from cluster.features.oracles.process.standalone import serve_oracle
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.hardening import MEMORY_BYTES, bound_memory
 from cluster.process.oracle_config import MAX_HEIGHT
@@ -128,11 +129,11 @@ def oracle_run(
     options = OracleOptions(chain, listen, first, None if socks is None else proxy_of(socks))
     secrets = _secrets(call, log, kdf_memory, keeps_passphrase=background)
     check_options(datadir, options)
-    if not datadir.path.exists():
+    if not exists(datadir.path):
         datadir.create()
     datadir.open()
     with datadir.lock():
-        is_new = not datadir.seed_file.exists()
+        is_new = not exists(datadir.seed_file)
         settings, secret = open_oracle(datadir, options, secrets, partial(_acknowledgement, call))
         if is_new:
             call.output.talk(f"made a new key; to keep it, back up {datadir.seed_file} and its passphrase")
@@ -212,7 +213,7 @@ def oracle_key(call: Call, *, node: bool) -> None:
     if datadir is not None:
         file = DataDir(datadir.root.parent, datadir.network).beside("coordinator").config_file
         where = (
-            file if file.exists() else "the coordinator's config.yaml (on a first device, below coordinator/)"
+            file if exists(file) else "the coordinator's config.yaml (on a first device, below coordinator/)"
         )
         call.output.talk(
             f"List this oracle's address under `oracles:` in {where}, and restart the coordinator."

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from assent._client.psbt.text import decode_psbt
 from cluster.errors import StateError, UsageError
+from cluster.io.presence import exists, is_file
 from cluster.io.settings.user_files import STANDARD_INPUT, read_user_file
 from cluster.io.storage.files import write_public
 from taproot import MAX_WITH_PREVIOUS_BYTES, PsbtRefused, without_previous
@@ -64,9 +65,9 @@ class PsbtFile:
 
 def need_free(target: Path | None, data: bytes | None = None) -> None:
     """Raise UsageError if `target` exists, unless it contains exactly `data`."""
-    if target is not None and target.exists() and not (data is not None and _has_content(target, data)):
+    if target is not None and exists(target) and not (data is not None and _has_content(target, data)):
         raise UsageError(f"{target} already exists; choose another file with --out", code="file-exists")
 
 
 def _has_content(target: Path, data: bytes) -> bool:
-    return target.is_file() and target.stat().st_size == len(data) and target.read_bytes() == data
+    return is_file(target) and target.stat().st_size == len(data) and target.read_bytes() == data

@@ -38,6 +38,7 @@ from assent.cli.rescue_phones import phone_access
 from assent.cli.sign import write_for_cosigner
 from assent.events import Event, Level
 from cluster.errors import ClusterError, UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_public
 from cluster.process.config import read_config
@@ -312,7 +313,7 @@ def _node_of(datadir: DataDir, listen: str) -> DataDir:
 
 def _read_cosigner_reply(path: Path) -> PsbtFile:
     source = PsbtFile.read(path)
-    if (partly_signed := source.beside("cosign")).exists():
+    if exists(partly_signed := source.beside("cosign")):
         raise UsageError(
             f"the nodes have already signed {partly_signed}; have the co-signer sign it, then run `assent psbt import`",
             code="file-exists",

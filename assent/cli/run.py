@@ -20,6 +20,7 @@ from assent.cli.process_log import (
     with_log_format,
 )
 from assent.log import Log
+from cluster.io.presence import exists
 from cluster.process.party import opened
 from cluster.protocol.machine.step import ApprovalPrompt, Notice
 from cluster.protocol.roster.roster import Roster
@@ -114,7 +115,7 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
         )
         on_ready: Serving = partial(report_ready, call, log=log)
         signal_number = 0
-        if party.datadir.pending_file.exists():
+        if exists(party.datadir.pending_file):
             from cluster.features.pairing.process.pending_node import wait_until_admitted
 
             log.info("not a member yet; waiting for the owners' approvals and the delay", see="assent join")

@@ -20,6 +20,7 @@ from assent.cli.process_log import (
 )
 from assent.cli.run import with_transcript
 from assent.log import Log
+from cluster.io.presence import exists
 from cluster.process.defaults import DEFAULT_GATEWAY
 from cluster.process.party import opened
 from cluster.protocol.machine.step import Notice
@@ -90,7 +91,7 @@ def coordinator_run(
         keys = load_keys(party, open_seed, partial(log_swap_risk, log), partial(log_flood_risk, log))
         on_ready: Serving = partial(report_ready, call, log=log)
         signal_number = 0
-        if datadir.pending_file.exists():
+        if exists(datadir.pending_file):
             from cluster.features.pairing.process.pending_coordinator import carry_until_admitted
 
             log.info("not a member yet, so only changes of members are passed on")

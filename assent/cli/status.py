@@ -21,6 +21,7 @@ from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, StoreShown
 from cluster.errors import ClusterError, one_line
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
 from cluster.process.config import read_config
@@ -58,7 +59,7 @@ def status(call: Call) -> None:
         print_status(call, oracle)
         return
     datadir = call.locate()
-    if datadir.joining_file.exists():
+    if exists(datadir.joining_file):
         from assent.cli.joining.status import awaited
 
         pairing = awaited(datadir)

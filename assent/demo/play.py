@@ -11,6 +11,7 @@ from pathlib import Path
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
 from cluster.errors import ChainError, StateError
+from cluster.io.presence import exists
 from cluster.io.storage.files import read_file, write_public
 from taproot import Network, address_to_script
 
@@ -34,7 +35,7 @@ def play(
         StateError: `folder` was moved or deleted while the chain was running.
     """
     start_file = folder / "begun"
-    if not start_file.exists():
+    if not exists(start_file):
         report(f"starting a new test chain in {folder}")
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (
@@ -50,7 +51,7 @@ def play(
             ready(server.url)
         mined: set[str] = set()
         while not is_interrupted():
-            if not start_file.exists():
+            if not exists(start_file):
                 raise StateError(
                     f"{folder} was moved or deleted; to keep the test chain, put it back before you run "
                     "`assent regtest` again",
@@ -86,6 +87,6 @@ def _mine(chain: RegtestChain, server: ChainServer, txid: str, report: Callable[
 
 def _start_time(file: Path) -> int:
     """Return the chain's start time, which the first run stores in `file`."""
-    if not file.exists():
+    if not exists(file):
         write_public(file, str(int(time.time()) - AGE_S).encode())
     return int(read_file(file))

@@ -19,6 +19,7 @@ from types import TracebackType
 from typing import Any
 
 from cluster.errors import ChainError, ConfigError
+from cluster.io.presence import exists
 
 COINBASE_MATURITY = 100
 COIN_SATS = 100_000_000
@@ -146,7 +147,7 @@ class RegtestChain:
         self.close()
 
     def _block(self, height: int) -> Any:
-        if not self._datadir.exists():  # the kernel would create it again, empty
+        if not exists(self._datadir):  # the kernel would create it again, empty
             raise ChainError("the test chain's directory was moved or deleted")
         entry = self._manager.get_active_chain().block_tree_entries[height]
         try:

@@ -16,6 +16,7 @@ from assent.service.late_deposits import LateDeposits
 from assent.service.pacing import Pacer
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
@@ -74,7 +75,7 @@ def _drive_until_outdated(
 
     watch = FileWatch.of_log(datadir, datadir.config_file, datadir.coins_file(wallet_id))
     with closing(watch), opened(datadir, "client") as party:
-        if service_file(datadir).exists() and not party.store.snapshot.height:
+        if exists(service_file(datadir)) and not party.store.snapshot.height:
             # Until its first snapshot, the whole log is verified each time that the lock is taken.
             write_snapshot(party.store, NEEDED["client"])
         client = ClientSession(progress, party, keys, wallets_of_client(party))
@@ -88,7 +89,7 @@ def _drive_until_outdated(
                 late.report()
             # Nearly all records of a channel wallet are for its other thread, which must not wait for this one.
             pacer = Pacer(watch, is_eager=not is_channel_wallet(wallet.known.wallet.charter))
-            while worker.has_work() or service_file(datadir).exists():
+            while worker.has_work() or exists(service_file(datadir)):
                 had_work = worker.step()
                 late.report()
                 tidy()

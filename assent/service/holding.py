@@ -18,6 +18,7 @@ from assent._client.syncing.state import SyncedWallet
 from assent.service.events import HoldChecked, ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.errors import PeerError, Refused
+from cluster.io.presence import exists
 
 __all__ = ["HoldWatch"]
 
@@ -135,7 +136,7 @@ class HoldWatch:
         if (
             hold
             and hold.reason is HoldReason.NO_HISTORY
-            and not service_file(self._client.party.datadir).exists()
+            and not exists(service_file(self._client.party.datadir))
         ):
             hold = None
         if hold is not None and hold != self._hold:

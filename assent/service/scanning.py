@@ -17,6 +17,7 @@ from assent.events import Progress
 from assent.service.events import ServiceTrouble
 from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.errors import UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
 from cluster.io.walletdb.database import WalletDb
@@ -57,7 +58,7 @@ class Scanners:
         except ValidationError:
             raise UsageError("the request for a scan is malformed", code="invalid-field") from None
         if scan.wallet_id not in self._scanners:
-            if len(scan.wallet_id) != 32 or not self._datadir.coins_file(scan.wallet_id).exists():
+            if len(scan.wallet_id) != 32 or not exists(self._datadir.coins_file(scan.wallet_id)):
                 raise UsageError("the request for a scan names no wallet", code="invalid-field")
             self._scanners[scan.wallet_id] = _Scanner(self._progress, self._datadir)
         return self._scanners[scan.wallet_id].answer(scan)

@@ -38,6 +38,7 @@ from assent.service.service_socket import ServiceSocket
 from assent.service.status import StatusBoard
 from assent.service.store_watch import StoreWatch
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import ControlServer, Deferred, Reply, Request
 from cluster.process.device_connection import check_member
@@ -99,7 +100,7 @@ def serve(
 
 
 def _start_telling_former_stores(progress: Progress, datadir: DataDir, keys: Keys) -> None:
-    if former_stores_file(datadir).exists():
+    if exists(former_stores_file(datadir)):
         from assent.service.store_keeper import tell_former_stores
 
         Thread(target=tell_former_stores, args=(progress, datadir, keys), daemon=True).start()

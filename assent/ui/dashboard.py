@@ -37,6 +37,7 @@ from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError, ConfigError
 from cluster.features.phone.device import wallet_acts
 from cluster.features.phone.device.policy_facts import policy_facts
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
@@ -79,7 +80,7 @@ class Dashboard:
         if config.role == "coordinator":
             raise ConfigError(f"{datadir.path}: a coordinator has no wallet to show", code="wrong-role")
         beside, notes = datadir.beside("client"), Notes(datadir)
-        has_client = config.role == "node" and beside.config_file.exists() and not relaying_node(beside)
+        has_client = config.role == "node" and exists(beside.config_file) and not relaying_node(beside)
         self._client = datadir if config.is_client_or_viewer else beside if has_client else None
         self._node = node = NodeSeat(datadir) if config.role == "node" else None
         self._treasurer = treasurer = Treasurer(datadir, notes, progress) if config.role == "person" else None

@@ -9,6 +9,7 @@ from msgspec import DecodeError, msgpack
 
 from cluster.errors import StateError
 from cluster.features.phone.device.host import Journal
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.records.log import Record
@@ -34,7 +35,7 @@ class Notes(Journal):
             self.things = stored
 
     def _read(self) -> dict[str, bytes]:
-        if not self._file.exists():
+        if not exists(self._file):
             return {}
         try:
             return msgpack.decode(read_private(self._file, max_bytes=_MAX_BYTES), type=dict[str, bytes])

@@ -20,6 +20,7 @@ from assent._device.phone.page_files import page_folder
 from assent._device.shipped import shipped
 from assent.ui.access import Access
 from cluster.errors import ConfigError, StateError
+from cluster.io.presence import is_dir, is_file
 from taproot.backend import prepare_for_threads
 
 __all__ = ["MAX_BODY_BYTES", "Act", "DashboardServer", "page_files"]
@@ -59,9 +60,9 @@ _HEADERS = {
 
 def page_files() -> dict[str, Path]:
     """Return the page's files by URL path. A request is only looked up here, so it can name no other file."""
-    folder = shipped("page") if shipped("page").is_dir() else shipped("phone") / "page"
+    folder = shipped("page") if is_dir(shipped("page")) else shipped("phone") / "page"
     index = folder / "desk" / "index.html"
-    if not index.is_file():
+    if not is_file(index):
         raise ConfigError(f"{index} is missing; reinstall Assent", code="dashboard-missing")
     files = (file for file in folder.rglob("*") if file.suffix in _TYPES.keys() - {".html", ".js"})
     served = {"/": index} | {f"/{file.relative_to(folder).as_posix()}": file for file in files}

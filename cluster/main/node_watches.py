@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from cluster.errors import StateError
 from cluster.features.oracles.feature import ORACLES
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import NodeEndpoint
 from cluster.process.driver import Do
@@ -82,7 +83,7 @@ def carrier_watch(
         if time.monotonic() < due_s:
             return
         due_s = time.monotonic() + CARRIER_LOOK_S
-        if carrier is None and file.exists():
+        if carrier is None and exists(file):
             with suppress(StateError), node.parts.guard():  # after an upgrade on disk, this needs a restart
                 from cluster.features.pairing.process import carrier as late
 

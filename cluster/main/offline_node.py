@@ -12,6 +12,7 @@ from pathlib import Path
 from cluster.errors import ConfigError
 from cluster.features.airgap.device.judge import OfflineJudge
 from cluster.features.airgap.device.round_trip import RunContext
+from cluster.io.presence import exists
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.storage.archive import Archive
 from cluster.io.storage.files import read_private, write_private
@@ -31,7 +32,7 @@ class _Files:
     directory: Path
 
     def read(self, wallet_id: bytes) -> bytes:
-        return read_private(self._file(wallet_id)) if self._file(wallet_id).exists() else b""
+        return read_private(self._file(wallet_id)) if exists(self._file(wallet_id)) else b""
 
     def write(self, wallet_id: bytes, data: bytes) -> None:
         write_private(self._file(wallet_id), data)

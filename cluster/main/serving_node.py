@@ -16,6 +16,7 @@ from cluster.admin.node_handler import NodeHandler
 from cluster.admin.verbs import Proof, Result, Verb, VerbTable, query
 from cluster.errors import StateError
 from cluster.features.channels.process.member_watch import MemberWatch
+from cluster.io.presence import exists
 from cluster.io.storage.archive import Archive
 from cluster.io.transport import BothLinks, NodeEndpoint, NodeLinks
 from cluster.main.loading_node import always_asking_judge, anchor_of, node_of, policy_judge
@@ -164,7 +165,7 @@ class _NodeProcess:
             idle=self._idle_work(node, archive, mirror),
             transcript=transcript_at(self._transcript, node.me, stack),
         )
-        self._driver.is_at_rest = lambda: channels.is_at_rest() and are_up() and not carrier_file.exists()
+        self._driver.is_at_rest = lambda: channels.is_at_rest() and are_up() and not exists(carrier_file)
 
         def status() -> dict[str, object]:
             return {

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from cluster.admin.node_facts import backup_file_of, channel_items, rules_of, sealed_settings
 from cluster.errors import ConfigError, StateError
+from cluster.io.presence import exists
 from cluster.io.storage.files import move, read_file, write_private
 from cluster.process.party import Party
 from cluster.protocol.members.copies import history_of, joint_history, open_backup, with_history
@@ -58,7 +59,7 @@ def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[st
     """
     for plan in node.keygen.plans.values():
         file = party.datadir.backup_file(plan.charter.name)
-        if not plan.acks or not (file.exists() or node.keygen.wallets[plan.charter.wallet_id].holders):
+        if not plan.acks or not (exists(file) or node.keygen.wallets[plan.charter.wallet_id].holders):
             continue
         try:
             text = _refresh(file, party, node, judge, plan)
@@ -72,7 +73,7 @@ def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[st
 
 def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletProposal) -> str:
     """Rewrite one file if that is due, and return what to tell the owner, or ""."""
-    stored = read_file(file, max_bytes=MAX_FILE_BYTES) if file.exists() else b""
+    stored = read_file(file, max_bytes=MAX_FILE_BYTES) if exists(file) else b""
     if is_newer(stored):
         return f"the backup {file} is from a newer release, so it is not updated; upgrade Assent"
     wallets, history, old = node.keygen.wallets, node.members.board.history, _decoded(stored)

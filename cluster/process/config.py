@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from cluster.errors import ConfigError
+from cluster.io.presence import exists
 from cluster.io.settings.reading import read_settings_text
 from cluster.io.settings.strict_yaml import SettingsError, parse_settings
 from cluster.io.storage.datadir import DataDir
@@ -207,7 +208,7 @@ def _limits(config: Config) -> list[str]:
 def read_config(datadir: DataDir) -> Config:
     """Read config.yaml. Raise ConfigError if it is invalid, or StateError if other users can access it."""
     path = datadir.config_file
-    if path.exists():
+    if exists(path):
         check_private_file(path)  # it selects the servers we contact, and may hold credentials
     config = parse_config(read_settings_text(path), str(path))
     if config.network != datadir.network:

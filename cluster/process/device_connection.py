@@ -16,6 +16,7 @@ from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.device import Enrolled
 from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, PeerError, StateError
+from cluster.io.presence import exists
 from cluster.io.transport import NodeEndpoint, NodeLinks, Pollable
 from cluster.io.transport.connector import LinkState
 from cluster.io.transport.profile import DIAL_S
@@ -346,11 +347,11 @@ class PersonConnection(_Connection):
 
     def carry(self) -> None:
         """Exchange changes of members with the new coordinator that the owner has named, if any."""
-        if self.datadir.carrier_file.exists():
+        if exists(self.datadir.carrier_file):
             self.person.members.carried = self._carried()
 
     def _carried(self) -> frozenset[Held] | None:
-        return self._carry(self._party, self._keys) if self.datadir.carrier_file.exists() else None
+        return self._carry(self._party, self._keys) if exists(self.datadir.carrier_file) else None
 
     def rounds(self, until: Callable[[], bool] = lambda: False) -> Iterator[None]:
         """Yield once per reachable coordinator, after switching to it. Asking only one would let it hide requests.

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import COMPANION_ROLES, Config, read_config, write_config
 from cluster.signer.node.recovery.kept_settings import Configs, SettingsKeeper
@@ -29,7 +30,7 @@ def with_kept(config: Config, kept: Config) -> Config:
 def kept_configs(node: DataDir) -> Configs:
     """Return those settings of the node and its companions. Raise ClusterError if a config.yaml is invalid."""
     configs = []
-    for place in filter(lambda place: place.config_file.exists(), _places(node)):
+    for place in filter(lambda place: exists(place.config_file), _places(node)):
         config = read_config(place)
         plain = Config(config.role, config.name, config.network)
         if (kept := with_kept(plain, config)) != plain:
@@ -49,7 +50,7 @@ def config_watch(node: DataDir, keeper: SettingsKeeper) -> Callable[[], None]:
         looked_s = time.monotonic()
         # While a file is invalid, or a parser cannot be loaded, the earlier settings stay.
         with suppress(ClusterError, OSError, ImportError):
-            if (present := [file.stat().st_ctime_ns for file in files if file.exists()]) != stamps:
+            if (present := [file.stat().st_ctime_ns for file in files if exists(file)]) != stamps:
                 stamps = present
                 keeper.configs = kept_configs(node)
 

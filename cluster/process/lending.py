@@ -13,6 +13,7 @@ from msgspec import Struct
 from cluster.admin.requests import GetClientSecret, Request, SignAsClient
 from cluster.admin.sessions import LONGEST_MS, Sessions, token_digest
 from cluster.errors import AuthenticationError, StateError
+from cluster.io.presence import exists, is_dir, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.control_socket import control_call
@@ -76,14 +77,14 @@ def token_file(node: DataDir) -> Path | None:
     if not shell:
         return None
     runtime = Path(os.environ.get("XDG_RUNTIME_DIR", ""))
-    folder = runtime if runtime.is_absolute() and runtime.is_dir() else node.path
+    folder = runtime if runtime.is_absolute() and is_dir(runtime) else node.path
     name = token_digest(os.fsencode("\0".join((str(node.path), terminal, shell)))).hex()[:16]
     return folder / f"assent-{node.network}-{name}"
 
 
 def store_token(path: Path, token: bytes) -> None:
     """Store an `assent unlock` token for this terminal's later commands, and delete the expired ones beside it."""
-    for old in path.parent.glob(path.name[:-16] + "[0-9a-f]" * 16):
+    for old in paths_in(path.parent, path.name[:-16] + "[0-9a-f]" * 16):
         with suppress(OSError):
             if time.time() - old.stat().st_mtime > LONGEST_MS / 1000:
                 old.unlink()
@@ -93,7 +94,7 @@ def store_token(path: Path, token: bytes) -> None:
 def stored_token(node: DataDir) -> bytes:
     """Return this terminal's `assent unlock` token, or empty bytes if there is none."""
     path = token_file(node)
-    return read_private(path) if path is not None and path.exists() else b""
+    return read_private(path) if path is not None and exists(path) else b""
 
 
 def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
@@ -103,10 +104,10 @@ def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
     )
 
     node = DataDir(client.root.parent, client.network)
-    if client.root.name != "client" or not node.config_file.exists():
+    if client.root.name != "client" or not exists(node.config_file):
         return None
     path = token_file(node)
-    if path is None or not path.exists():
+    if path is None or not exists(path):
         return None
     keys = LentKeys(node, read_private(path), public)
     try:

@@ -18,6 +18,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
+from cluster.io.presence import is_file
+
 if TYPE_CHECKING:
     from importlib.resources.abc import Traversable
 
@@ -52,7 +54,7 @@ def _installed() -> Iterator[Traversable]:
 
 
 def _inside(entry: Path) -> Iterator[Traversable]:
-    if not entry.is_file():
+    if not is_file(entry):
         return entry.iterdir()
     import zipfile
 

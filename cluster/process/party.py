@@ -12,6 +12,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from cluster.errors import ConfigError, StateError, Waiting, WrongPassphrase
+from cluster.io.presence import exists, is_dir
 from cluster.io.storage.datadir import DataDir, DataDirLock
 from cluster.io.storage.files import read_file, read_private
 from cluster.io.storage.store import Store
@@ -128,7 +129,7 @@ class Party:
 
     def need_roster(self) -> Roster:
         """Return the accepted roster. Raise StateError if there is none yet, or Waiting on a newcomer."""
-        if self.roster is None and self.datadir.pending_file.exists():
+        if self.roster is None and exists(self.datadir.pending_file):
             raise Waiting("this device is not a member yet; `assent join` says more", code="member-pending")
         if self.roster is None:
             raise StateError(
@@ -275,7 +276,7 @@ def _locked(datadir: DataDir, roles: Sequence[str]) -> tuple[Config, DataDirLock
                 raise
         # The lock's holder may exchange the directory for a successor's, and for a moment there is none.
         time.sleep(_RETRY_S)
-        while not datadir.path.is_dir() and time.monotonic() < deadline:
+        while not is_dir(datadir.path) and time.monotonic() < deadline:
             time.sleep(_RETRY_S)
         config = _checked_config(datadir, roles)
 
@@ -316,7 +317,7 @@ def own_identity_beside(database: Path) -> bytes:
     """Return the identity key from the public.json next to a database, or b"" if that file is missing or invalid."""
     path = database.with_name("public.json")
     try:
-        return read_public_part(read_file(path)).identity if path.exists() else b""
+        return read_public_part(read_file(path)).identity if exists(path) else b""
     except (RosterError, StateError):
         return b""
 

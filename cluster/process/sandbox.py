@@ -11,6 +11,8 @@ import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from cluster.io.presence import exists
+
 __all__ = ["deny_reading"]
 
 _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
@@ -34,7 +36,7 @@ def deny_reading(*hidden: Path) -> str:
 
     The restriction covers only this thread and those it starts, so call this before starting any thread.
     """
-    hidden_paths = tuple(path.resolve() for path in hidden if path.exists())
+    hidden_paths = tuple(path.resolve() for path in hidden if exists(path))
     libc = ctypes.CDLL(None, use_errno=True)
     if not hidden_paths:
         return ""

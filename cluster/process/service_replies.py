@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.errors import AuthenticationError, ClusterError, Waiting
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelayReply
 
@@ -15,7 +16,7 @@ def client_beside(coordinator: DataDir) -> DataDir:
     """Return where the data directory of the client on a coordinator's device is, if there is one."""
     device = DataDir(coordinator.root.parent, coordinator.network)
     client = device.beside("client")
-    if not client.path.exists() and device.beside("coordinator").path == coordinator.path:
+    if not exists(client.path) and device.beside("coordinator").path == coordinator.path:
         return device  # a device that replaced a coordinator and a client has no node
     return client
 

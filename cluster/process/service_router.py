@@ -11,6 +11,7 @@ from queue import Empty, SimpleQueue
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.remote_services import RemoteService
 from cluster.errors import ClusterError, StateError, Waiting
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
 from cluster.process.control_socket import control_call
@@ -83,7 +84,7 @@ class ServiceRouter:
             if client == identity:
                 yield partial(_call_local, local)
         # The sandbox hides the files of a client that has no node. Its service refuses another client's calls itself.
-        is_hidden = not identity and local.control_socket.exists()
+        is_hidden = not identity and exists(local.control_socket)
         if is_hidden or not is_named:  # an older device among several clients names none
             yield partial(_call_local, local)
 

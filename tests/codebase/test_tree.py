@@ -74,6 +74,15 @@ def test_supported_pythons_are_said_once_and_the_same() -> None:
     assert (ROOT / ".python-version").read_text(encoding="utf-8") == f"{said[-1]}\n"
 
 
+def test_the_program_takes_no_unreadable_file_for_missing() -> None:
+    """It asks `cluster.io.presence`. Only the shipped files and the system's service files are globbed."""
+    may_glob = ("assent/cli/manual/names.py", "assent/ui/server.py", "assent/_device/system_services/")
+    sources = [it for it in texts() if re.fullmatch(r"(assent|cluster)/(?!standalone/).*\.py", it[0])]
+    asking = re.compile(r"(?<!\bentry)\.(exists|is_file|is_dir|is_symlink)\(\)")
+    assert [name for name, text in sources if asking.search(text)] == []
+    assert [name for name, text in sources if ".glob(" in text and not name.startswith(may_glob)] == []
+
+
 def test_the_application_is_not_meant_for_an_index() -> None:
     # Its packages have plain names; see docs/internals/codebase.md.
     assert "Private :: Do Not Upload" in PROJECT["project"]["classifiers"]

@@ -21,13 +21,12 @@ from cryptography.x509.oid import NameOID
 
 
 class Authority:
-    """A certificate authority. A process trusts it if SSL_CERT_FILE is `file`."""
+    """An owner's authority, which like openssl's names no key usage. Processes trust it if SSL_CERT_FILE is `file`."""
 
     def __init__(self, folder: Path) -> None:
         self._folder, self._key = folder, ec.generate_private_key(ec.SECP256R1())
         self.file = folder / "authority.crt"
-        usage = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
-        builder = self._builder("authority", self._key, 30).add_extension(usage, True)
+        builder = self._builder("authority", self._key, 30)
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), True)
         self.file.write_bytes(builder.sign(self._key, SHA256()).public_bytes(Encoding.PEM))
 

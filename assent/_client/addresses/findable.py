@@ -8,6 +8,7 @@ blocks count, and what this device's owner has declared with `assent address --u
 from __future__ import annotations
 
 from cluster.admin.status_replies import NodeWallet, WalletShown
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.wallets.wallet import Wallet
@@ -35,7 +36,7 @@ def gap_starts(datadir: DataDir, wallet: Wallet, declared: tuple[int, int]) -> t
     """Return `next_findable` for both branches, from what this party and a client beside it have read of the chain."""
     receive, change = declared
     for reader in (datadir, datadir.beside("client")):
-        if reader.coins_file(wallet.wallet_id).exists():
+        if exists(reader.coins_file(wallet.wallet_id)):
             with WalletDb.opened(reader, wallet) as book:
                 receive = next_findable(book, RECEIVE, receive)
                 change = next_findable(book, CHANGE, change)

@@ -27,6 +27,7 @@ from cluster.features.airgap.device.waiting import awaited_acknowledgements, awa
 from cluster.features.airgap.protocol.bundled_members import BundledMembers
 from cluster.features.airgap.protocol.bundles import answered_date_ms, read_answer, read_bundle
 from cluster.features.airgap.protocol.refusals import refusal_warnings
+from cluster.io.presence import exists
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import summary
@@ -319,7 +320,7 @@ def _import_error(
 def _has_restarted(relay: Relay, answer: SignedMessage) -> bool:
     """Return True if this device's node opened its control socket after the answer's bundle was exported."""
     socket, exported_ms = relay.datadir.control_socket, answered_date_ms(answer)
-    return exported_ms is not None and socket.exists() and socket.stat().st_mtime * 1000 > exported_ms
+    return exported_ms is not None and exists(socket) and socket.stat().st_mtime * 1000 > exported_ms
 
 
 def _unsigned_changes(board: Board, signer: bytes) -> list[Change]:
@@ -368,7 +369,7 @@ def _check_drill(
     Each signature must cover the random challenge that this device exported most recently.
     """
     file = relay.datadir.path / _CHALLENGE_FILE
-    challenge = read_private(file) if file.exists() else os.urandom(32)
+    challenge = read_private(file) if exists(file) else os.urandom(32)
     results = {}
     for wallet in relay.wallets():
         index = wallet.charter.participant(signer)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.errors import UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 
@@ -42,5 +43,5 @@ def check_prefix(datadir: DataDir, prefix: str, found_id: bytes) -> None:
 
 
 def _read(datadir: DataDir) -> list[bytes]:
-    data = read_private(datadir.shown_file) if datadir.shown_file.exists() else b""
+    data = read_private(datadir.shown_file) if exists(datadir.shown_file) else b""
     return [data[start : start + _ID_BYTES] for start in range(0, len(data), _ID_BYTES)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from chain.source import ChainFault
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import ElectrumBackend, NodeBackend
 from cluster.process.config import Config
@@ -22,7 +23,7 @@ def uses_private_chain(datadir: DataDir, config: Config) -> bool:
     is_local = any(
         isinstance(backend, ElectrumBackend) and backend.host == "127.0.0.1" for backend in config.chain
     )
-    return is_local and private_chain_dir(datadir).exists()
+    return is_local and exists(private_chain_dir(datadir))
 
 
 def explain_fault(datadir: DataDir, config: Config, fault: ChainFault) -> str:

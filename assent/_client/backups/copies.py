@@ -9,6 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
@@ -45,7 +46,7 @@ def store_copy(
     `is_complete` says that the copy has every owner's acknowledgement, and `holders` which later shares it restores.
     `notes` are the nodes' notes in it.
     """
-    if is_scan or (copy.exists() and os.stat(copy).st_dev != os.stat(datadir.path).st_dev):
+    if is_scan or (exists(copy) and os.stat(copy).st_dev != os.stat(datadir.path).st_dev):
         kinds = ["outside", "complete"] if is_complete else ["outside"]
         kinds += [_policies_kind(notes)] if notes else []
         for kind in kinds + ([_shares_kind(holders)] if holders else []):
@@ -56,7 +57,7 @@ def store_copy(
 
 def has_copy_outside(datadir: DataDir, wallet_id: str) -> bool:
     """Return True if a copy of the wallet's backup was ever verified on paper or on another disk."""
-    return _marker(datadir, wallet_id, "outside").exists()
+    return exists(_marker(datadir, wallet_id, "outside"))
 
 
 def no_copy_warning(name: str) -> tuple[str, str]:
@@ -71,18 +72,18 @@ def no_copy_warning(name: str) -> tuple[str, str]:
 
 def has_complete_copy_outside(datadir: DataDir, wallet_id: str) -> bool:
     """Return True if such a copy is known to have every owner's acknowledgement."""
-    return _marker(datadir, wallet_id, "complete").exists()
+    return exists(_marker(datadir, wallet_id, "complete"))
 
 
 def has_shares_outside(datadir: DataDir, wallet_id: str, holders: Holders) -> bool:
     """Return True if such a copy is known to restore the shares of this epoch."""
     of_release_7 = f"shares-{holders.number}"
-    return any(_marker(datadir, wallet_id, kind).exists() for kind in (_shares_kind(holders), of_release_7))
+    return any(exists(_marker(datadir, wallet_id, kind)) for kind in (_shares_kind(holders), of_release_7))
 
 
 def has_policies_outside(datadir: DataDir, wallet_id: str, notes: Sequence[SignedNote]) -> bool:
     """Return True if such a copy is known to have the policies in these notes, or if there are none."""
-    return not notes or _marker(datadir, wallet_id, _policies_kind(notes)).exists()
+    return not notes or exists(_marker(datadir, wallet_id, _policies_kind(notes)))
 
 
 def old_shares_warning(name: str, holders: Holders) -> tuple[str, str]:
@@ -103,12 +104,12 @@ def may_lack_channels(datadir: DataDir, wallet_id: str, name: str, present: byte
         datadir.backup_file(name),
         channels_in(present)[0],
     )
-    if not needed or not marker.exists():
+    if not needed or not exists(marker):
         return False
     try:
         copy = read_user_file(Path(os.fsdecode(marker.read_bytes()[:-1])), max_bytes=MAX_FILE_BYTES)
     except (ClusterError, OSError):
-        return own.exists() and own.stat().st_mtime_ns > marker.stat().st_mtime_ns
+        return exists(own) and own.stat().st_mtime_ns > marker.stat().st_mtime_ns
     return not set(needed) <= set(channels_in(copy)[0])
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from assent._client.backups.leaving_files import leaving_files, script_sha256
 from cluster.devices.backup_sheet import require_share, sheet_html
 from cluster.errors import StateError, UsageError
+from cluster.io.presence import is_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
@@ -60,7 +61,7 @@ def _exists_with(path: Path, content: bytes) -> bool:
     except OSError:
         return False  # writing it names any other fault
     with suppress(OSError):
-        if size == len(content) and path.is_file() and path.read_bytes() == content:
+        if size == len(content) and is_file(path) and path.read_bytes() == content:
             return True
     raise StateError(
         f"{path} exists with other content, so nothing was written; move it away, or choose another folder",

@@ -13,6 +13,7 @@ from typing import ClassVar
 
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.records.log import Record
@@ -73,7 +74,7 @@ def give_client(swaps: list[bytes], wallet: Wallet, datadir: DataDir) -> None:
 
 def clients_swaps(wallet: Wallet, datadir: DataDir) -> list[bytes]:
     """Return the swap terms in a client's wallet database, newest first, or [] if it is missing or unreadable."""
-    if datadir.coins_file(wallet.wallet_id).exists():
+    if exists(datadir.coins_file(wallet.wallet_id)):
         from cluster.io.walletdb.database import WalletDb
         from cluster.io.walletdb.swaps import Swaps
 

@@ -18,6 +18,7 @@ from assent._client.books.signers import index_signers
 from assent._client.payment_state.event_log import EventLog
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, StateError, UsageError
+from cluster.io.presence import exists, is_file, is_symlink
 from cluster.io.storage.files import write_private
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
@@ -82,9 +83,9 @@ def csv_lines(wallet: SyncedWallet, period: Period = _ALWAYS, *, with_unpaid: bo
 
 def check_target(path: Path, *, replace: bool) -> None:
     """Raise StateError if `path` exists, unless it is a regular file and may be replaced."""
-    if path.is_symlink() or (path.exists() and not path.is_file()):
+    if is_symlink(path) or (exists(path) and not is_file(path)):
         raise StateError(f"{path}: not a regular file; choose another path", code="not-a-file")
-    if path.exists() and not replace:
+    if exists(path) and not replace:
         raise StateError(
             f"{path}: already exists and was not overwritten; move it or choose another path",
             code="file-exists",

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from assent._client.channels.dealing.files import BookFile, check_disk, finish, unfinished_book
 from cluster.errors import StateError
+from cluster.io.presence import paths_in
 from cluster.io.storage.datadir import DataDir
 from lightning.log.state import State
 
@@ -25,7 +26,7 @@ class BookCopies:
 
     def ids(self) -> list[bytes]:
         """Return the ids of the copies."""
-        return [bytes.fromhex(path.stem) for path in sorted(self.directory.glob("[0-9a-f]" * 64 + ".book"))]
+        return [bytes.fromhex(path.stem) for path in paths_in(self.directory, "[0-9a-f]" * 64 + ".book")]
 
     def made_directory(self) -> Path:
         """Return the folder of the copies. Raise StateError if it cannot be made."""

@@ -16,6 +16,7 @@ from assent._client.session import ClientSession
 from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.features.channels.protocol.payments import AskHint, Paths, UseHint
 from cluster.features.channels.protocol.requests import Status
+from cluster.io.presence import exists
 from cluster.io.storage.files import read_file, write_private
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
@@ -64,7 +65,7 @@ def restore_hints(client: ClientSession, wallet: Wallet, status: Status) -> list
     folder, warnings = BookCopies(client.party.datadir, wallet.wallet_id).directory, []
     for key in (it.channel.hex() for it in status.channels if it.facts and not it.facts.uses_hint):
         try:
-            if (path := folder / f"{key}.hint").exists() and (text := read_file(path)):
+            if exists(path := folder / f"{key}.hint") and (text := read_file(path)):
                 use_route_hint(client, wallet, key, parse_hint(text.decode(errors="replace")))
         except ClusterError as error:
             warnings.append(f"channel {key[:12]} needs `assent channel use-hint` again: {error}")

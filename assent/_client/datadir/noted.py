@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from cluster.errors import ClusterError
+from cluster.io.presence import paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
 from cluster.protocol.messages.codec import decode
@@ -18,7 +19,7 @@ __all__ = ["files_with_notes", "noted_phones"]
 
 def files_with_notes(node: DataDir) -> Iterator[bytes]:
     """Yield the content of each of a node's own backup files that has notes."""
-    for path in sorted(node.backup_dir.glob("*.json")):
+    for path in paths_in(node.backup_dir, "*.json"):
         with suppress(ClusterError):
             if rules_in(file := read_file(path, max_bytes=MAX_FILE_BYTES)).notes:
                 yield file

@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from cluster.errors import Waiting
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
@@ -33,7 +34,7 @@ class NotKept(Waiting):
 def uses_store(datadir: DataDir) -> bool:
     """Return True for a client with a state store. Deleting only its setting or only its role file changes nothing."""
     left_at_ns = _left_at_ns(datadir)
-    if not (datadir.store_role_file.exists() or _is_configured(datadir)):
+    if not (exists(datadir.store_role_file) or _is_configured(datadir)):
         return False
     if left_at_ns > _SEEN.get(datadir.path, -1):
         _SEEN[datadir.path] = left_at_ns

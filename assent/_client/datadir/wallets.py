@@ -9,6 +9,7 @@ from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent.node import process_of
 from cluster.admin.status_replies import WalletShown
 from cluster.errors import ClusterError, ConfigError, Refused, StateError, UsageError
+from cluster.io.presence import exists
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
@@ -101,7 +102,7 @@ def scan_advice(datadir: DataDir, wallet: Wallet) -> str:
         made_ms = made_ms_in(process_of(datadir).backup(name).file.encode())
         summary = running_wallet(datadir, name)[0]
         used = max(summary.next_receive, summary.next_change, used_indexes(datadir, wallet))
-        if (client := datadir.beside("client")).config_file.exists():
+        if exists((client := datadir.beside("client")).config_file):
             try:
                 used = max(used, used_indexes(client, wallet))
             except ClusterError:
@@ -121,7 +122,7 @@ def used_indexes(datadir: DataDir, wallet: Wallet) -> int:
             for entry in wallets_of_client(party).wallets.values():
                 if entry.wallet is not None and entry.wallet.wallet_id == wallet.wallet_id:
                     indexes += [entry.next_address, *entry.wallet.next_indexes]
-    if datadir.coins_file(wallet.wallet_id).exists():
+    if exists(datadir.coins_file(wallet.wallet_id)):
         with WalletDb.opened(datadir, wallet) as book:
             indexes += [book.next_index(RECEIVE), book.next_index(CHANGE)]
     return max(indexes)

@@ -7,6 +7,7 @@ from pathlib import Path
 from msgspec import DecodeError, Struct, json
 
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.files import read_private, write_private
 
 __all__ = ["Announced", "Told", "read_announced", "store_announced"]
@@ -35,7 +36,7 @@ class Announced(Struct):
 def read_announced(directory: Path) -> dict[str, Announced]:
     """Return the progress of each entry, by the id of its subscription. Raise StateError if it cannot be read."""
     file = directory / _FILE
-    if not file.exists():
+    if not exists(file):
         return {}
     try:
         return json.decode(read_private(file, max_bytes=_MAX_FILE_BYTES), type=dict[str, Announced])

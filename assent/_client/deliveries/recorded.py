@@ -37,6 +37,7 @@ from assent._client.settings.service_config import (
 )
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError, StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.io.storage.store import Store
@@ -96,9 +97,9 @@ def settle_webhooks(
     datadir = party.datadir
     history = _history(party, keys)
     config = read_service_config(datadir)
-    is_bare = not (service_file(datadir).exists() or has_subscribed(datadir.path))
+    is_bare = not (exists(service_file(datadir)) or has_subscribed(datadir.path))
     is_written = True
-    if history and (is_bare or _marker(datadir).exists()):
+    if history and (is_bare or exists(_marker(datadir))):
         if is_bare:
             mark_settings_stale(datadir)
         webhooks = _merged(datadir, history, config.webhooks)

@@ -15,6 +15,7 @@ from msgspec import DecodeError, Struct, json
 
 from assent._client.settings.service_config import NotifyConfig, ServiceConfig, WebhookConfig
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.files import read_private, write_private
 
 __all__ = [
@@ -66,7 +67,7 @@ def subscribe(directory: Path, config: ServiceConfig, now_ms: int) -> list[Subsc
 
 def has_subscribed(directory: Path) -> bool:
     """Return True if the service has ever started here with a webhook or a `notify` entry."""
-    return (directory / _FILE).exists()
+    return exists(directory / _FILE)
 
 
 def restore_subscriptions(directory: Path, of_webhooks: Sequence[Subscription]) -> None:
@@ -83,7 +84,7 @@ def find_subscriptions(directory: Path, entries: Sequence[Entry]) -> list[Subscr
 def _read(directory: Path) -> list[Subscription]:
     file = directory / _FILE
     try:
-        return json.decode(read_private(file), type=list[Subscription]) if file.exists() else []
+        return json.decode(read_private(file), type=list[Subscription]) if exists(file) else []
     except DecodeError:
         raise StateError(
             f"{file}: is damaged; delete it, and webhooks and notifications start again with the next event",

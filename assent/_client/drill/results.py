@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.wallets.wallet import Wallet
@@ -22,7 +23,7 @@ def store_drilled(datadir: DataDir, wallet: Wallet, nodes: Iterable[bytes]) -> N
 
 def drilled_nodes(datadir: DataDir, wallet: Wallet) -> set[bytes]:
     """Return the identity keys of the nodes that have passed a drill which was run from `datadir`."""
-    data = read_private(_marker(datadir, wallet)) if _marker(datadir, wallet).exists() else b""
+    data = read_private(_marker(datadir, wallet)) if exists(_marker(datadir, wallet)) else b""
     return {data[start : start + 32] for start in range(0, len(data), 32)}
 
 

@@ -8,6 +8,7 @@ from assent.node import process_of
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_requests import ListMembers
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
@@ -25,7 +26,7 @@ _ASKS = 3
 def node_beside(client: DataDir) -> DataDir | None:
     """Return the data directory of the node on a client's device, or None if the client is alone."""
     device = DataDir(client.root.parent, client.network)
-    is_beside = device.beside("client").path == client.path and device.config_file.exists()
+    is_beside = device.beside("client").path == client.path and exists(device.config_file)
     return device if is_beside and read_config(device).role == "node" else None
 
 

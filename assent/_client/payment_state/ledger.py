@@ -19,6 +19,7 @@ from assent._client.payment_state.turns import LockTurns
 from assent._client.payment_state.unrecorded import has_due_facts, lay_out_facts, records_of_facts
 from assent.events import Event, Progress
 from cluster.devices.client_wallets import ClientWallets
+from cluster.io.presence import exists
 from cluster.io.storage.witness import Witness
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import Labels, pass_on_labels
@@ -179,7 +180,7 @@ class Ledger:
 
     def discount_clock_jump(self) -> bool:
         """Move the deadlines and return True if the clock has jumped since the last call. Hold the client's lock."""
-        if self.party is None or not self.party.datadir.control_socket.exists():
+        if self.party is None or not exists(self.party.datadir.control_socket):
             return False
         from assent._client.payment_state.clock import discount_jump  # only with the wallet service
 

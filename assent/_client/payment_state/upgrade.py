@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from assent._client.payment_state.ledger import Ledger
 from assent.events import Progress
+from cluster.io.presence import exists
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["record_missing", "restore_old_requests"]
@@ -21,7 +22,7 @@ def record_missing(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:
     ledger.labels.record_missing()
     ledger.record_facts()
     locks = ledger.book.file.with_name(f"invoice-locks-{ledger.wallet_id.hex()[:16]}")
-    if ledger.party is not None and locks.exists():
+    if ledger.party is not None and exists(locks):
         from assent._client.payment_state.migration.invoice_locks import record_locks
 
         with suppress(OSError):  # without its lock, an invoice only has to be made again for a new host

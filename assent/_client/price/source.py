@@ -15,6 +15,7 @@ from assent._client.settings.service_config import Url
 from assent._client.web import parse_url
 from chain.connector import is_onion
 from cluster.errors import ConfigError, UsageError
+from cluster.io.presence import exists
 from cluster.io.settings.reading import read_settings_text
 from cluster.io.settings.strict_yaml import SettingsError, parse_settings
 from cluster.io.state_store.config import is_loopback, text_at
@@ -80,7 +81,7 @@ def source_file(client: DataDir) -> Path:
 def read_source(client: DataDir) -> PriceSource | None:
     """Return the price source, or None if none is set. Raise ConfigError or StateError if its file is unusable."""
     file = source_file(client)
-    if not file.exists():
+    if not exists(file):
         return None
     check_private_file(file)
     try:

@@ -23,6 +23,7 @@ from assent._client.session import ClientSession
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import StateError, UsageError
+from cluster.io.presence import exists
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
 from cluster.protocol.wallets.wallet import Wallet
@@ -103,7 +104,7 @@ def with_used_addresses(party: Party, entry: Proposed) -> Wallet | None:
     if (wallet := entry.wallet) is None:
         return None
     wallet = wallet.with_used(entry.next_address, 0)
-    if party.datadir.coins_file(wallet.wallet_id).exists():
+    if exists(party.datadir.coins_file(wallet.wallet_id)):
         with suppress(StateError), WalletDb.opened(party.datadir, wallet) as book:
             wallet = wallet.with_used(book.next_index(RECEIVE), book.next_index(CHANGE))
     return wallet
@@ -113,7 +114,7 @@ def _locate(party: Party, entry: Proposed, script: bytes) -> tuple[Wallet, Walle
     if (wallet := with_used_addresses(party, entry)) is None:
         return None
     stored = []
-    if party.datadir.coins_file(wallet.wallet_id).exists():
+    if exists(party.datadir.coins_file(wallet.wallet_id)):
         with suppress(StateError), WalletDb.opened(party.datadir, wallet) as book:
             stored = book.rows("SELECT branch, place FROM script WHERE script = ?", script)
     path = next((WalletPath(*row) for row in stored), None)

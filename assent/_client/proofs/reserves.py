@@ -48,6 +48,7 @@ from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from chain.headers import Headers
 from cluster.devices.asked import ClientRequest
 from cluster.errors import ChainError, UsageError
+from cluster.io.presence import exists
 from cluster.process.device_connection import now
 from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.requests.proof_requests import MAX_PATHS
@@ -198,7 +199,7 @@ def _finished(
     """Return the listing of a signed proof and its block's time, from what is stored. Raise ChainError without one."""
     text = ReservesText.parse(claim_of(earlier[-1]).text) if earlier else None
     file = client.party.datadir.headers_file
-    if text is not None and file.exists() and now().wall_ms <= earlier[-1].expires_at_ms + _KEPT_MS:
+    if text is not None and exists(file) and now().wall_ms <= earlier[-1].expires_at_ms + _KEPT_MS:
         listing, block = _listing(wallet, text.block, text.challenge), text.block
         with suppress(DatabaseError), closing(Headers(file, text.network)) as headers:
             is_known = listing.text == text and headers.hash_at(block.height).hex() == block.hash

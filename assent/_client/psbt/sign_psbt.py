@@ -19,6 +19,7 @@ from assent._client.syncing.present import present_at
 from cluster.devices.asked import same_request
 from cluster.devices.replaced import signed_before
 from cluster.errors import StateError, UsageError
+from cluster.io.presence import exists
 from cluster.process.device_connection import now
 from cluster.protocol.messages.kinds import Request
 from cluster.protocol.requests.bad_request import BadRequest
@@ -104,7 +105,7 @@ def _prepare(client: ClientSession, wallet_name: str, request: Request, swap_id:
 
 def _with_proofs(client: ClientSession, wallet: Wallet, psbt: bytes, swap_id: str) -> bytes:
     """Add the details of each Lightning swap that the PSBT pays. The nodes keep them to sign a refund later."""
-    if not swap_id and not client.party.datadir.coins_file(wallet.wallet_id).exists():
+    if not swap_id and not exists(client.party.datadir.coins_file(wallet.wallet_id)):
         return psbt
     from assent._client.swap_proofs import with_swap_proofs
     from cluster.io.walletdb.database import WalletDb

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from cluster.errors import ConfigError, PeerError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_private
 from cluster.protocol.members.device_members import client_name
@@ -35,7 +36,7 @@ def _file(datadir: DataDir) -> Path:
 def chosen_client(datadir: DataDir) -> str:
     """Return the name of the client that `assent client use` has stored, or ""."""
     file = _file(datadir)
-    if not file.exists():
+    if not exists(file):
         return ""
     if not (name := read_file(file).decode(errors="replace").strip()):
         raise ConfigError(f"{file} is empty; run `assent client use NAME` again", code="no-serving-client")

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster.errors import UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
 from cluster.process.config import read_config
@@ -37,7 +38,7 @@ def coordinator_beside(client: DataDir) -> DataDir | None:
     """Return the data directory of the coordinator that calls this client's control socket, or None."""
     for device in (client, DataDir(client.root.parent, client.network)):
         coordinator = device.beside("coordinator")
-        if coordinator.config_file.exists() and client_beside(coordinator).path == client.path:
+        if exists(coordinator.config_file) and client_beside(coordinator).path == client.path:
             return coordinator
     return None
 

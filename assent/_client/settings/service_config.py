@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 from assent._client.parsing.values import duration_s
 from assent._client.settings.service_fields import address_of, check_distinct, entries_of, flag_at, number_of
 from cluster.errors import ClusterError, UsageError
+from cluster.io.presence import exists, is_symlink
 from cluster.io.settings.reading import read_settings_text
 from cluster.io.settings.strict_yaml import SettingsError, parse_settings
 from cluster.io.state_store.config import file_at, is_loopback, text_at, wrong_at
@@ -153,7 +154,7 @@ def read_service_config(datadir: DataDir) -> ServiceConfig:
 def read_service_text(datadir: DataDir) -> str:
     """Return the text of service.yaml without a byte order mark, or "" if there is no such file."""
     path = service_file(datadir)
-    if not path.exists() and not path.is_symlink():
+    if not exists(path) and not is_symlink(path):
         return ""
     check_private_file(path)
     return read_settings_text(path).removeprefix("\ufeff")

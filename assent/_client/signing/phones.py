@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from assent._client.datadir.noted import noted_phones
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 
@@ -25,7 +26,7 @@ def has_gateway(datadir: DataDir) -> bool:
     """Return True if the coordinator beside this node or client serves phones."""
     devices = (DataDir(datadir.root.parent, datadir.network), datadir)
     coordinators = (device.beside("coordinator") for device in devices)
-    return any(it.config_file.exists() and read_config(it).door is not None for it in coordinators)
+    return any(exists(it.config_file) and read_config(it).door is not None for it in coordinators)
 
 
 def by_device(

@@ -15,6 +15,7 @@ from pathlib import Path
 from msgspec import DecodeError, Struct, json
 
 from cluster.errors import ClusterError, StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.io.storage.store import Store
@@ -54,7 +55,7 @@ def forget_arrivals(datadir: DataDir, since_ms: int) -> None:
 
 
 def _read(datadir: DataDir) -> list[_Arrival]:
-    if not (file := _file(datadir)).exists():
+    if not exists(file := _file(datadir)):
         return []
     try:
         return json.decode(read_private(file, max_bytes=_MAX_BYTES), type=list[_Arrival])

@@ -15,6 +15,7 @@ from assent._client.stored_log.remote import Remote, has_head
 from assent._client.stored_log.role import locked_unless_left
 from assent._client.stored_log.unsettled import unsettled_lines
 from assent.events import Progress
+from cluster.io.presence import exists
 from cluster.io.state_store.batches import Position
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.reading import batches_between
@@ -77,7 +78,7 @@ class Download:
         with locked_unless_left(datadir):
             mark = self._remote.marks.read()
             note_arrival(datadir, self._log.head, mark.head)
-            if datadir.database.exists() and list_acts(datadir, self._log, mark, sealed_acts):
+            if exists(datadir.database) and list_acts(datadir, self._log, mark, sealed_acts):
                 aside = set_log_aside(datadir.database)
             self._log.close()
             replace_log(datadir, self._path)
@@ -123,7 +124,7 @@ def set_log_aside(database: Path) -> Path:
     prefix = time.strftime("set-aside-%Y%m%d-%H%M%S-", time.gmtime())
     folder = Path(tempfile.mkdtemp(prefix=prefix, dir=database.parent))
     for file in (database, Path(f"{database}-wal")):
-        if file.exists():
+        if exists(file):
             os.link(file, folder / file.name)
     fsync_directory(folder)
     fsync_directory(database.parent)

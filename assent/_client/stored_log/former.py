@@ -18,6 +18,7 @@ from assent._client.stored_log.role import new_writer, read_role, write_role
 from assent._client.stored_log.unsettled import Act, ActKind, read_acts, write_acts
 from assent.events import Progress, ignore
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.state_store.config import StoreLocation
 from cluster.io.state_store.findings import StoreFault
@@ -103,7 +104,7 @@ def _upload(remote: Remote, end: Head, progress: Progress) -> None:
 def _hold_for_rival(remote: Remote, log: Store, progress: Progress) -> None:
     datadir = remote.datadir
     log.append([hold_record(BehindSign.STORE_LEFT)])
-    if datadir.store_role_file.exists():  # an act that waits for the store was decided without the hold
+    if exists(datadir.store_role_file):  # an act that waits for the store was decided without the hold
         write_role(datadir, replace(read_role(datadir), generation=os.urandom(8)))
     text = (
         f"held the programs, since {remote.store.where} has records that this log lacks, and another computer may "

@@ -14,6 +14,7 @@ from msgspec import DecodeError, Struct, json
 
 from assent._client.datadir.store_use import uses_store
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
@@ -61,7 +62,7 @@ class LocalRole(Struct, frozen=True):
 
 def read_role(datadir: DataDir) -> LocalRole:
     """Return the directory's role. Without a valid file it is a standby, which can take over."""
-    if (file := datadir.store_role_file).exists():
+    if exists(file := datadir.store_role_file):
         with suppress(DecodeError, UnicodeError):
             return json.decode(read_private(file), type=LocalRole)
     return LocalRole()

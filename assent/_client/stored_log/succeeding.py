@@ -20,6 +20,7 @@ from assent._client.stored_log.remote import Remote, has_head, local_log
 from assent._client.stored_log.role import LocalRole, Role, move_file, new_writer, read_role, write_role
 from assent.events import ignore
 from cluster.errors import ClusterError, StateError
+from cluster.io.presence import exists
 from cluster.io.state_store.findings import StoreFault
 from cluster.io.state_store.mark_file import MarkFile
 from cluster.io.state_store.protocol import StoreDamaged
@@ -149,7 +150,7 @@ def _hold(datadir: DataDir, move: _Move) -> None:
 
 
 def _read(datadir: DataDir) -> _Move | None:
-    if not (file := move_file(datadir)).exists():
+    if not exists(file := move_file(datadir)):
         return None
     try:
         return json.decode(read_private(file), type=_Move)

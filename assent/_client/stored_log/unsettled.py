@@ -9,6 +9,7 @@ from msgspec import DecodeError, Struct, json
 
 from assent._client.datadir.store_use import unsettled_file
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.records.log import Record
@@ -53,7 +54,7 @@ class Act(Struct, frozen=True):
 
 def read_acts(datadir: DataDir) -> list[Act]:
     """Return the list, oldest first. A file that cannot be read counts as a hold."""
-    if not (file := unsettled_file(datadir)).exists():
+    if not exists(file := unsettled_file(datadir)):
         return []
     try:
         return json.decode(read_private(file, max_bytes=_MAX_BYTES), type=list[Act])

@@ -12,6 +12,7 @@ from assent._client.stored_log.continuity import Continuity
 from assent._client.stored_log.own_commits import OwnCommits
 from assent._client.stored_log.remote import Remote, has_head, local_log, next_records, upload_lock
 from assent._client.stored_log.role import Role, move_file, read_role, standby_text, write_role
+from cluster.io.presence import exists
 from cluster.io.state_store.batches import Position
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.mark import Mark
@@ -74,7 +75,7 @@ class Uploads:
         raise StoreUnavailable(f"{remote.store.where}: it rejects every write; run `assent store check`")
 
     def _finish_move(self, remote: Remote) -> None:
-        if self._written_at is None and move_file(self._datadir).exists():
+        if self._written_at is None and exists(move_file(self._datadir)):
             from assent._client.stored_log.succeeding import finish_move
 
             finish_move(remote)

@@ -9,6 +9,7 @@ from assent._client.backend.sync_progress import SyncProgress
 from assent.events import Progress
 from chain.source import ChainFault
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
 from cluster.process.config import read_config
@@ -31,7 +32,7 @@ def _tip_height(datadir: DataDir, progress: Progress) -> int | None:
     with suppress(ChainFault, ClusterError):
         config = read_config(datadir)
         # This must not be the first contact with public peers, since the owner may yet set a proxy.
-        if config.is_client_or_viewer and (config.chain or datadir.headers_file.exists()):
+        if config.is_client_or_viewer and (config.chain or exists(datadir.headers_file)):
             reporter = SyncProgress(progress)
             source = connect_backends(
                 datadir.headers_file, config.network, config.chain, config.socks, reporter

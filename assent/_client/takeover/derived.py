@@ -15,6 +15,7 @@ from assent._client.payment_state.unrecorded import records_of_facts
 from assent._client.payments.driving.unsent_claims import delete_unsent_notes
 from assent._client.tokens.tokens import announce_new_log
 from assent.events import ignore
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
@@ -44,7 +45,7 @@ def reset_derived(party: Party) -> None:
     announce_new_log(party.datadir)
     delete_unsent_notes(party.datadir)
     for wallet_id, wallet in wallets.items():
-        if (file := party.datadir.coins_file(wallet_id)).exists():
+        if exists(file := party.datadir.coins_file(wallet_id)):
             with closing(WalletDb(file, wallet.public)) as book:
                 _reset_wallet(party.datadir, Ledger(book, wallet_id, party, ignore))
 

@@ -26,6 +26,7 @@ from assent._client.client_device import reject_viewer
 from assent._client.datadir.records import reading_records, wallet_of, wallets_of_client
 from assent._client.keeping import NotKept, keep
 from cluster.errors import AuthenticationError, StateError, UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import Party, opened
@@ -254,7 +255,7 @@ class TokenStore:
 
     def _load(self) -> None:
         with opened(self._datadir, "client") as party:
-            if not _stamp_file(self._datadir).exists():
+            if not exists(_stamp_file(self._datadir)):
                 _write_stamp(self._datadir, ())
             tokens = {token.record.id: token for token in read_tokens(party, self._client)}
             self._loaded = self._version(), tokens
@@ -351,7 +352,7 @@ def _write_stamp(datadir: DataDir, revoked: Iterable[bytes]) -> None:
 
 def _stamped_revocations(datadir: DataDir) -> set[bytes]:
     path = _stamp_file(datadir)
-    stamp = read_private(path) if path.exists() else b""
+    stamp = read_private(path) if exists(path) else b""
     return {stamp[start : start + _ID_BYTES] for start in range(_ID_BYTES, len(stamp), _ID_BYTES)}
 
 

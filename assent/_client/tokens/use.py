@@ -15,6 +15,7 @@ from assent._client.tokens.tokens import StoredToken, has_expired, read_tokens
 from assent.events import ignore
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import read_config
@@ -110,7 +111,7 @@ def list_tokens(datadir: DataDir) -> list[TokenInfo]:
 
 def paying_tokens(datadir: DataDir) -> PayingTokens | None:
     """Return the tokens that can pay, or None unless this is a client with such tokens or a public listener."""
-    if not datadir.config_file.exists() or not read_config(datadir).is_client_or_viewer:
+    if not exists(datadir.config_file) or not read_config(datadir).is_client_or_viewer:
         return None
     with opened(datadir, "client") as party:
         valid = (

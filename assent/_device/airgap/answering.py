@@ -22,6 +22,7 @@ from cluster.features.airgap.device.round_trip import OfflineRun, VerifiedBundle
 from cluster.features.pairing.process.pending import enter_roster, load_pending, still_pending
 from cluster.features.pairing.protocol.plan import Plan
 from cluster.features.pairing.protocol.retries import tries
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.main.offline_node import premises
 from cluster.process.party import Party, opened
@@ -174,7 +175,7 @@ def _without_newest(complete: Mapping[bytes, Wallet], run: OfflineRun) -> dict[b
 
 def _enter_roster(party: Party, bundle: SignedMessage, progress: Progress) -> None:
     """Make a newcomer a member by the bundle's links. Raise Waiting if they do not add it."""
-    if not party.datadir.pending_file.exists():
+    if not exists(party.datadir.pending_file):
         return
     pending = load_pending(party.datadir)
     if pending is not None:

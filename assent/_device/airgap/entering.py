@@ -31,6 +31,7 @@ from cluster.features.pairing.protocol.admission.newcomer import Done, Newcomer
 from cluster.features.pairing.protocol.admission.steps import Compare, Review
 from cluster.features.pairing.protocol.pairing import Abort, Send, check_network
 from cluster.features.pairing.signer import adopt_first
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import read_own_part
@@ -63,7 +64,7 @@ def answer_invitation(
         raise Refused("an air-gapped device can join only as a node", code="pairing-conflict")
     check_network(welcome.network, options.network)
     datadir = DataDir.locate(options.root, welcome.network)
-    if not datadir.pending_file.exists():
+    if not exists(datadir.pending_file):
         setup_datadir(options.root, welcome.network)
     if heard.plan and not has_opening(datadir, bundle.meeting):
         raise already_used()

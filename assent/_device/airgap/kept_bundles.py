@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cluster.features.airgap.device.envelope import BundleEnvelope, wrap
 from cluster.features.airgap.device.round_trip import OfflineRun
+from cluster.io.presence import exists, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.protocol.messages.kinds import NO_ID, SignedMessage
@@ -22,7 +23,7 @@ def keep_bundle(datadir: DataDir, run: OfflineRun, bundle: SignedMessage) -> Non
     """Delete the bundles of requests that have expired or ended, and store this run's if it has a payment."""
     tickets = run.node.signing.tickets.whole.values()
     wanted = {_NAME.format(it.request_id.hex()) for it in tickets if it.expires_at_ms >= run.now.wall_ms}
-    for file in datadir.path.glob(_NAME.format("?" * 64)):
+    for file in paths_in(datadir.path, _NAME.format("?" * 64)):
         if file.name not in wanted:
             file.unlink()
     if (request_id := run.brought.header.request_id) != NO_ID:
@@ -32,4 +33,4 @@ def keep_bundle(datadir: DataDir, run: OfflineRun, bundle: SignedMessage) -> Non
 def kept_bundle(datadir: DataDir, request_id: str) -> Path | None:
     """Return the file with the last bundle that brought a request, or None."""
     file = datadir.path / _NAME.format(request_id)
-    return file if file.exists() else None
+    return file if exists(file) else None

@@ -16,6 +16,7 @@ from assent.node import Coordinator, Node
 from cluster.admin.member_files import board_of
 from cluster.admin.replies import GrantShown
 from cluster.errors import ClusterError, StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.members.board import Board
@@ -140,7 +141,7 @@ def _profile(datadir: DataDir, charter: Charter) -> Profile | None:
 
 def _air_gapped(coordinator: DataDir, roster: Roster) -> Sequence[str]:
     """Return the nodes whose bundles the coordinator on this device has imported. Only it knows them."""
-    if not coordinator.database.exists():
+    if not exists(coordinator.database):
         return ()
     with suppress(ClusterError):
         return Coordinator(coordinator).status().air_gapped or ()

@@ -12,6 +12,7 @@ from pathlib import Path
 from assent.events import Event, Progress, ignore
 from cluster.errors import StateError, one_line
 from cluster.features.audit import ChainFile, Report, Row, Run, SpokenFile, Unreadable, audit
+from cluster.io.presence import exists, is_dir, paths_in
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.storage.files import read_private
 from cluster.io.storage.reading import read_chain
@@ -57,7 +58,7 @@ def audit_files(
     file is unreadable, or if the files come from different clusters.
     """
     logs, transcripts = [], []
-    files = (file for path in paths for file in (_databases_in(path) if path.is_dir() else [path]))
+    files = (file for path in paths for file in (_databases_in(path) if is_dir(path) else [path]))
     for file in {os.path.realpath(file): file for file in files}.values():
         if _is_transcript(file):
             transcripts.append(load_transcript(file))
@@ -89,7 +90,7 @@ def load_record_log(file: Path) -> ChainFile:
 def _databases_in(directory: Path) -> list[Path]:
     """Return the databases of a device, or else of the devices whose directories lie in this one."""
     databases = _databases_of(directory) or [
-        file for folder in sorted(directory.glob("*/")) for file in _databases_of(folder)
+        file for folder in filter(is_dir, paths_in(directory, "*")) for file in _databases_of(folder)
     ]
     if not databases:
         raise StateError(
@@ -101,11 +102,11 @@ def _databases_in(directory: Path) -> list[Path]:
 
 def _databases_of(directory: Path) -> list[Path]:
     """Return a device's own database and its coordinator's, from its data directory or one network's folder."""
-    if (directory / _DATABASE).exists():
+    if exists(directory / _DATABASE):
         folder = directory.resolve() if directory.name in {"", ".."} else directory
         beside = folder.parent / "coordinator" / folder.name / _DATABASE
-        return [directory / _DATABASE, *([beside] if beside.exists() else [])]
-    folders = [directory / it.value for it in Network if (directory / it.value / _DATABASE).exists()]
+        return [directory / _DATABASE, *([beside] if exists(beside) else [])]
+    folders = [directory / it.value for it in Network if exists(directory / it.value / _DATABASE)]
     if len(folders) > 1:
         raise StateError(
             f"{directory} contains several databases; give the directory of one network, such as {folders[0]}",

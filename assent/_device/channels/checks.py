@@ -16,6 +16,7 @@ from assent._device.problems import Problem, ProblemCode, Reminder
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.status_replies import CoordinatorStatus
 from cluster.errors import ClusterError, one_line
+from cluster.io.presence import is_dir, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 
@@ -78,7 +79,7 @@ def client_problems(client: DataDir) -> Iterator[Problem]:
 def renewal_problems(client: DataDir) -> Iterator[Problem]:
     """Yield a reminder for each renewal that this client, if there is one, has started and not finished."""
     with suppress(ClusterError):
-        for name in stored_channel_wallets(client) if client.books_dir.is_dir() else ():
+        for name in stored_channel_wallets(client) if is_dir(client.books_dir) else ():
             from assent._client.channels.successors.plans import unfinished_renewals
 
             for channel_id in unfinished_renewals(client, name):
@@ -91,7 +92,7 @@ def renewal_problems(client: DataDir) -> Iterator[Problem]:
 
 def loop_problems(client: DataDir) -> Iterator[Problem]:
     """Yield the findings about the loop outs of this client, if there is one, also while no wallet service runs."""
-    if not any(client.path.glob("coins-*.sqlite3")):
+    if not any(paths_in(client.path, "coins-*.sqlite3")):
         return
     with suppress(ClusterError):
         with opened(client, "client") as party:

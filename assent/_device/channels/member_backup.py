@@ -14,6 +14,7 @@ from assent.events import Event, Progress
 from assent.node import Node
 from cluster.admin.pending import WalletProposed
 from cluster.errors import ClusterError, StateError, Waiting
+from cluster.io.presence import exists
 from cluster.io.storage.files import write_private
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.charter import Charter
@@ -77,10 +78,10 @@ def back_up_when_made(
 
 def _write(node: Node, charter: Charter, path: Path) -> None:
     content, own = node.backup(charter.name).file.encode(), node.datadir.backup_file(charter.name)
-    if not own.exists():  # from now on, the node keeps this file up to date
+    if not exists(own):  # from now on, the node keeps this file up to date
         write_private(own, content)
     # A finished copy may list channels or shares that this node has lost.
-    if not backup_path(charter, str(path)).exists() or not read_backup_file(path)[1].may_receive:
+    if not exists(backup_path(charter, str(path))) or not read_backup_file(path)[1].may_receive:
         write_private(path, content)
 
 

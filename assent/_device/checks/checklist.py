@@ -10,6 +10,7 @@ from msgspec import Struct
 from assent._client.datadir.records import wallets_of_client
 from assent._client.drill.results import drilled_nodes
 from cluster.features.pairing.protocol.mainnet import MAINNET
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import read_config
@@ -61,7 +62,7 @@ def open_checks(datadir: DataDir) -> Iterator[tuple[Check, str, str]]:
     `datadir` is that of the client, or of the node beside it. The history is read as last synced.
     """
     client = datadir if read_config(datadir).role == "client" else datadir.beside("client")
-    if datadir.network != MAINNET or not client.config_file.exists() or not read_config(client).allow_mainnet:
+    if datadir.network != MAINNET or not exists(client.config_file) or not read_config(client).allow_mainnet:
         return
     with opened(client, "client") as party:
         roster, entries = party.roster, wallets_of_client(party).wallets.values()

@@ -60,6 +60,7 @@ from assent.node import Node
 from chain.source import ChainFault
 from cluster.admin.status_replies import NodeStatus
 from cluster.errors import ClusterError, ConfigError
+from cluster.io.presence import exists, is_dir
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
 from cluster.io.walletdb.backends import connect_backends
@@ -124,7 +125,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     problems += _check_backend(datadir, progress)
     problems += _check_members(datadir, config)
     client = datadir.beside("client")
-    if client.config_file.exists():
+    if exists(client.config_file):
         client.open()
         problems += _check_backend(client, progress)
     problems += (Problem(_CHECKLIST_CODES[step], text, fix) for step, text, fix in open_checks(datadir))
@@ -219,7 +220,7 @@ def _check_anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:
     if not config.anchor:
         text = "no anchor: after a restart this node signs nothing until its peers answer"
         yield Problem(ProblemCode.NO_ANCHOR, text, fix)
-    elif not Path(config.anchor).parent.is_dir():
+    elif not is_dir(Path(config.anchor).parent):
         text = f"the disk that holds the anchor is missing: {config.anchor}"
         yield Problem(ProblemCode.ANCHOR_MISSING, text, "attach and mount that disk")
     elif is_on_data_disk(config.anchor, datadir):

@@ -11,6 +11,7 @@ from assent._client.syncing.state import KnownWallet, open_wallet
 from assent._device.problems import Problem, ProblemCode, Reminder
 from assent.events import Progress
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.wallets.leaf_locks import opening
@@ -20,7 +21,7 @@ __all__ = ["leaf_problems"]
 
 def leaf_problems(client: DataDir, progress: Progress) -> Iterator[Problem]:
     """Sync the client's wallets that have a timelocked leaf, and yield each leaf that opens within 30 days."""
-    if not (client.config_file.exists() and client.database.exists()):
+    if not (exists(client.config_file) and exists(client.database)):
         return
     with opened(client, "client") as party:
         entries = {} if party.roster is None else wallets_of_client(party).wallets

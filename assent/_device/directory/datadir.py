@@ -7,6 +7,7 @@ from pathlib import Path
 
 from cluster.errors import StateError, UsageError
 from cluster.features.pairing.protocol.party import part_of
+from cluster.io.presence import exists, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private, write_public
 from cluster.io.storage.store import Store
@@ -28,7 +29,7 @@ def unused_datadir(root: Path | None, network: str) -> DataDir:
     """
     datadir = DataDir.locate(root, network)
     for file in (datadir.seed_file, datadir.database, datadir.config_file):
-        if file.exists():
+        if exists(file):
             raise StateError(
                 f"{file} already exists, so nothing was changed; choose another --datadir",
                 code="datadir-exists",
@@ -45,7 +46,7 @@ def clear_half_made(datadir: DataDir) -> None:
         datadir.config_file,
         public_file(datadir),
         anchor_path(datadir),
-        *datadir.path.glob(f"{datadir.database.name}*"),
+        *paths_in(datadir.path, f"{datadir.database.name}*"),
     )
     for file in leftovers:
         file.unlink(missing_ok=True)

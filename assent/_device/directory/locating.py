@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.errors import StateError, UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import NEXT_KEY, DataDir
 from cluster.io.storage.files import fsync_directory
 
@@ -45,7 +46,7 @@ def find_datadir(root: Path | None, network: str | None, role: str = "") -> Data
     datadir = DataDir.locate(root, network or _only_network(root))
     datadir.open()
     companion = datadir.beside(role)
-    if not role or not companion.config_file.exists():
+    if not role or not exists(companion.config_file):
         return datadir
     companion.open()
     return companion
@@ -97,7 +98,7 @@ def _refuse_oracle(root: Path | None, network: str | None) -> None:
 
 def _only_network(root: Path | None) -> str:
     root = DataDir.locate(root, NETWORKS[0]).root
-    networks = [name for name in NETWORKS if (root / name / "config.yaml").exists()]
+    networks = [name for name in NETWORKS if exists(root / name / "config.yaml")]
     if not networks:
         raise StateError(
             f"no data directory in {root}; create a wallet with `assent start` or `assent join`",

@@ -11,6 +11,7 @@ from cluster.features.pairing.protocol.pairing_server import PairingServerRecord
 from cluster.features.pairing.protocol.planning import RequestedWallet
 from cluster.features.pairing.protocol.progress import PROGRESS_VERSION, Progress
 from cluster.features.pairing.protocol.tiers import Tiers
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.messages.codec import decode, encode
@@ -56,7 +57,7 @@ def store_progress(datadir: DataDir, role: str, what: Progress | Invited) -> Non
 def load_progress[Kept: (Progress, Invited)](datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
     """Read a set-up's progress file, or return None. Raise StateError if it is malformed or from another version."""
     path = _file(datadir, role)
-    if not path.exists():
+    if not exists(path):
         return None
     try:
         progress = decode(read_private(path), kind)

@@ -12,6 +12,7 @@ from assent.node import Node
 from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.pending import ChangeShown, Matter, PayeeProposed, RequestShown, is_blocked
 from cluster.errors import ClusterError, UsageError
+from cluster.io.presence import exists
 from cluster.process.config import read_config
 
 __all__ = ["NodeInbox", "find_at_node", "inbox_at_node", "is_blocked", "is_open", "waiting_parts"]
@@ -110,7 +111,7 @@ def _find_payment(node: Node, typed: str) -> Found[Matter]:
     client, payment, trouble = node.datadir.beside("client"), None, ""
     if (
         typed
-        and client.config_file.exists()
+        and exists(client.config_file)
         and read_config(client).role == "client"
         and not relaying_node(client)
     ):

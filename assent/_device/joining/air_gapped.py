@@ -34,6 +34,7 @@ from cluster.features.pairing.protocol.pairing import (
 )
 from cluster.features.pairing.protocol.participant import NameTaken, Participant
 from cluster.features.pairing.protocol.plan import CheckedPlan, Plan, commitment
+from cluster.io.presence import exists
 from cluster.io.settings.files import profile_of_text
 from cluster.protocol.messages.codec import decode
 from cluster.signer.node.vault import Vault
@@ -110,11 +111,11 @@ def answer_pairing(
         ) from None
     check_network(state.network, network)
     datadir = setup_datadir(root, state.network)
-    if state.plan and not participant_file(datadir).exists():
+    if state.plan and not exists(participant_file(datadir)):
         raise _foreign_plan()
     with begin_setup(datadir, "join", owner):
         expected = _expected_name(state)
-        if expected and takes_name and not datadir.seed_file.exists():
+        if expected and takes_name and not exists(datadir.seed_file):
             name = expected
             report(InvitedBy("", state.network))
         else:

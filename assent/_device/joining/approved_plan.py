@@ -14,6 +14,7 @@ from assent._device.directory.setup_progress import Progress, load_progress, sto
 from assent._device.joining.device import store_plan
 from cluster.features.airgap.device.round_trip import VerifiedBundle
 from cluster.features.pairing.protocol.plan import CheckedPlan, plan_digest, read_plan
+from cluster.io.presence import exists
 from cluster.io.settings.files import profile_of_text
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
@@ -30,7 +31,7 @@ def note_approved(datadir: DataDir, plan: CheckedPlan) -> None:
 
 def is_approved(datadir: DataDir, progress: Progress | None) -> bool:
     """Return True if `note_approved` was called for the plan that this device's owner approved last."""
-    if progress is None or progress.agreed is None or not _file(datadir).exists():
+    if progress is None or progress.agreed is None or not exists(_file(datadir)):
         return False
     return read_private(_file(datadir)) == plan_digest(progress.agreed.plan)
 
@@ -45,7 +46,7 @@ def accept_approved(datadir: DataDir, bundle: SignedMessage) -> None:
     with opened(datadir, "node") as party:
         plan = read_plan(agreed.plan, party.part, agreed.commitment, agreed.wanted, profile_of_text)
         has_other_roster = party.roster is not None and party.roster_exact != plan.plan.roster
-        if has_other_roster or datadir.pending_file.exists():  # it has taken an invitation instead
+        if has_other_roster or exists(datadir.pending_file):  # it has taken an invitation instead
             return
         VerifiedBundle.read(bundle, plan.roster, party.part.identity)
         store_plan(party, plan)

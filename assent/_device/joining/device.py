@@ -19,6 +19,7 @@ from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.features.pairing.protocol.participant import OwnIdentity
 from cluster.features.pairing.protocol.party import part_of
 from cluster.features.pairing.protocol.plan import CheckedPlan, client_name
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_private, write_public
 from cluster.process.config import COMPANION_ROLES, Config, read_config, write_config
@@ -167,7 +168,7 @@ class Device:
 
         The node's directory is written last. So if the node has the roster, this step is known to be complete.
         """
-        roles = [role for role in COMPANION_ROLES if self.datadir_of(role).config_file.exists()]
+        roles = [role for role in COMPANION_ROLES if exists(self.datadir_of(role).config_file)]
         for role in (*roles, self.role):
             with opened(self.datadir_of(role), role) as party:
                 store_plan(party, read)

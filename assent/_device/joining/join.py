@@ -22,6 +22,7 @@ from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.pairing import Done, check_name, check_network
 from cluster.features.pairing.protocol.participant import NameTaken
 from cluster.features.pairing.protocol.plan import CheckedPlan
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import check_endpoint
 from cluster.process.config import read_config
@@ -55,7 +56,7 @@ def join_wallet(options: JoinOptions, owner: Owner, report: Report) -> PairedWal
     datadir, invitation, taken_names = _find_pairing(options, owner, report)
     role = "person" if options.is_treasurer else "node"
     with begin_setup(datadir, "join", owner):
-        if options.is_treasurer and datadir.seed_file.exists() and read_config(datadir).role == "node":
+        if options.is_treasurer and exists(datadir.seed_file) and read_config(datadir).role == "node":
             raise UsageError(
                 "this device was set up as a node; omit --treasurer, or choose another --datadir",
                 code="wrong-role",
@@ -90,7 +91,7 @@ def _find_pairing(
     for network in [known.value for known in Network] if options.network is None else [options.network]:
         datadir = DataDir.locate(options.root, network)
         progress = load_progress(datadir, "node", Progress)
-        if progress is not None and datadir.seed_file.exists():
+        if progress is not None and exists(datadir.seed_file):
             return (
                 datadir,
                 Invitation.read(options.invitation or progress.invitation or owner.invitation()),

@@ -11,6 +11,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import move, read_private, write_private
 from cluster.protocol.messages.codec import decode, encode
@@ -110,6 +111,6 @@ def _next_file(datadir: DataDir) -> Path:
 
 def _load(file: Path) -> StoredOpening | None:
     try:
-        return decode(read_private(file), StoredOpening) if file.exists() else None
+        return decode(read_private(file), StoredOpening) if exists(file) else None
     except ValueError as error:
         raise StateError(f"{file} is malformed: {error}", code="malformed-progress") from None

@@ -25,6 +25,7 @@ from cluster.errors import StateError
 from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.features.pairing.protocol.pairing import MAX_NAME, check_name
 from cluster.features.pairing.protocol.planning import TREASURER
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.protocol.keys.seed import Seed
@@ -37,7 +38,7 @@ def setup_datadir(root: Path | None, network: str) -> DataDir:
     datadir = DataDir.locate(root, network)
     if load_progress(datadir, "node", Progress) is None:
         for candidate in (datadir, *map(datadir.beside, COMPANION_ROLES)):
-            if candidate.config_file.exists():
+            if exists(candidate.config_file):
                 config = read_config(candidate)
                 raise StateError(
                     f"{candidate.path} already holds the {config.role} {config.name}, so nothing was changed; "
@@ -55,7 +56,7 @@ def setup_lock(datadir: DataDir, command: str) -> Iterator[None]:
     `command` is "start" for `assent start`, or "join" for `assent join`. Raises StateError if the directory is
     already locked, or if it holds an interrupted set-up by the other command.
     """
-    created = [directory for directory in (datadir.path, datadir.root) if not directory.exists()]
+    created = [directory for directory in (datadir.path, datadir.root) if not exists(directory)]
     try:
         for directory in (datadir.root, datadir.path):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -103,7 +104,7 @@ def _check_same_command(datadir: DataDir, command: str) -> None:
 
 def device_name(datadir: DataDir, owner: Owner, suggestion: str, max_length: int = MAX_NAME) -> str:
     """Return this device's stored name, or ask for a name if it is new. Raise UsageError for an invalid name."""
-    if datadir.seed_file.exists():
+    if exists(datadir.seed_file):
         return read_config(datadir).name
     return check_name(owner.device_name(suggestion), max_length)
 
@@ -113,7 +114,7 @@ def open_device(
 ) -> tuple[Device, Progress]:
     """Unlock the device of an interrupted set-up, or create a new one. Return it with its progress."""
     cost, progress = kdf_cost(kdf_memory_mib), load_progress(datadir, role, Progress)
-    if progress is not None and datadir.seed_file.exists():
+    if progress is not None and exists(datadir.seed_file):
         passphrase, seed = owner.unlock(datadir)
         return Device(datadir, read_config(datadir).role, name, seed, passphrase, cost), progress
     if progress is not None and progress.on_paper:

@@ -29,6 +29,7 @@ from cluster.features.pairing.protocol.messages import (
 )
 from cluster.features.pairing.protocol.participant import read_server_reply
 from cluster.features.pairing.protocol.plan import Plan, devices_of
+from cluster.io.presence import paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.messages.codec import decode, encode
@@ -155,7 +156,7 @@ def deliver(datadir: DataDir, message: bytes) -> bytes:
 
 def forget_answers(datadir: DataDir) -> None:
     """Delete the signers' last messages, once the pairing is over."""
-    for file in datadir.path.glob(f"{_last_message_file(datadir).name}*"):
+    for file in paths_in(datadir.path, f"{_last_message_file(datadir).name}*"):
         file.unlink(missing_ok=True)
 
 

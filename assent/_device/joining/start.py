@@ -44,6 +44,7 @@ from cluster.features.pairing.protocol.planning import (
     RequestedWallet,
 )
 from cluster.features.pairing.protocol.tiers import DEVICES, THRESHOLD, TIERS, Tiers
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import check_endpoint, is_onion
 from cluster.io.transport.own_address import own_address
@@ -155,7 +156,7 @@ def start_wallet(
         invited, progress = _reconcile(invited, progress, device)
         _store_request(coordinator, invited, wish)
         progress = back_up_seed(device, progress, owner)
-        gateway = gateway or (read_config(coordinator).door if coordinator.config_file.exists() else None)
+        gateway = gateway or (read_config(coordinator).door if exists(coordinator.config_file) else None)
         _make_other_parties(device, invited, is_approved=progress.agreed is not None)
         if gateway is not None:
             device.let_phones_in(gateway)
@@ -213,7 +214,7 @@ def _store_request(coordinator: DataDir, invited: Invited, wish: RequestedWallet
             "or start again in a new --datadir",
             code="conflicting-options",
         )
-    if not coordinator.path.exists():
+    if not exists(coordinator.path):
         coordinator.create()
     store_rescue(coordinator, wish.rescue)
     store_tiers(coordinator, wish.tiers)
@@ -334,7 +335,7 @@ def _make_other_parties(device: Device, invited: Invited, *, is_approved: bool) 
             if role == "coordinator"
             else ("", "")
         )
-        if datadir.seed_file.exists():
+        if exists(datadir.seed_file):
             device.check_own(role)
             if is_approved or (device.part(role).endpoint, read_config(datadir).bind) == (listen, bind):
                 continue

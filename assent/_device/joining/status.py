@@ -8,6 +8,7 @@ from assent._device.directory.setup_progress import Invited, Progress, load_prog
 from cluster.errors import ClusterError
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.messages import ServerReply
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.protocol.messages.codec import decode
@@ -48,7 +49,7 @@ def setup_status(datadir: DataDir) -> Joining | Gathering | Finishing | None:
     if load_progress(datadir, "node", Progress) is None:
         return None
     coordinator = datadir.beside("coordinator")
-    invited = load_progress(coordinator, "coordinator", Invited) if coordinator.path.exists() else None
+    invited = load_progress(coordinator, "coordinator", Invited) if exists(coordinator.path) else None
     if invited is None:
         return Joining()
     if invited.kept is None:

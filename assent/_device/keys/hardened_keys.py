@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from cluster.io.presence import exists
 from cluster.process.hardening import MEMORY_BYTES, bound_memory, lock_memory, raise_descriptors
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import Keys, Seed
@@ -22,7 +23,7 @@ def load_keys(
     The process's memory is locked first. If that fails, `on_swap_risk` is called with the reason, and loading
     continues. Once the seed is decrypted, the process's memory use is capped, or else `on_flood_risk` is called.
     """
-    if not party.datadir.pending_file.exists():  # a new coordinator runs before it has a roster
+    if not exists(party.datadir.pending_file):  # a new coordinator runs before it has a roster
         party.need_roster()
     raise_descriptors()
     if fault := lock_memory(MEMORY_BYTES):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from assent._device.directory.locating import NEXT_KEY, RETIRED, SUCCESSOR
 from cluster.errors import UsageError, WrongPassphrase
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import COMPANION_ROLES
@@ -27,7 +28,7 @@ def change_passphrase(datadir: DataDir, seed: Seed, old: bytes, new: bytes, cost
         )
     places = [*map(datadir.beside, (*COMPANION_ROLES, SUCCESSOR, RETIRED, NEXT_KEY))]
     companions = [
-        party for party in (*places, datadir.beside("client").beside(NEXT_KEY)) if party.seed_file.exists()
+        party for party in (*places, datadir.beside("client").beside(NEXT_KEY)) if exists(party.seed_file)
     ]
     # Encrypt all before writing any. The node's comes last, so `old` opens it until the change is complete.
     sealed = [(party, seal_seed(_unseal_with_either(party, old, new), new, cost)) for party in companions]

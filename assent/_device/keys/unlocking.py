@@ -12,6 +12,7 @@ from assent._client.takeover.relaying import relaying_node
 from assent.node import Node, Signer
 from cluster.admin.sessions import LONGEST_MS
 from cluster.errors import UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.lending import TOKEN_BYTES, lent_keys, store_token, token_file
 from cluster.process.party import own_identity_beside
@@ -54,7 +55,7 @@ def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Sign
 
 def _can_pay(node: DataDir) -> bool:
     client = node.beside("client")
-    if not client.config_file.exists() or relaying_node(client):
+    if not exists(client.config_file) or relaying_node(client):
         return shares_a_client(node)
     return lent_keys(client, own_identity_beside(client.database)) is not None
 

@@ -23,6 +23,7 @@ from cluster.features.pairing.protocol.admission.messages import (
     read_inviter_message,
     read_newcomer_message,
 )
+from cluster.io.presence import exists, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 
@@ -54,7 +55,7 @@ def carried(datadir: DataDir, name: str, meeting: bytes, outgoing: bytes) -> Ite
             if message != written:
                 write_private(there, wrap(InvitationEnvelope(meeting, message)))
                 written = message
-            return read_private(back) if back.exists() else b""
+            return read_private(back) if exists(back) else b""
         return b""
 
     with _locked(lock) as is_free:
@@ -72,7 +73,7 @@ def carried(datadir: DataDir, name: str, meeting: bytes, outgoing: bytes) -> Ite
 def open_invitations(datadir: DataDir) -> list[OpenInvitation]:
     """Return the invitations of air-gapped nodes whose command is running on this device."""
     found = []
-    for there in sorted(datadir.path.glob(f"{_PREFIX}*.bundle")):
+    for there in paths_in(datadir.path, f"{_PREFIX}*.bundle"):
         name = there.stem.removeprefix(_PREFIX)
         with _locked(_files(datadir, name)[0], fcntl.LOCK_SH) as is_free, suppress(StateError):
             if not is_free and isinstance(envelope := unwrap(read_private(there)), InvitationEnvelope):
@@ -125,7 +126,7 @@ def unanswered(datadir: DataDir, name: str) -> OpenInvitation | None:
     """Return the inviter's newest message for the newcomer `name`, unless it has been answered."""
     back = _files(datadir, name)[2]
     invitation = next((found for found in open_invitations(datadir) if found.name == name), None)
-    said = read_newcomer_message(read_private(back), NodeNewcomerMessage) if back.exists() else None
+    said = read_newcomer_message(read_private(back), NodeNewcomerMessage) if exists(back) else None
     if invitation and isinstance(said, NodeNewcomerMessage) and said.meeting == invitation.envelope.meeting:
         has_decided = said.agrees or said.refuses or said.declines
         return invitation if not has_decided and _follows(invitation, said) else None

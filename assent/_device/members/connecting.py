@@ -11,6 +11,7 @@ from assent.node import Node
 from cluster.errors import ConfigError, PeerError
 from cluster.features.pairing.process.carrier import ONION_REPLY_S, carry, name_carrier
 from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import check_endpoint, is_onion
 from cluster.process.config import read_config
@@ -37,10 +38,10 @@ def connect_coordinator(
         raise ConfigError(
             "a coordinator learns changes from the nodes; run this on a node", code="wrong-role"
         )
-    if role == "node" and not datadir.pending_file.exists():
+    if role == "node" and not exists(datadir.pending_file):
         Node(datadir).members()  # a stopped or older process is reported here
     name_carrier(datadir, address)
-    if datadir.pending_file.exists():
+    if exists(datadir.pending_file):
         require_member(datadir, unlock)
     elif role == "node":
         _await_node(datadir, address)

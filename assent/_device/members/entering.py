@@ -28,6 +28,7 @@ from cluster.features.pairing.protocol.admission.newcomer import Done, Newcomer
 from cluster.features.pairing.protocol.admission.plan import NodePlan
 from cluster.features.pairing.protocol.admission.steps import Compare, Review
 from cluster.features.pairing.protocol.pairing import Abort, Send, check_network
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import is_onion, listening_at
 from cluster.process.config import read_config
@@ -119,7 +120,7 @@ def enter_cluster(
         check_network(welcome.network, options.network)
         report(offered(welcome))
         datadir = DataDir.locate(options.root, welcome.network)
-        if not datadir.pending_file.exists():
+        if not exists(datadir.pending_file):
             setup_datadir(options.root, welcome.network)
         device = NewDevice(datadir, welcome.seats, options)
         with begin_setup(datadir, "join", owner):
@@ -137,7 +138,7 @@ def enter_cluster(
 def _stop_waiting(datadir: DataDir) -> None:
     """Stop the node of an earlier invitation, which holds the data directory."""
     if (
-        datadir.pending_file.exists()
+        exists(datadir.pending_file)
         and process_at(datadir.control_socket)
         and read_config(datadir).role == "node"
     ):

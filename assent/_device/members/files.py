@@ -10,6 +10,7 @@ from cluster.admin.member_files import MAX_FILE_BYTES, read_members_file, write_
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError
 from cluster.features.pairing.process.pending import still_pending
+from cluster.io.presence import exists
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
@@ -27,7 +28,7 @@ def export_members(datadir: DataDir, path: Path) -> int:
     Only an earlier members file of this cluster is overwritten.
     """
     board = known_board(datadir)
-    if path.exists():
+    if exists(path):
         try:
             read_members_file(read_user_file(path, max_bytes=MAX_FILE_BYTES), board)
         except UsageError:
@@ -57,6 +58,6 @@ def import_members(datadir: DataDir, path: Path) -> MembersShown:
         raise UsageError(f"{path}: {faults[0]}; export the file again", code="invalid-members-file")
     client, coordinator = datadir.beside("client"), datadir.beside("coordinator")
     beside = (client,) if process_at(coordinator.control_socket) else (client, coordinator)
-    for party in (datadir, *(other for other in beside if other.config_file.exists())):
+    for party in (datadir, *(other for other in beside if exists(other.config_file))):
         store_members_file(party, content.decode())
     return known_members(datadir)

@@ -21,6 +21,7 @@ from cluster.features.pairing.protocol.admission.newcomer import Newcomer
 from cluster.features.pairing.protocol.admission.plan import Pending
 from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.features.pairing.signer import adopt_first
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.io.transport import listening_at
@@ -84,7 +85,7 @@ class NewDevice:
     def open(self, owner: Owner) -> tuple[bytes, Seed]:
         """Create the device, or unlock the one of an earlier invitation. Return its passphrase and seed."""
         datadir, cost = self._datadir, kdf_cost(self._options.kdf_memory_mib)
-        if datadir.seed_file.exists():
+        if exists(datadir.seed_file):
             passphrase, seed = owner.unlock(datadir)
             self._check_same(seed)
         else:
@@ -96,7 +97,7 @@ class NewDevice:
             owner.record_seed_phrase(showable(self._places[0][0].name, "this device"), seed.words())
             store_pending(datadir, None)  # first, so that files left by an interruption are recognised
         for place, config, own_seed, part in self._parties(seed, self._places):
-            if not place.seed_file.exists():
+            if not exists(place.seed_file):
                 clear_half_made(place)
                 place.create()
                 store_pending(place, None)
@@ -149,7 +150,7 @@ class NewDevice:
     def _check_same(self, seed: Seed) -> None:
         """Raise StateError unless this device was made for the same seats, and is in no roster yet."""
         for place, _, _, part in self._parties(seed, self._places):
-            if not place.seed_file.exists():
+            if not exists(place.seed_file):
                 continue
             with opened(place) as party:
                 is_free = party.roster is None and party.part == part

@@ -19,6 +19,7 @@ from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
 from cluster.admin.node_changes import check_acknowledged
 from cluster.errors import AuthenticationError, ClusterError, ConfigError, PeerError, StateError, Waiting
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.device_connection import PersonConnection, now
@@ -76,11 +77,11 @@ def open_voter(
     """
     role = read_config(datadir).role
     if role == "node":
-        is_renewing = datadir.beside(RETIRED).seed_file.exists()
+        is_renewing = exists(datadir.beside(RETIRED).seed_file)
         yield RenewedVoter(datadir, unlock) if is_renewing else NodeVoter.at(datadir, unlock)
     elif role == "person":
         with approver_connection(datadir, unlock, progress) as (connection, _):
-            is_served = needs_coordinator and not datadir.carrier_file.exists()
+            is_served = needs_coordinator and not exists(datadir.carrier_file)
             voter = ApproverVoter(connection) if is_served else UnservedVoter(connection)
             voter.catch_up()
             yield voter

@@ -15,6 +15,7 @@ from assent._client.members.known import node_beside
 from assent._device.directory.locating import NEXT_KEY, SUCCESSOR
 from assent._device.monitoring.service_status import StoreContact
 from cluster.errors import ClusterError, one_line
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
 from cluster.process.config import read_config
@@ -80,7 +81,7 @@ def has_next_key(client: DataDir) -> bool:
     """Return True if this computer has a new seed for the client, or for the node beside it."""
     node = node_beside(client)
     places = client.beside(NEXT_KEY), *(() if node is None else (node.beside(SUCCESSOR),))
-    return any(place.seed_file.exists() for place in places)
+    return any(exists(place.seed_file) for place in places)
 
 
 def read_client_store(client: DataDir, contact: StoreContact | None) -> ClientStore | None:

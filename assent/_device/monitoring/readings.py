@@ -18,6 +18,7 @@ from cluster.admin import requests
 from cluster.admin.member_requests import ListMembers
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, WalletShown
 from cluster.errors import ClusterError, ConfigError, PeerError, StateError, UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
 from cluster.process.config import read_config
@@ -159,18 +160,18 @@ def key_change_of(client: DataDir) -> KeyChange | None:
 
 def _is_optional(reading: Reading, *, has_node: bool) -> bool:
     if reading.store is not None and reading.store.role == "standby":
-        return not reading.datadir.control_socket.exists()
+        return not exists(reading.datadir.control_socket)
     files = (service_file(reading.datadir), reading.datadir.control_socket)
-    return reading.role is Role.SERVICE and not has_node and not any(file.exists() for file in files)
+    return reading.role is Role.SERVICE and not has_node and not any(exists(file) for file in files)
 
 
 def _is_party(datadir: DataDir, role: Role) -> bool:
-    return datadir.config_file.exists() and _identify(datadir).role is role
+    return exists(datadir.config_file) and _identify(datadir).role is role
 
 
 def _identify(datadir: DataDir) -> Reading:
     """Read a party's role and name from public.json, since config.yaml may be in the middle of an edit."""
-    if datadir.oracle_settings_file.exists():
+    if exists(datadir.oracle_settings_file):
         return Reading(datadir, Role.ORACLE, "oracle")
     try:
         part = read_public_part(read_file(public_file(datadir)))

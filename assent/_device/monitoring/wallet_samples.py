@@ -19,6 +19,7 @@ from assent._device.monitoring.catalogue import Sample
 from assent._device.monitoring.readings import Reading
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.errors import ClusterError
+from cluster.io.presence import paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -47,7 +48,7 @@ def wallet_samples(client: Reading) -> Iterator[Sample]:
 
 
 def _wallets(datadir: DataDir) -> dict[str, KnownWallet]:
-    databases = frozenset(datadir.path.glob("coins-*.sqlite3"))
+    databases = frozenset(paths_in(datadir.path, "coins-*.sqlite3"))
     return _wallets_with(datadir.root, datadir.network, databases) if databases else {}
 
 

@@ -23,6 +23,7 @@ from assent.node import Node
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.taking import import_records
 from cluster.errors import ClusterError, ConfigError, Refused, StateError
+from cluster.io.presence import exists
 from cluster.io.state_store.config import StoreLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config, read_config
@@ -61,7 +62,7 @@ def enable_client(
     config, target, node = read_config(datadir), datadir.beside("client"), Node(datadir)
     if config.role != "node":
         raise ConfigError(f"{datadir.path}: run this command on a computer with a node", code="wrong-role")
-    if target.seed_file.exists():
+    if exists(target.seed_file):
         _refuse_standby(target)
         return read_config(target).name
     roster = present_roster(node)

@@ -26,6 +26,7 @@ from cluster.features.pairing.process.pending import (
     still_pending,
 )
 from cluster.features.pairing.protocol.admission.plan import Pending
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
@@ -48,7 +49,7 @@ _ENTER_S = 20.0
 def has_pending_coordinator(datadir: DataDir) -> bool:
     """Return True if a device has a coordinator that must run before its link can count."""
     coordinator = datadir if read_config(datadir).role == "coordinator" else datadir.beside("coordinator")
-    return coordinator.pending_file.exists()
+    return exists(coordinator.pending_file)
 
 
 def runs_while_pending(datadir: DataDir) -> bool:
@@ -99,13 +100,13 @@ def enter_if_admitted(datadir: DataDir, members_file: str | bytes = "") -> bool:
     """Return True if a party is a member, or is made one by a members file or its own device's coordinator."""
     pending = load_pending(datadir)
     if pending is None:
-        return not datadir.pending_file.exists()
+        return not exists(datadir.pending_file)
     if read_config(datadir).role == "node" and process_at(datadir.control_socket):
         return _import_at_waiting_node(datadir, members_file)
     node = node_beside(datadir)
-    if node is not None and not node.pending_file.exists():
+    if node is not None and not exists(node.pending_file):
         return _enter_beside(datadir, pending, node)
-    if not members_file and (coordinator := datadir.beside("coordinator")).config_file.exists():
+    if not members_file and exists((coordinator := datadir.beside("coordinator")).config_file):
         with suppress(ClusterError):
             members_file = Coordinator(coordinator).export_members().file
     with opened(datadir) as party:
@@ -121,14 +122,14 @@ def is_equipped(client: DataDir) -> bool:
     if pending is None or node is None:
         return True
     named = {wallet.origin.wallet_id for wallet in pending.plan.proposal.edits.wallets}
-    return not node.pending_file.exists() and named <= {
+    return not exists(node.pending_file) and named <= {
         bytes.fromhex(w.wallet_id) for w in _complete(Node(node))
     }
 
 
 def _waiting_node(datadir: DataDir) -> DataDir | None:
     node = datadir if read_config(datadir).role == "node" else node_beside(datadir)
-    return node if node is not None and node.pending_file.exists() else None
+    return node if node is not None and exists(node.pending_file) else None
 
 
 def _import_at_waiting_node(datadir: DataDir, members_file: str | bytes) -> bool:
@@ -142,9 +143,9 @@ def _import_at_waiting_node(datadir: DataDir, members_file: str | bytes) -> bool
     if shown is None or all(member.identity != me for member in shown.members):
         return False
     deadline = time.monotonic() + _ENTER_S
-    while (datadir.pending_file.exists() or not node.is_running()) and time.monotonic() < deadline:
+    while (exists(datadir.pending_file) or not node.is_running()) and time.monotonic() < deadline:
         time.sleep(0.05)
-    return not datadir.pending_file.exists()
+    return not exists(datadir.pending_file)
 
 
 def _enter_beside(client: DataDir, pending: Pending, datadir: DataDir) -> bool:

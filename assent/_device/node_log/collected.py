@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from assent._device.directory.locating import NETWORKS
+from cluster.io.presence import exists, is_file
 from cluster.io.storage.datadir import DataDir
 
 __all__ = ["collected_log"]
@@ -18,8 +19,8 @@ def collected_log(folder: Path | None, network: str | None) -> DataDir | None:
     if folder is None:
         return None
     places = [DataDir.locate(folder, name) for name in ((network,) if network else NETWORKS)]
-    if any(place.config_file.exists() for place in places):
+    if any(exists(place.config_file) for place in places):
         return None
     root = places[0].root
-    logs = [place for place in (DataDir(root.parent, root.name), *places) if place.database.is_file()]
+    logs = [place for place in (DataDir(root.parent, root.name), *places) if is_file(place.database)]
     return logs[0] if len(logs) == 1 else None

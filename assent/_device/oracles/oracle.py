@@ -18,6 +18,7 @@ from cluster.features.oracles.process.attest_thread import serves_blocks
 from cluster.features.oracles.process.settings import OracleSettings, read_settings, store_settings
 from cluster.features.oracles.process.standalone import StandaloneStatus
 from cluster.features.pairing.protocol.mainnet import MAINNET, check_acknowledgement
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.io.transport import check_endpoint
@@ -86,7 +87,7 @@ def check_options(datadir: DataDir, options: OracleOptions) -> None:
     """Raise UsageError or ConfigError for options that cannot work, before anything is created."""
     if options.listen is not None:
         check_endpoint(options.listen, listen=True)
-    if options.chain == () or (options.chain is None and not datadir.oracle_settings_file.exists()):
+    if options.chain == () or (options.chain is None and not exists(datadir.oracle_settings_file)):
         raise UsageError(
             "an oracle needs a chain backend of its own; give --network and --chain URL, "
             "such as --chain http://127.0.0.1:8332",
@@ -106,7 +107,7 @@ def open_oracle(
 
     Changed options are tested with the backend, and then stored. Without any, a backend that is down stops nothing.
     """
-    stored = read_settings(datadir) if datadir.oracle_settings_file.exists() else OracleSettings()
+    stored = read_settings(datadir) if exists(datadir.oracle_settings_file) else OracleSettings()
     settings = replace(
         stored,
         chain=options.chain or stored.chain,
@@ -155,7 +156,7 @@ def _secret_key(datadir: DataDir, secrets: Secrets, *, may_create: bool) -> Secr
     raise_descriptors()
     if fault := lock_memory(MEMORY_BYTES):
         secrets.on_swap_risk(fault)
-    if may_create and not datadir.seed_file.exists():
+    if may_create and not exists(datadir.seed_file):
         seed = Seed(os.urandom(32))
         write_private(
             datadir.seed_file, seal_seed(seed, secrets.new_passphrase(), secrets.cost), replace=False

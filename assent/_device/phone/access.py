@@ -16,6 +16,7 @@ from assent._device.phone.link import code_of, link_of
 from cluster.errors import ClusterError, ConfigError
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
@@ -70,7 +71,7 @@ def current_link(coordinator: DataDir, phone: str = "", *, for_app: bool = False
 
 def stored_gateway(coordinator: DataDir) -> GatewayConfig | None:
     """Return the coordinator's gateway, or None if it has none or does not exist yet."""
-    return read_config(coordinator).door if coordinator.config_file.exists() else None
+    return read_config(coordinator).door if exists(coordinator.config_file) else None
 
 
 def need_gateway(coordinator: DataDir) -> GatewayConfig:
@@ -86,7 +87,7 @@ def need_gateway(coordinator: DataDir) -> GatewayConfig:
 
 def gateway_state(coordinator: DataDir) -> GatewayState:
     """Return whether this device's gateway should be listening now."""
-    if process_at(coordinator.control_socket) and not coordinator.pending_file.exists():
+    if process_at(coordinator.control_socket) and not exists(coordinator.pending_file):
         return GatewayState.RUNNING
     is_pairing = load_progress(coordinator, "coordinator", Invited) is not None
     return GatewayState.PAIRING if is_pairing else GatewayState.STOPPED

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from assent._device.shipped import HOME
 from cluster.errors import ConfigError, StateError
+from cluster.io.presence import exists, is_dir, is_file
 
 __all__ = ["page_folder", "publish_page"]
 
@@ -22,7 +23,7 @@ These two are copied last, so that they never refer to a file that is still miss
 def page_folder(home: Path = HOME) -> Path:
     """Return the directory that holds the phone app. Raise ConfigError if it is not installed or built."""
     for folder in (home / "assent" / "shipped" / "phone", home / "build" / "phone"):
-        if (folder / "index.html").is_file():
+        if is_file(folder / "index.html"):
             return folder
     raise ConfigError(
         "the phone's web page is not installed here; see `assent pages install`, or run `make phone` in a checkout",
@@ -40,12 +41,12 @@ def publish_page(source: Path, folder: Path) -> tuple[str, int]:
         StateError: `folder` holds something else.
     """
     release = _verify_release(source)
-    if folder.exists() and (not folder.is_dir() or (any(folder.iterdir()) and not (folder / LIST).is_file())):
+    if exists(folder) and (not is_dir(folder) or (any(folder.iterdir()) and not is_file(folder / LIST))):
         raise StateError(
             f"{folder} holds other files; choose a new directory, or one with an earlier release of the app",
             code="directory-not-empty",
         )
-    files = sorted(path.relative_to(source) for path in source.rglob("*") if path.is_file())
+    files = sorted(path.relative_to(source) for path in source.rglob("*") if is_file(path))
     for name in sorted(files, key=lambda name: (name.name == WORKER, name.name == LIST)):
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(source / name, folder / name)

@@ -9,6 +9,7 @@ from assent._client.backups.backups import read_backup_file
 from assent._client.datadir.wallets import running_wallet
 from assent.node import Node
 from cluster.errors import ClusterError
+from cluster.io.presence import paths_in
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -26,7 +27,7 @@ def wallet_with(script: bytes, node: Node, name: str = "") -> str:
 def _wallets(node: Node) -> Iterator[Wallet]:
     """Yield a node's wallets. A stopped node's records are sealed, so its backup files are read instead."""
     if not node.is_running():
-        for file in sorted(node.datadir.backup_dir.glob("*.json")):
+        for file in paths_in(node.datadir.backup_dir, "*.json"):
             with suppress(ClusterError):
                 yield read_backup_file(file)[1]
         return

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.errors import UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from taproot import Network
@@ -42,7 +43,7 @@ def store_rescue(coordinator: DataDir, address: str) -> None:
 
 def load_rescue(coordinator: DataDir) -> str:
     """Return the stored rescue address, or "" if there is none."""
-    text = read_private(_file(coordinator)).decode(errors="replace") if _file(coordinator).exists() else ""
+    text = read_private(_file(coordinator)).decode(errors="replace") if exists(_file(coordinator)) else ""
     return parse_rescue(text, coordinator.network) if text else ""
 
 

@@ -11,6 +11,7 @@ from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from cluster.errors import ClusterError, StateError, UsageError
 from cluster.features.pairing.protocol.tiers import Tiers, tiers_in
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.inputs.amounts import amount_sats
@@ -70,7 +71,7 @@ def load_tiers(coordinator: DataDir) -> Tiers | None:
     """Return the stored tiers, if there are any."""
     file = _file(coordinator)
     try:
-        return json.decode(read_private(file), type=Tiers) if file.exists() else None
+        return json.decode(read_private(file), type=Tiers) if exists(file) else None
     except DecodeError:
         raise StateError(
             f"{file} is malformed; delete it, and start again", code="malformed-progress"

@@ -41,6 +41,7 @@ from cluster.features.pairing.policy_upgrade import (
     upgrade_of,
 )
 from cluster.features.pairing.protocol.set_ups import is_plain_address
+from cluster.io.presence import is_file
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
@@ -250,7 +251,7 @@ def write_upgrade(plan: UpgradePlan, file: Path) -> PolicyUpgrade:
             "this policy has a base, so it needs two files; leave out --out", code="conflicting-options"
         )
     data = plan.texts.text.encode()
-    if not file.is_file() or file.read_bytes() != data:
+    if not is_file(file) or file.read_bytes() != data:
         write_private(file, data, replace=False)
     return structs.replace(plan.upgrade, file=str(file))
 

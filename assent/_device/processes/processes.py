@@ -17,6 +17,7 @@ from assent._device.processes.run_log import errors_in, first_error, lines_after
 from assent._device.renewal.old_node import stop_retired
 from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, StateError, UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
@@ -93,7 +94,7 @@ def stop_device(datadir: DataDir) -> list[str]:
         UsageError: none of them is running.
         StateError: one is still running after `STOP_S` seconds.
     """
-    parties = {"oracle": datadir} if datadir.oracle_settings_file.exists() else parties_of(datadir)
+    parties = {"oracle": datadir} if exists(datadir.oracle_settings_file) else parties_of(datadir)
     pids = {role: pid for role, party in parties.items() if (pid := process_at(party.control_socket))}
     if not pids:
         raise UsageError("none of this device's processes is running", code="not-running")
@@ -116,7 +117,7 @@ def stop_device(datadir: DataDir) -> list[str]:
 def is_service_running(datadir: DataDir) -> bool | None:
     """Return True if the wallet service of this client or device is running, or None if there is no client."""
     client = datadir if read_config(datadir).is_client_or_viewer else datadir.beside("client")
-    return bool(process_at(client.control_socket)) if client.config_file.exists() else None
+    return bool(process_at(client.control_socket)) if exists(client.config_file) else None
 
 
 def parties_of(datadir: DataDir) -> dict[str, DataDir]:
@@ -130,13 +131,13 @@ def parties_of(datadir: DataDir) -> dict[str, DataDir]:
     if role != "node":
         coordinator = datadir.beside("coordinator")  # a newcomer that replaced both has one beside its client
         role = "client" if role == "viewer" else role
-        return {**({"coordinator": coordinator} if coordinator.config_file.exists() else {}), role: datadir}
+        return {**({"coordinator": coordinator} if exists(coordinator.config_file) else {}), role: datadir}
     parties = {
         "coordinator": datadir.beside("coordinator"),
         "node": datadir,
         "client": datadir.beside("client"),
     }
-    return {role: party for role, party in parties.items() if party.config_file.exists()}
+    return {role: party for role, party in parties.items() if exists(party.config_file)}
 
 
 def is_ready(process: subprocess.Popen[bytes]) -> bool:
@@ -190,4 +191,4 @@ def detached(command: Sequence[str], datadir: DataDir, passphrase: bytes) -> dic
 
 
 def _size(file: Path) -> int:
-    return file.stat().st_size if file.exists() else 0
+    return file.stat().st_size if exists(file) else 0

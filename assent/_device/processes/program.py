@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import IO, NoReturn
 
 from cluster.errors import UsageError
+from cluster.io.presence import exists
 from cluster.protocol.keys.seed import ENTROPY_BYTES, Seed
 
 __all__ = ["handed_seed", "program", "replace_process", "started"]
@@ -18,7 +19,7 @@ __all__ = ["handed_seed", "program", "replace_process", "started"]
 def program() -> list[str]:
     """Return the command line that starts this installation of `assent`."""
     script = Path(sys.executable).with_name("assent")
-    return [str(script)] if script.exists() else [sys.executable, "-P", "-m", "assent"]
+    return [str(script)] if exists(script) else [sys.executable, "-P", "-m", "assent"]
 
 
 def started(

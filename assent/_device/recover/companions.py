@@ -16,6 +16,7 @@ from assent._device.recover.stored_client import become_standby, save_settings
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import COMPANION_ROLES, Config
@@ -53,10 +54,10 @@ def recover_companions(
             continue
         roles.append(role)
         config = restored_config(Config(role, entry.name, roster.network), kept)
-        if datadir.seed_file.exists():
+        if exists(datadir.seed_file):
             _check_same_party(datadir, entry.identity)
             write_private(datadir.seed_file, seal_seed(seed, passphrase, options.cost))
-            if uses_store(datadir) and not datadir.store_role_file.exists():
+            if uses_store(datadir) and not exists(datadir.store_role_file):
                 become_standby(datadir, keys, roster.cluster_id, progress)
             continue
         part = part_of_entry(config, seed, entry)

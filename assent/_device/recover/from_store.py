@@ -25,6 +25,7 @@ from assent._device.recover.stored_client import finds_log
 from assent._device.stores.state_store import store_error
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
+from cluster.io.presence import paths_in
 from cluster.io.state_store import NoSuchKey, StateStore
 from cluster.io.state_store.batches import Batch
 from cluster.io.state_store.config import (
@@ -356,7 +357,7 @@ def _fill(datadir: DataDir, source: _VerifiedStore, database: Store) -> None:
     try:
         source.copy_to(database)
     except ClusterError:
-        for file in (datadir.config_file, *datadir.path.glob(f"{datadir.database.name}*")):
+        for file in (datadir.config_file, *paths_in(datadir.path, f"{datadir.database.name}*")):
             file.unlink(missing_ok=True)
         raise
 

@@ -18,6 +18,7 @@ from assent._device.recover.events import StandbyRestored
 from assent._device.stores.events import Caution
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError
+from cluster.io.presence import exists
 from cluster.io.state_store import NoSuchKey
 from cluster.io.state_store.batches import Batch
 from cluster.io.state_store.config import StoreLocation
@@ -108,14 +109,14 @@ def recover_stored_client(
 
 def save_settings(node: DataDir, kept: Config) -> None:
     """Leave the settings of a client with a seed phrase of its own beside its node, for `recover_stored_client`."""
-    if not (place := node.beside(_SAVED)).config_file.exists():
+    if not exists((place := node.beside(_SAVED)).config_file):
         place.create()
         write_private(place.config_file, write_config(kept))
 
 
 def _with_saved(config: Config, client: DataDir) -> Config:
     node = node_beside(client)
-    if node is None or not node.beside(_SAVED).config_file.exists():
+    if node is None or not exists(node.beside(_SAVED).config_file):
         return config
     return with_kept(config, read_config(node.beside(_SAVED)))
 

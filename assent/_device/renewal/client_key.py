@@ -22,6 +22,7 @@ from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError, StateError
 from cluster.features.pairing.process.carrier import Carrier
 from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private
 from cluster.process.config import read_config
@@ -90,7 +91,7 @@ def make_next_key(
     That of an earlier attempt is used again, since a withdrawn change can still count.
     """
     place = client.beside(NEXT_KEY)
-    if place.seed_file.exists():
+    if exists(place.seed_file):
         seed = unseal_seed(place, passphrase)
     else:
         seed = Seed(os.urandom(32))

@@ -10,6 +10,7 @@ from msgspec import DecodeError, Struct, json
 
 from assent._device.directory.locating import NEXT_KEY
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import seal_seed
@@ -35,12 +36,12 @@ class KeyPlan(Struct, frozen=True):
 
 def planning_client(device: DataDir) -> DataDir | None:
     """Return the data directory of a device's client if it has a plan."""
-    return next((place for place in (device, device.beside("client")) if _file(place).exists()), None)
+    return next((place for place in (device, device.beside("client")) if exists(_file(place))), None)
 
 
 def read_plan(client: DataDir) -> KeyPlan | None:
     """Return a client's plan, or None. Raise StateError if it is damaged."""
-    if not (file := _file(client)).exists():
+    if not exists(file := _file(client)):
         return None
     try:
         return json.decode(read_private(file), type=KeyPlan)
@@ -61,7 +62,7 @@ def plan_seed(client: DataDir, seed: Seed, passphrase: bytes, stolen_ms: int | N
     if stolen_ms is None and (earlier := read_plan(client)) is not None:
         stolen_ms = earlier.stolen_ms
     place, keys = client.beside(NEXT_KEY), seed.keys(client.network)
-    if not place.seed_file.exists():
+    if not exists(place.seed_file):
         place.create()
     cost = cost_of(read_private(client.seed_file), purpose="seed")
     write_private(place.seed_file, seal_seed(seed, passphrase, cost))

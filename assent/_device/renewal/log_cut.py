@@ -15,6 +15,7 @@ from assent._device.renewal.late_acts import list_late_acts
 from assent._device.renewal.late_loop_outs import late_loop_outs
 from assent.events import Progress
 from cluster.errors import ClusterError, StateError
+from cluster.io.presence import exists, paths_in
 from cluster.io.storage.copying import remove_with_logs
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
@@ -108,7 +109,8 @@ def _former_stores(records: Iterable[Record]) -> Iterator[Record]:
 @contextmanager
 def _records_up_to(datadir: DataDir, head: Head) -> Iterator[Iterator[Record]]:
     """The hash proves the records, so any file that leads to it will do."""
-    files = (datadir.database, *sorted(datadir.path.glob(f"set-aside-*/{datadir.database.name}")))
+    set_aside = (folder / datadir.database.name for folder in paths_in(datadir.path, "set-aside-*"))
+    files = (datadir.database, *filter(exists, set_aside))
     for file in files if head.height else ():
         try:
             log = Store.open(file)

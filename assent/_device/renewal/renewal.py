@@ -24,6 +24,7 @@ from assent._device.renewal.grants import MovedGrants, moved_grants
 from cluster.errors import ClusterError, Refused, StateError, UsageError, Waiting
 from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
 from cluster.features.pairing.protocol.admission.messages import Seat, SeatKeys, seat_keys
+from cluster.io.presence import exists
 from cluster.io.storage.archive import Archive
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, write_private
@@ -109,7 +110,7 @@ class Retirement:
 
 def check_renewable(datadir: DataDir) -> None:
     """Raise StateError if an earlier change to a new seed phrase is not over."""
-    if datadir.beside(RETIRED).path.exists():
+    if exists(datadir.beside(RETIRED).path):
         raise StateError(
             "this device still has the node of its previous seed phrase; run `assent member forget-old-words` first",
             code="old-words-kept",
@@ -129,7 +130,7 @@ def make_successor(
     change can still count.
     """
     place, old, cost = datadir.beside(SUCCESSOR), read_config(datadir), kdf_cost(kdf_memory_mib)
-    is_made = place.seed_file.exists()
+    is_made = exists(place.seed_file)
     seed = unseal_seed(place, passphrase) if is_made else Seed(os.urandom(32))
     node = make_part(old, seed, "", seats[0].roles)
     if not is_made:
@@ -156,7 +157,7 @@ def _next_anchor(datadir: DataDir, old: str) -> str:
 def is_due(datadir: DataDir) -> bool:
     """Return True if the successor has become a member, and the device has not changed over to it completely."""
     place, coordinator = datadir.beside(SUCCESSOR), datadir.beside("coordinator")
-    if not place.seed_file.exists():
+    if not exists(place.seed_file):
         return bool(_old_key(datadir)) and any(due_companions(datadir, known_board(datadir)))
     # A coordinator that the link removes may be the only one on this device to have it.
     parties, key = (datadir, *_if_made(coordinator)), own_identity_beside(place.database)
@@ -164,12 +165,12 @@ def is_due(datadir: DataDir) -> bool:
 
 
 def _if_made(place: DataDir) -> tuple[DataDir, ...]:
-    return (place,) if place.seed_file.exists() and not place.pending_file.exists() else ()
+    return (place,) if exists(place.seed_file) and not exists(place.pending_file) else ()
 
 
 def take_over(datadir: DataDir, passphrase: bytes) -> None:
     """Change a stopped device over to its new seed phrase. After a crash, call `finish_exchange` and this again."""
-    if datadir.beside(SUCCESSOR).seed_file.exists():
+    if exists(datadir.beside(SUCCESSOR).seed_file):
         _exchange(datadir, passphrase)
     renew_companions(datadir, passphrase)
 
@@ -220,7 +221,7 @@ def _grants_to_move(old: Party, new: Party, passphrase: bytes) -> MovedGrants:
 def retirement(datadir: DataDir) -> Retirement | None:
     """Return what still needs the old node of this device, or None if there is no such node."""
     retired = datadir.beside(RETIRED)
-    if not retired.seed_file.exists():
+    if not exists(retired.seed_file):
         return None
     old, new = known_board(retired), known_board(datadir)
     uncopied = (
@@ -286,9 +287,9 @@ def _forgettable(datadir: DataDir, moved: Collection[str]) -> None:
             code="old-words-needed",
         )
     state = retirement(datadir)
-    if state is None and datadir.beside(RETIRED).path.exists():
+    if state is None and exists(datadir.beside(RETIRED).path):
         return  # an earlier deletion was interrupted
-    if state is None and datadir.beside(SUCCESSOR).seed_file.exists():
+    if state is None and exists(datadir.beside(SUCCESSOR).seed_file):
         raise Waiting(
             "KEEP the old seed phrase: the change to the new one does not count yet; see `assent member list`",
             code="old-words-needed",
@@ -304,7 +305,7 @@ def delete_retired(datadir: DataDir) -> None:
     """Delete the stopped old node's data directory and anchor file. After a crash, call this again."""
     retired = datadir.beside(RETIRED)
     with retired.lock(UNSERVED_LOCK_TIMEOUT_S):
-        if retired.seed_file.exists() and (anchor := read_config(retired).anchor):
+        if exists(retired.seed_file) and (anchor := read_config(retired).anchor):
             Path(anchor).unlink(missing_ok=True)
         retired.seed_file.unlink(missing_ok=True)
         with suppress(FileNotFoundError):  # the lock's last holder has deleted it

@@ -14,6 +14,7 @@ from assent._device.renewal.old_node import stop_retired
 from assent._device.renewal.renewal import is_due, reconnection_steps, retirement, take_over
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 
 __all__ = ["advance", "is_client_due", "is_renewing", "new_key_news", "watching"]
@@ -34,7 +35,7 @@ class RenewalNews(Event, frozen=True):
 
 def is_renewing(datadir: DataDir) -> bool:
     """Return True if a device has a newer or an older seed of its node, or a newer one of its client."""
-    has_node = any(datadir.beside(name).seed_file.exists() for name in (SUCCESSOR, RETIRED))
+    has_node = any(exists(datadir.beside(name).seed_file) for name in (SUCCESSOR, RETIRED))
     return has_node or planning_client(datadir) is not None
 
 
@@ -54,7 +55,7 @@ def new_key_news(client: DataDir, plan: KeyPlan) -> RenewalNews:
         steps.append(
             "create its tokens and webhooks anew, and see `assent store unsettled` before `assent service resume`"
         )
-    if client.store_role_file.exists():
+    if exists(client.store_role_file):
         steps.append("prepare each standby anew, and change the store's password if a former one has it")
     return RenewalNews("; ".join(steps))
 

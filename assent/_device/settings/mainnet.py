@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.features.pairing.protocol.mainnet import check_acknowledgement
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.config_edit import store_allow_mainnet
@@ -27,4 +28,4 @@ def acknowledge_mainnet(datadir: DataDir, ask: Callable[[], str]) -> None:
 
 def device_parties(datadir: DataDir) -> list[DataDir]:
     """Return the data directories that exist on a device: its coordinator's, its client's, and `datadir`."""
-    return [party for party in (*map(datadir.beside, COMPANION_ROLES), datadir) if party.config_file.exists()]
+    return [party for party in (*map(datadir.beside, COMPANION_ROLES), datadir) if exists(party.config_file)]

@@ -24,6 +24,7 @@ from assent._client.settings.service_config import (
 from assent._client.settings.yaml_edit import is_mapping_at, with_item, with_value
 from chain.connector import join_address
 from cluster.errors import ClusterError, ConfigError, UsageError
+from cluster.io.presence import exists
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.state_store.config import quoted
 from cluster.io.storage.datadir import DataDir
@@ -200,7 +201,7 @@ def _settings(datadir: DataDir, secret: str | None) -> ServiceSettings:
     config, file = read_service_config(datadir), service_file(datadir)
     return ServiceSettings(
         file=str(file),
-        exists=file.exists(),
+        exists=exists(file),
         http=None if config.http is None else _base_url(config.http),
         batch_every_s=config.batch_every_s,
         batch_size=config.batch_size,

@@ -14,6 +14,7 @@ from assent._device.problems import Problem, ProblemCode, Reminder
 from assent._device.settings.service_settings import settings_fault
 from assent.events import Event, Progress
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import NEXT_KEY, DataDir
 from cluster.process.party import Party, opened
 
@@ -32,13 +33,13 @@ class StoreChecked(Event, frozen=True):
 
 def client_store_problems(client: DataDir, progress: Progress) -> Iterator[Problem]:
     """Yield the findings about the client in `client`, if there is one."""
-    if not client.config_file.exists():
+    if not exists(client.config_file):
         return
-    if unsettled_file(client).exists():
+    if exists(unsettled_file(client)):
         yield from _check_unsettled(client)
     if (store := client_store_of(client)) is not None:
         yield from _check_store(client, store, progress)
-    if former_stores_file(client).exists():
+    if exists(former_stores_file(client)):
         yield Reminder(
             ProblemCode.FORMER_STORE_OPEN,
             "a state store does not know that this client has left it, so a standby could take over its old log "
@@ -62,7 +63,7 @@ def _check_unsettled(client: DataDir) -> Iterator[Problem]:
 def _check_store(client: DataDir, store: ClientStore, progress: Progress) -> Iterator[Problem]:
     if store.is_replaced:
         fix = "stop it, move the client's folder away, and use `assent client standby` again"
-        if client.beside(NEXT_KEY).seed_file.exists():
+        if exists(client.beside(NEXT_KEY).seed_file):
             fix = (
                 "keep the client's folder, which has a new key, and see `assent member list`; "
                 f"only if the key was changed on another computer, {fix}"

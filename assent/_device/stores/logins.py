@@ -11,6 +11,7 @@ from assent._client.stored_log.remote import Remote, local_log
 from assent._device.stores.events import Caution
 from assent.events import Progress
 from cluster.errors import ConfigError, StateError
+from cluster.io.presence import exists
 from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, StoreLocation, VssLocation
 from cluster.io.state_store.protocol import StateStore
 from cluster.io.storage.datadir import DataDir
@@ -68,7 +69,7 @@ def check_client_login(remote: Remote, former_ids: Collection[str] = ()) -> None
 
 def former_store_ids(datadir: DataDir) -> tuple[str, ...]:
     """Return the ids under which a client's earlier keys have kept its log, as far as the local log can be read."""
-    if datadir.database.exists():
+    if exists(datadir.database):
         with suppress(StateError, ValueError), local_log(datadir) as log:
             return tuple(
                 decode(it.body, FormerStore).store_id for it in log.backwards("former-store", NO_WALLET)
@@ -108,7 +109,7 @@ def _login(location: StoreLocation | None) -> object:
     if isinstance(location, PostgresLocation):
         settings = location.parsed().settings
         return settings["user"], settings["host"], settings["port"]
-    if isinstance(location, VssLocation) and location.token_file and location.token_file.exists():
+    if isinstance(location, VssLocation) and location.token_file and exists(location.token_file):
         return location.url, read_private(location.token_file).strip()
     return None
 

@@ -28,6 +28,7 @@ from assent._device.stores.logins import check_client_login, former_store_ids, w
 from assent._device.stores.takeover import NO_NODE, catch_up_wallets
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError
+from cluster.io.presence import exists
 from cluster.io.settings.reading import read_settings_text
 from cluster.io.state_store.config import StoreLocation
 from cluster.io.state_store.findings import Code, StoreFault
@@ -77,7 +78,7 @@ def hand_over(client: ClientStore, file: Path, progress: Progress) -> str:
         public=read_file(public_file(datadir)),
         config=write_config(party.config).decode(),
         service=read_service_text(datadir),
-        price=read_settings_text(price) if price.exists() else "",
+        price=read_settings_text(price) if exists(price) else "",
         cluster_id=roster.cluster_id,
         height=head.height,
         hash=head.hash,
@@ -102,7 +103,7 @@ def prepare_standby(
     config, seed = parse_config(handover.config, "the writer's config.yaml"), Seed(handover.seed)
     part, device = read_public_part(handover.public), DataDir.locate(root, config.network)
     node = (
-        device if device.config_file.exists() and read_config(device).role == "node" else node_beside(device)
+        device if exists(device.config_file) and read_config(device).role == "node" else node_beside(device)
     )
     datadir = device if node is None else node.beside("client")
     is_made = _is_made(datadir, config, part.identity)
@@ -132,12 +133,12 @@ def prepare_standby(
 
 def _is_made(datadir: DataDir, config: Config, identity: bytes) -> bool:
     """Return True if the directory is this client's standby already. Raise StateError if it is anything else."""
-    if not (datadir.config_file.exists() or datadir.database.exists() or datadir.seed_file.exists()):
+    if not (exists(datadir.config_file) or exists(datadir.database) or exists(datadir.seed_file)):
         return False
     is_standby = uses_store(datadir) and read_role(datadir).role is not Role.WRITER
-    if is_standby and datadir.seed_file.exists() and own_identity_beside(datadir.database) == identity:
+    if is_standby and exists(datadir.seed_file) and own_identity_beside(datadir.database) == identity:
         return True
-    is_half_made = not (datadir.seed_file.exists() or datadir.store_role_file.exists())
+    is_half_made = not (exists(datadir.seed_file) or exists(datadir.store_role_file))
     if is_standby and is_half_made and read_config(datadir).name == config.name:
         return False
     raise StateError(
@@ -167,9 +168,9 @@ def _own_config(config: Config, node: DataDir | None, cluster_id: bytes) -> Conf
 
 def _copy_settings(datadir: DataDir, handover: Handover, progress: Progress) -> None:
     """Write the settings files that this directory does not have yet."""
-    if handover.price and not price_file(datadir).exists():
+    if handover.price and not exists(price_file(datadir)):
         write_private(price_file(datadir), handover.price.encode())
-    if not handover.service or (file := service_file(datadir)).exists():
+    if not handover.service or exists(file := service_file(datadir)):
         return
     if (text := _without_commands(handover.service)) != handover.service:
         what = "`notify`, since it runs a command" if text else "the writer's service.yaml"

@@ -22,6 +22,7 @@ from assent._device.stores.client_store_checks import api_reminder
 from assent._device.stores.events import Caution, Step
 from assent.events import Progress
 from cluster.errors import ClusterError, StateError
+from cluster.io.presence import exists
 from cluster.io.state_store.findings import StoreFault
 from cluster.io.state_store.protocol import StoreLoginRefused, StoreUnavailable
 from cluster.io.storage.datadir import NEXT_KEY, DataDir
@@ -113,7 +114,7 @@ def _note_key_change(datadir: DataDir, progress: Progress) -> None:
         progress(_FORMER_KEY)
     elif change is KeyChange.PROPOSED:
         # Approving it suspends the present key, which must only pause the open payments.
-        if not datadir.next_key_date_file.parent.exists():
+        if not exists(datadir.next_key_date_file.parent):
             datadir.beside(NEXT_KEY).create()
         datadir.next_key_date_file.touch(0o600)
         progress(_NEXT_KEY)

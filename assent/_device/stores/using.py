@@ -23,6 +23,7 @@ from assent._device.stores.state_store import NodeStore, StoreSummary, store_err
 from assent.events import Progress, ignore
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError, StateError
+from cluster.io.presence import exists
 from cluster.io.state_store.config import StoreLocation
 from cluster.io.state_store.findings import Seen, StoreFault, judge
 from cluster.io.state_store.mark import Mark
@@ -107,7 +108,7 @@ def use_on_device(
 
 
 def _parties(datadir: DataDir) -> dict[str, DataDir]:
-    places = (place for place in (datadir, datadir.beside("client")) if place.config_file.exists())
+    places = (place for place in (datadir, datadir.beside("client")) if exists(place.config_file))
     return {role: place for place in places if (role := read_config(place).role) in ("node", "client")}
 
 

@@ -21,6 +21,7 @@ from assent._device.system_services.launchd import plist_text
 from assent._device.system_services.needs import Needs, device_needs, metrics_needs
 from assent._device.system_services.systemd import system_unit, user_unit
 from cluster.errors import StateError, UsageError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import create_private, environment_path, read_file, write_public
 from cluster.process.config import read_config
@@ -82,7 +83,7 @@ class ServicePlan(Struct, frozen=True):
 def as_owner(folder: Path, *, system: bool = True) -> Iterator[None]:
     """Let root act as the owner of `folder`, so that files are checked as a system service will find them."""
     caller = os.geteuid()
-    os.seteuid(folder.stat().st_uid if system and caller == 0 and folder.exists() else caller)
+    os.seteuid(folder.stat().st_uid if system and caller == 0 and exists(folder) else caller)
     try:
         yield
     finally:
@@ -200,7 +201,7 @@ def _check_options(options: InstallOptions, name: str) -> None:
         raise UsageError(
             "launchd cannot store a passphrase; give --passphrase-file", code="passphrase-required"
         )
-    if not options.system and not USER_CREDENTIALS.exists():
+    if not options.system and not exists(USER_CREDENTIALS):
         raise UsageError(
             "this machine cannot encrypt a passphrase for a user's service, which needs systemd 256; "
             "run this as root with --system and --datadir, or give --passphrase-file",

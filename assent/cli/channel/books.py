@@ -34,6 +34,7 @@ from assent.cli.channel.options import (
 from cluster.errors import Refused, StateError, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.requests import MAX_BOOKS
+from cluster.io.presence import exists, is_dir, is_symlink
 from lightning.book import MAX_BITS
 from policy.profile.channels import BOOK_BITS
 
@@ -141,9 +142,9 @@ def _deal_and_upload(call: Call, wallet: str, size: BookSize, count: int) -> Non
 
 
 def _check_new(out: Path) -> None:
-    if out.exists() or out.is_symlink():
+    if exists(out) or is_symlink(out):
         raise StateError(f"{out}: already exists; choose another file", code="file-exists")
-    if not out.parent.is_dir():
+    if not is_dir(out.parent):
         raise StateError(f"{out.parent}: no such folder; check the path", code="folder-missing")
 
 

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.io.presence import is_dir, is_file, is_symlink
 from cluster.io.storage.files import move, sync
 
 __all__ = ["check_folder", "check_writable", "write"]
@@ -13,7 +14,7 @@ __all__ = ["check_folder", "check_writable", "write"]
 
 def check_folder(folder: Path) -> None:
     """Raise StateError unless files can be written into `folder`."""
-    if not folder.is_dir():
+    if not is_dir(folder):
         raise StateError(
             f"{folder}: no such folder; check the path and that the drive is mounted", code="folder-missing"
         )
@@ -30,7 +31,7 @@ def check_writable(path: Path, beginning: bytes) -> None:
     check_folder(path.parent)
     if not os.path.lexists(path):
         return
-    if path.is_file() and not path.is_symlink():
+    if is_file(path) and not is_symlink(path):
         with path.open("rb") as file:
             if file.read(len(beginning)) == beginning:
                 return

@@ -16,6 +16,7 @@ from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 
 __all__ = ["join"]
@@ -84,7 +85,7 @@ def join(
             DataDir.locate(call.datadir, network)
             for network in ([call.network] if call.network else NETWORKS)
         ]
-        if pending := next((datadir for datadir in datadirs if datadir.pending_file.exists()), None):
+        if pending := next((datadir for datadir in datadirs if exists(datadir.pending_file)), None):
             show_again(call, pending)
             return
         if not any(load_progress(datadir, "node", Progress) for datadir in datadirs):

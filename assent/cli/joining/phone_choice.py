@@ -17,6 +17,7 @@ from assent.cli.joining import phone_setup
 from assent.cli.joining.app_questions import ask_for_app
 from cluster.errors import StateError
 from cluster.features.pairing.protocol.gateway import GatewayLink
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_gateway
@@ -47,7 +48,7 @@ def choose_app(call: Call, coordinator: DataDir, *, is_given: bool) -> bool:
 def gateway_for_newcomer(call: Call, datadir: DataDir, link: str, *, for_app: bool = False) -> GatewayLink:
     """Return the addresses for a new phone's link, after a test. Offer to set up what this device's gateway lacks."""
     coordinator = datadir.beside("coordinator")
-    if link or not coordinator.config_file.exists():
+    if link or not exists(coordinator.config_file):
         return phone_gateway(datadir, link, for_app=for_app)
     if stored_gateway(coordinator) is None and not for_app and phone_setup.has_terminal():
         call.output.talk("This device has no gateway for phones yet.")

@@ -23,6 +23,7 @@ from assent.cli.owner import confirm
 from assent.events import Level
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened, own_identity_beside
@@ -83,7 +84,7 @@ def with_successor(
         call.output.talk(_NEW_KEYS[kind])
     if "client" in kinds and uses_store(datadir.beside("client")):
         call.output.talk(_BECOMES_WRITER, Level.WARNING)
-    elif "client" not in kinds and datadir.beside("client").seed_file.exists():
+    elif "client" not in kinds and exists(datadir.beside("client").seed_file):
         call.output.talk(_KEEPS_KEY, Level.WARNING)
     if (store := read_config(datadir).state_store) is not None and store.store_id:
         call.output.talk(
@@ -95,7 +96,7 @@ def with_successor(
     call.keep_passphrase(datadir).wipe()
     if "client" in kinds:
         book_receipts(call, datadir.beside("client"))
-    if datadir.beside(SUCCESSOR).seed_file.exists():
+    if exists(datadir.beside(SUCCESSOR).seed_file):
         call.output.talk("the seed phrase that you wrote down at the last attempt is used again")
     record, passphrase = TerminalOwner(call).record_seed_phrase, call.passphrase.kept[0]
     keys = renewal.make_successor(datadir, vacancy.own.seats, passphrase, record, kdf_memory_mib)
@@ -104,7 +105,7 @@ def with_successor(
 
 def book_receipts(call: Call, client: DataDir) -> None:
     """Book the receipts of public routes, which the client's new keys could neither fetch nor verify."""
-    if client.seed_file.exists() and may_drive(client) and has_public_routes(client):
+    if exists(client.seed_file) and may_drive(client) and has_public_routes(client):
         with opened(client, "client") as party:
             for known in channel_wallets(party, wallets_of_client(party)).values():
                 with open_wallet(call.output.report, client, known, party) as wallet:
@@ -169,7 +170,7 @@ def _node_note(datadir: DataDir) -> str:
     if state := renewal.retirement(datadir):
         return "\n".join((*renewal.reconnection_steps(datadir), state.describe()))
     place = datadir.beside(SUCCESSOR)
-    if not place.seed_file.exists():
+    if not exists(place.seed_file):
         return ""
     board, key = known_board(datadir), own_identity_beside(place.database)
     for change in board.open.values():

@@ -36,6 +36,7 @@ from cluster.admin.member_checks import spare_keys
 from cluster.admin.member_ends import is_needed
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError, one_line
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.protocol.keys.seed import Seed
@@ -66,7 +67,7 @@ def as_voter(call: Call, *, needs_coordinator: bool = True) -> AbstractContextMa
 
 def _unlock_once(call: Call, datadir: DataDir, place: DataDir) -> Seed:
     """Unlock a node. After a new seed phrase the device has two, and one prompt serves both."""
-    if datadir.beside(RETIRED).seed_file.exists():
+    if exists(datadir.beside(RETIRED).seed_file):
         return call.keep_passphrase(place)
     return unlock_node(call, place)
 

@@ -12,6 +12,7 @@ from assent.cli.node_log.refusals import refusal_lines
 from assent.cli.node_log.text import entry_lines
 from cluster.admin.reports import VerdictShown
 from cluster.errors import ClusterError, StateError, one_line
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from policy.profile.wording import shown
 
@@ -48,7 +49,7 @@ def explain_without_node(call: Call, datadir: DataDir, typed: str) -> None:
 def _id_at_client(datadir: DataDir, typed: str) -> str:
     """Return the txid or request id of a payment of the client in the same directory, or ""."""
     client = datadir.beside("client")
-    if not typed or not client.config_file.exists():
+    if not typed or not exists(client.config_file):
         return ""
     from assent._client.payments.results.request_ids import (
         request_at_client,  # imported late: it loads the wallet

@@ -15,6 +15,7 @@ from assent.cli.output import Output
 from cluster.errors import ConfigError, UsageError
 from cluster.features.airgap.encodings.collector import Collector
 from cluster.features.airgap.encodings.limits import Mixed
+from cluster.io.presence import is_file
 
 if TYPE_CHECKING:
     from cv2.typing import MatLike
@@ -93,7 +94,7 @@ def _video_frames(device: str) -> Generator[MatLike]:
 
     is_number = re.fullmatch(r"[0-9]{1,2}", device) is not None
     path = Path(device).resolve()  # accept only local paths: OpenCV would also open URLs
-    if not (is_number or path.is_file() or path.is_char_device()):
+    if not (is_number or is_file(path) or path.is_char_device()):
         raise ConfigError(
             f"--camera {device}: no such camera or video file; give a camera's number or a path",
             code="camera-missing",

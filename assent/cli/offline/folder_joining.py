@@ -37,6 +37,7 @@ from cluster.features.airgap.device.envelope import (
 )
 from cluster.features.pairing.protocol.admission.messages import read_inviter_message
 from cluster.features.pairing.protocol.messages import ServerReply
+from cluster.io.presence import exists, is_dir, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
@@ -60,10 +61,10 @@ _OF_THE_BUNDLE = frozenset(
 
 def folder_of(taking: Taking, giving: Giving) -> Path | None:
     """Return the folder to wait in, or None if the arguments ask for a single step, as a folder of QR images does."""
-    if len(taking.sources) != 1 or not (folder := taking.sources[0]).is_dir() or not sys.stdin.isatty():
+    if len(taking.sources) != 1 or not is_dir(folder := taking.sources[0]) or not sys.stdin.isatty():
         return None
-    has_images = any(file.suffix.lower() in camera.SUFFIXES for file in folder.glob("[!.]*"))
-    if giving not in {Giving(), Giving(out=folder)} or (has_images and not any(folder.glob(_ANY))):
+    has_images = any(file.suffix.lower() in camera.SUFFIXES for file in paths_in(folder, "[!.]*"))
+    if giving not in {Giving(), Giving(out=folder)} or (has_images and not any(paths_in(folder, _ANY))):
         return None
     return folder
 
@@ -81,7 +82,7 @@ class FolderJoining:
     def run(self) -> None:
         """Answer bundles until this device shows the first address, or has agreed to join a running wallet."""
         self._output.interruption_advice = "nothing is lost; run this command again to resume"
-        if not any(self._folder.path.glob(_ANY)):
+        if not any(paths_in(self._folder.path, _ANY)):
             self._output.talk(
                 f"Waiting for a bundle in {one_line(str(self._folder.path))} (Ctrl-C to stop)..."
             )
@@ -93,7 +94,7 @@ class FolderJoining:
     def _pattern(self) -> str:
         if not self._name and (datadir := self._datadir()) is not None:
             own = f"to-{read_config(datadir).name}.bundle"
-            return own if (self._folder.path / own).exists() else _ANY
+            return own if exists(self._folder.path / own) else _ANY
         return f"to-{self._name}.bundle" if self._name else _ANY
 
     def _datadir(self) -> DataDir | None:
@@ -101,7 +102,7 @@ class FolderJoining:
             datadir = self._call.locate(may_be_pending=True)
         except (StateError, UsageError):
             return None
-        return datadir if datadir.seed_file.exists() else None
+        return datadir if exists(datadir.seed_file) else None
 
     def _accept(self, bundle: Content) -> Step | ClusterError:
         """Answer a bundle. Return an error that ends the command, and raise one that only skips the bundle."""
@@ -143,7 +144,7 @@ class FolderJoining:
             TerminalOwner(call),
             call.output.report,
             self._kdf_memory_mib,
-            takes_name=len(list(self._folder.path.glob(_ANY))) == 1,
+            takes_name=len(paths_in(self._folder.path, _ANY)) == 1,
         )
         self._call, self._is_done = replace(call, network=answer.network), answer.is_rejected
         self._write(answer.name, bundle, ParticipantEnvelope(answer.message))
@@ -200,4 +201,4 @@ def _has_joined(datadir: DataDir) -> bool:
     if is_approved(datadir, load_progress(datadir, "node", Progress)):
         return True
     with opened(datadir, "node") as party:
-        return party.roster is not None or datadir.pending_file.exists()
+        return party.roster is not None or exists(datadir.pending_file)

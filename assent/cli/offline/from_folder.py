@@ -17,6 +17,7 @@ from cluster.features.airgap.device.envelope import (
     ParticipantEnvelope,
     unwrap,
 )
+from cluster.io.presence import is_file, paths_in
 from cluster.process.party import opened
 from cluster.protocol.messages.kinds import SignedMessage
 
@@ -81,6 +82,6 @@ def _contents(call: Call, folder: Path) -> dict[Path, Content]:
 def _files(folder: Path) -> list[Path]:
     with suppress(OSError):
         return sorted(
-            file for file in folder.glob("[!.]*") if file.suffix.lower() == ".bundle" and file.is_file()
+            file for file in paths_in(folder, "[!.]*") if file.suffix.lower() == ".bundle" and is_file(file)
         )
     return []

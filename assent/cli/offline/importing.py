@@ -26,6 +26,7 @@ from cluster.features.airgap.device.envelope import (
     ParticipantEnvelope,
     unwrap,
 )
+from cluster.io.presence import is_dir
 from cluster.protocol.messages.kinds import SignedMessage
 
 
@@ -127,7 +128,7 @@ def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
     was_broadcast = request_id is not None and check_request_wanted(call, request_id.hex())
     with open_relay(call) as relay:
         # A script that repeats its last import still gets the last bundle.
-        is_script = call.output.as_json or giving.text or (giving.out is not None and not giving.out.is_dir())
+        is_script = call.output.as_json or giving.text or (giving.out is not None and not is_dir(giving.out))
         if not is_script and is_from_ended_set_up(relay, answer):
             text = "this is an old answer from the set-up, which is over; nothing was imported, so delete it"
             call.output.give({}, text)

@@ -34,6 +34,7 @@ from assent.node import Node, Signer
 from cluster.admin.pending import RequestShown
 from cluster.errors import ClusterError, NonceError, Refused, StateError, UsageError, Waiting, one_line
 from cluster.features.airgap.device.envelope import AnswerEnvelope, Content
+from cluster.io.presence import paths_in
 from cluster.process.lending import stored_token
 from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import Kind
@@ -101,7 +102,7 @@ class RoundTrip:
         """Delete this request's bundle and answer, so that the signer is not asked about it again."""
         with suppress(OSError):
             for start in ("to", "from"):
-                for file in self.path.glob(f"{start}-*{self._suffix}"):
+                for file in paths_in(self.path, f"{start}-*{self._suffix}"):
                     file.unlink()
 
     @property

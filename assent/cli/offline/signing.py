@@ -33,6 +33,7 @@ from cluster.features.airgap.device.envelope import (
     unwrap,
     wrap,
 )
+from cluster.io.presence import exists, is_dir
 from cluster.protocol.messages.kinds import NO_ID, SignedMessage
 from cluster.protocol.messages.offline import MAX_POOL
 from policy.profile.payee_lists import NO_PAYEES
@@ -145,8 +146,8 @@ def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) 
 
 def _advised_folder(taking: Taking, giving: Giving) -> str:
     """Return the folder in which the owner carries files, as a shell word, or a placeholder if none is known."""
-    path = giving.out or next((source for source in taking.sources if source.exists()), None)
-    return "FOLDER" if path is None else shlex.quote(str(path if path.is_dir() else path.parent))
+    path = giving.out or next((source for source in taking.sources if exists(source)), None)
+    return "FOLDER" if path is None else shlex.quote(str(path if is_dir(path) else path.parent))
 
 
 def _read_and_answer(
@@ -198,7 +199,7 @@ def give_answer(call: Call, giving: Giving, result: BundleResult) -> dict[str, o
         if result.state == "signed":
             output.talk("Signed.", Level.APPROVAL)
         output.talk("Next, take the answer to an online device and run: assent offline import")
-        if result.state in ("signed", "refused") and giving.out is not None and giving.out.is_dir():
+        if result.state in ("signed", "refused") and giving.out is not None and is_dir(giving.out):
             output.talk("A command that waits there for this drive imports it by itself.")
         suffix = "" if result.request_id == NO_ID else f"-{result.request_id.hex()[:8]}"
         facts |= give(

@@ -21,6 +21,7 @@ from cluster.features.airgap.encodings.limits import MAGIC, TooManyFrames
 from cluster.features.airgap.encodings.page import BEGINNING, page
 from cluster.features.airgap.encodings.qr import LARGEST
 from cluster.features.airgap.encodings.series import FORMS, series
+from cluster.io.presence import is_dir, paths_in
 from cluster.io.settings.user_files import STANDARD_INPUT, read_user_file
 
 __all__ = ["Giving", "giving_options", "give", "Taking", "taking_options", "take"]
@@ -88,7 +89,7 @@ def giving_options(command: Callable[..., None]) -> Callable[..., None]:
                 "--out and --page name the same file; use a different file for each",
                 code="conflicting-options",
             )
-        if out is not None and out.is_dir():
+        if out is not None and is_dir(out):
             removable_media.check_folder(out)
         elif out is not None:
             removable_media.check_writable(out, MAGIC)
@@ -122,7 +123,7 @@ def give(call: Call, giving: Giving, bundle: bytes, default_name: str) -> dict[s
     }
     if giving.out is not None or giving == Giving():
         target = giving.out or Path()
-        file = target / default_name if target.is_dir() else target
+        file = target / default_name if is_dir(target) else target
         removable_media.write(file, bundle, beginning=MAGIC)
         call.output.talk(f"Wrote the bundle to {one_line(str(file))}.")
         facts["file"] = str(file)
@@ -202,14 +203,14 @@ def _with_source(source: Path, error: UsageError) -> UsageError:
 
 
 def _files(source: Path) -> list[Path]:
-    if source == STANDARD_INPUT or not source.is_dir():
+    if source == STANDARD_INPUT or not is_dir(source):
         return [source]
     # Skip hidden files: macOS writes a `._NAME` companion for each file on a USB drive.
-    pictures = [file for file in source.glob("[!.]*") if file.suffix.lower() in camera.SUFFIXES]
+    pictures = [file for file in paths_in(source, "[!.]*") if file.suffix.lower() in camera.SUFFIXES]
     if not pictures:
         fault = (
             "give the path of one bundle file in this folder"
-            if any(source.glob("[!.]*.bundle"))
+            if any(paths_in(source, "[!.]*.bundle"))
             else "it has no bundle or QR image; check the drive, or write one there on the other device with --out"
         )
         raise UsageError(f"{source}: {fault}", code="no-images")

@@ -13,6 +13,7 @@ from assent.cli.owner import confirm, owner_signer
 from assent.cli.policy.options import policy_wallet_option
 from assent.events import Level
 from assent.node import Node
+from cluster.io.presence import exists
 from cluster.process.config import read_config
 
 __all__ = ["policy_allow"]
@@ -64,7 +65,7 @@ def policy_allow(
       assent policy allow ADDRESS --name landlord
     """
     datadir, timeout_s = call.locate(), duration_s(timeout, "--timeout")
-    is_approver = datadir.config_file.exists() and read_config(datadir).role == "person"
+    is_approver = exists(datadir.config_file) and read_config(datadir).role == "person"
     node = None if is_approver and not (here or list_name) else Node(datadir)
     if node is not None:
         node.require_running()

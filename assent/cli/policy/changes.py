@@ -23,6 +23,7 @@ from assent.cli.policy.shown import (
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import ChangeShown
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 
@@ -114,4 +115,4 @@ def _find(node: Node, typed_id: str) -> ChangeShown:
 
 
 def _is_approver(datadir: DataDir) -> bool:
-    return datadir.config_file.exists() and read_config(datadir).role == "person"
+    return exists(datadir.config_file) and read_config(datadir).role == "person"

@@ -11,6 +11,7 @@ from assent.node import Node
 from cluster.admin.payee_requests import PayeeFound
 from cluster.admin.pending import RemovalProposed
 from cluster.errors import one_line
+from cluster.io.presence import exists
 from cluster.process.config import read_config
 
 __all__ = ["policy_disallow"]
@@ -40,7 +41,7 @@ def policy_disallow(call: Call, *, payee: str, wallet: str, yes: bool) -> None:
     from assent._device.policies.propose_payee import check_removal
 
     datadir = call.locate()
-    is_approver = datadir.config_file.exists() and read_config(datadir).role == "person"
+    is_approver = exists(datadir.config_file) and read_config(datadir).role == "person"
     removal = (_at_approver if is_approver else _at_node)(call, payee, wallet, skip_prompt=yes)
     call.output.talk("\n".join(map(one_line, removal.standing)))
     call.output.give(removal, _outcome(call, removal) if removal.is_enough else removal.id)

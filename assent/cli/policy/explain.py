@@ -17,6 +17,7 @@ from assent.cli.policy.options import base_option, policy_wallet_option
 from assent.node import Node
 from cluster.admin.reports import DraftShown, Simulated, WalletBudgets
 from cluster.errors import ConfigError, StateError, UsageError, one_line
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.signer.judge.profiles import Texts
 from policy.explaining.advice import general_advice
@@ -46,7 +47,7 @@ def explain_policy(call: Call, *, file: Path | None, base: Path | None, wallet: 
     if (
         file is not None
         and str(file).startswith("policy-")
-        and not file.exists()
+        and not exists(file)
         and _explain_tag(call, str(file))
     ):
         return

@@ -14,6 +14,7 @@ from assent.events import Level
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.set_ups import PARTNERS
 from cluster.features.pairing.protocol.tiers import TIERS, Tiers, with_tiers
+from cluster.io.presence import paths_in
 from cluster.io.settings.files import SettingsError, profile_of_text
 from cluster.io.storage.files import write_private
 from policy.profile.wording import shown
@@ -83,7 +84,7 @@ def policy_new(
     NAME is the built-in policy, such as home, phone or offline; `assent pages` lists them all. Review the file,
     then activate it with `assent policy set`. For tiers, this node's rescue address is kept unless you give another.
     """
-    known = {path.stem: path for path in shipped("configs").glob("*.yaml")}
+    known = {path.stem: path for path in paths_in(shipped("configs"), "*.yaml")}
     if name not in known:
         raise UsageError(
             f"there is no built-in policy {shown(name, 40)}; choose one of {', '.join(sorted(known))}",

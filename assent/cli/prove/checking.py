@@ -20,6 +20,7 @@ from assent.cli.terminal import btc_and_sat
 from cluster.admin.dates import local_date
 from cluster.admin.proof_shown import text_rows
 from cluster.errors import Refused, one_line
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from taproot import Network
@@ -98,7 +99,7 @@ def _access(call: Call, network: Network, backend: Backend) -> ChainAccess:
     credentials = Credentials(backend.cookie_file, backend.password_file, backend.certificate)
     backends, access = backends_of(backend.chain, network, credentials), ChainAccess()
     for name in sorted(NETWORKS, key=lambda name: name == network.value):
-        if DataDir.locate(call.datadir, name).config_file.exists():
+        if exists(DataDir.locate(call.datadir, name).config_file):
             datadir = find_datadir(call.datadir, name, "client")
             config = read_config(datadir)
             access = ChainAccess(socks=config.socks or access.socks)

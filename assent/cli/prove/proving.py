@@ -31,6 +31,7 @@ from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.proof_shown import text_rows
 from cluster.errors import UsageError, Waiting, one_line
+from cluster.io.presence import exists, is_file
 from cluster.io.storage.files import write_private
 from cluster.process.party import Party
 
@@ -128,9 +129,9 @@ def _opened(client: ClientSession, wallet_name: str) -> Iterator[SyncedWallet]:
 
 def _check_writable(out: Path) -> None:
     try:
-        if os.path.lexists(out) and not out.is_file():
+        if os.path.lexists(out) and not is_file(out):
             raise FileExistsError(errno.EEXIST, "it exists, and is not a file")
-        if not out.exists():
+        if not exists(out):
             NamedTemporaryFile(dir=out.parent, prefix=f".{out.name}.new").close()
     except OSError as error:
         raise UsageError(
@@ -141,5 +142,5 @@ def _check_writable(out: Path) -> None:
 
 def _write(out: Path, content: bytes) -> None:
     need_free(out, content)
-    if not out.exists():
+    if not exists(out):
         write_private(out, content, replace=False)

@@ -26,6 +26,7 @@ from assent.service.delivery.posting import Poster
 from assent.service.delivery.webhook import WebhookSender
 from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
+from cluster.io.presence import paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import opened
@@ -86,7 +87,7 @@ class _WalletList:
         return wallet.wallet_id in self._moved
 
     def _read(self) -> None:
-        files = set(self._datadir.path.glob("coins-*.sqlite3"))
+        files = set(paths_in(self._datadir.path, "coins-*.sqlite3"))
         if files != self._files:
             with opened(self._datadir, "client") as party:
                 entries = wallets_of_client(party).wallets.items()

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from cluster.errors import ConfigError, UsageError, one_line
+from cluster.io.presence import exists
 from cluster.io.settings.strict_yaml import parse_settings
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.destinations import read_policy_payee
@@ -51,7 +52,7 @@ def with_payee_lists(
         reference = PAYEE_FILE.fullmatch(str(node.value))
         assert reference is not None
         name, digest = reference[1], reference[2]
-        if digest is not None and not (folder / name).exists():
+        if digest is not None and not exists(folder / name):
             continue
         if name not in lists:
             lists[name] = packed(read_payees(folder / name, network, warn))

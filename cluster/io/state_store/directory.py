@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from cluster.io.presence import is_dir
 from cluster.io.state_store.protocol import (
     ANY_VERSION,
     FIRST_VERSION,
@@ -75,7 +76,7 @@ class DirectoryStore:
         self._store_id = store_id
         self._prepared = False
         self.path = directory / FILE_NAME
-        if not directory.is_dir():
+        if not is_dir(directory):
             raise StoreUnavailable(f"{directory}: no such directory; is the disk mounted?")
         try:
             flags = os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW

@@ -15,6 +15,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from chain.tls import client_context
 from cluster.errors import ConfigError
 from cluster.io.state_store.config import Address
 from cluster.io.state_store.protocol import StoreUnavailable
@@ -57,7 +58,7 @@ class HttpConnection:
         self._tls: ssl.SSLContext | None = None
         if address.secure:
             try:
-                self._tls = ssl.create_default_context(cafile=None if ca_file is None else str(ca_file))
+                self._tls = client_context(ca_file)
             except (OSError, ssl.SSLError) as error:
                 raise ConfigError(
                     f"{ca_file}: cannot read CA certificates from this file ({error})", code="invalid-ca-file"

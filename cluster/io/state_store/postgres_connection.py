@@ -17,6 +17,7 @@ from psycopg import Error, pq
 from psycopg.pq.abc import PGconn, PGresult
 
 from cluster.errors import ConfigError
+from cluster.io.presence import is_file
 from cluster.io.state_store.config import is_loopback
 from cluster.io.state_store.postgres_errors import StatementFailed, connect_error
 from cluster.io.state_store.postgres_url import PostgresUrl
@@ -162,7 +163,7 @@ def _check_files(url: PostgresUrl) -> None:
                 f"{path}: cannot read the store's {name}; create it, or correct the URL",
                 code="file-unreadable",
             )
-        if name == "passfile" and (not path.is_file() or path.stat().st_mode & 0o077):
+        if name == "passfile" and (not is_file(path) or path.stat().st_mode & 0o077):
             raise ConfigError(
                 f"{path}: the password file must be a private file; run chmod 600 on it",
                 code="insecure-permissions",

@@ -16,6 +16,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from cluster.errors import ConfigError, StateError, StorageFault
+from cluster.io.presence import exists
 from cluster.io.storage.files import read_file, write_public
 from cluster.protocol.records.log import GENESIS, Anchored, Head
 
@@ -29,7 +30,7 @@ _READ_BYTES = 4096
 
 def check_new_anchor(path: Path) -> None:
     """Raise StateError unless an anchor file (rollback detection) can be created at `path`, safe from other users."""
-    if path.exists():
+    if exists(path):
         raise StateError(f"{path}: already exists; each node needs its own anchor file", code="file-exists")
     try:
         mode = os.stat(path.parent).st_mode
@@ -64,7 +65,7 @@ class Anchor:
 
     def read(self) -> Anchored:
         """Return the saved record count and hash. If the file is unusable, the result's `fault` says why."""
-        if not self.path.exists():
+        if not exists(self.path):
             return Anchored(fault=f"{self.path} is missing")
         try:
             raw = read_file(self.path, max_bytes=_READ_BYTES)

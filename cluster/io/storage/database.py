@@ -9,6 +9,7 @@ from contextlib import closing
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.copying import remove_with_logs
 from cluster.io.storage.files import check_private_file, move
 from cluster.io.storage.schema import (
@@ -38,7 +39,7 @@ def create_database(path: Path) -> None:
             connection.execute("BEGIN EXCLUSIVE")
             create_layout(connection)
             connection.execute("COMMIT")
-        if not path.exists():
+        if not exists(path):
             Witness.beside(path).unlink(missing_ok=True)
         # Move by hard link, which fails rather than overwrite an existing log.
         move(temporary, path, replace=False)
@@ -52,7 +53,7 @@ def create_database(path: Path) -> None:
 
 def open_database(path: Path, migrations: Mapping[int, Migration]) -> tuple[sqlite3.Connection, Witness, int]:
     """Lock, migrate and check a database. Return it with its witness and the schema version that it had before."""
-    if not path.exists():
+    if not exists(path):
         raise StateError(
             f"{path}: the database is missing; restore it, or run `assent recover`",
             code="database-missing",

@@ -11,6 +11,7 @@ from pathlib import Path
 from types import TracebackType
 
 from cluster.errors import StateError
+from cluster.io.presence import exists, is_dir
 from cluster.io.storage.files import check_private_directory, environment_path, fsync_directory
 
 __all__ = ["NEXT_KEY", "DataDir", "DataDirLock"]
@@ -192,7 +193,7 @@ class DataDir:
             for directory in (self.root, self.path, self.backup_dir):
                 directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             for file in (self.seed_file, self.database):
-                if file.exists():
+                if exists(file):
                     raise StateError(f"{file}: already exists; nothing was changed", code="datadir-exists")
             check_private_directory(self.path)
             fsync_directory(self.path)
@@ -205,7 +206,7 @@ class DataDir:
 
     def open(self) -> None:
         """Raise StateError unless the directory exists and only its owner can access it."""
-        if not self.path.is_dir():
+        if not is_dir(self.path):
             raise StateError(
                 f"{self.path}: no data directory here; create one with `assent init`", code="no-datadir"
             )

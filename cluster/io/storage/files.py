@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cluster.errors import ConfigError, StateError
+from cluster.io.presence import is_file, is_symlink
 
 __all__ = [
     "MAX_FILE_BYTES",
@@ -54,7 +55,7 @@ def create_private(path: Path) -> None:
     """Create an empty file that only its owner can read, unless it exists. Raise StateError on failure."""
     try:
         # Closing a descriptor of an existing database would release the locks of this process's other threads.
-        if path.is_symlink() or not path.is_file():
+        if is_symlink(path) or not is_file(path):
             os.close(os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600))
     except OSError as error:
         raise StateError(f"{path}: {_reason(error)}") from None

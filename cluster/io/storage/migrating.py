@@ -9,6 +9,7 @@ from contextlib import closing
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.copying import remove_with_logs
 from cluster.io.storage.files import fsync_directory, move, sync
 
@@ -38,7 +39,7 @@ def _keep_copy(path: Path, connection: sqlite3.Connection, version: int) -> None
     backup = path.with_name(f"{path.name}.schema-{version}")
     temporary = path.with_name(f".{backup.name}.{os.getpid()}.new")
     try:
-        if backup.exists():
+        if exists(backup):
             return
         remove_with_logs(temporary)
         os.close(os.open(temporary, os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600))

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.database import connect, prepare
 from cluster.io.storage.files import read_private
 from cluster.io.storage.schema import (
@@ -66,7 +67,7 @@ def read_chain(path: Path) -> StoredChain:
         try:
             shutil.copyfile(path, copy)
             log = path.with_name(path.name + "-wal")
-            if log.exists():
+            if exists(log):
                 shutil.copyfile(log, copy.with_name(copy.name + "-wal"))
         except OSError as error:
             raise StateError(f"{path}: {(error.strerror or '').lower()}") from None
@@ -85,7 +86,7 @@ def _witnessed_head(path: Path) -> Head:
     witness_file = Witness.beside(path)
     return (
         Witness.head_in(read_private(witness_file, max_bytes=WITNESS_BYTES + 1))
-        if witness_file.exists()
+        if exists(witness_file)
         else Head()
     )
 

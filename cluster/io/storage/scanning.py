@@ -19,6 +19,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.io.presence import exists, is_file
 from cluster.io.storage.database import connect, prepare
 from cluster.io.storage.schema import MAX_BODY_BYTES, MIGRATIONS, checked_version, record_table_is_ours
 from cluster.io.storage.verifying import Row, row_hash_matches, stream
@@ -49,7 +50,7 @@ class LogScan:
 
     def __init__(self, path: Path) -> None:
         """Prepare to read the database at `path`. Raise StateError if it is missing."""
-        if not path.is_file():
+        if not is_file(path):
             raise StateError(f"{path}: the database is missing", code="database-missing")
         self._path = path
         self.noted = _witnessed(path)
@@ -156,7 +157,7 @@ def _log_of(path: Path) -> Path:
 
 
 def _has_log(path: Path) -> bool:
-    return _log_of(path).exists() and _log_of(path).stat().st_size > 0
+    return exists(_log_of(path)) and _log_of(path).stat().st_size > 0
 
 
 @contextmanager

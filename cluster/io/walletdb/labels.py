@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 from msgspec import Struct
 
+from cluster.io.presence import exists
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.schema import TRACE_SOURCES
 from cluster.protocol.records.log import Body
@@ -207,7 +208,7 @@ class Labels:
     def were_lost(self) -> bool:
         """Return True if there are no labels, although the user has not removed them."""
         if not self._has_any():
-            return self.marker.exists()
+            return exists(self.marker)
         self._mark()  # earlier releases wrote no marker
         return False
 
@@ -218,7 +219,7 @@ class Labels:
         with suppress(OSError):  # the marker serves only a warning
             if not self._has_any():
                 self.marker.unlink(missing_ok=True)
-            elif not self.marker.exists():
+            elif not exists(self.marker):
                 self.marker.touch(0o600)
 
     def labelled_outputs(self, txid: str) -> list[int]:

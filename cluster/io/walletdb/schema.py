@@ -7,6 +7,7 @@ from contextlib import closing
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.io.presence import exists
 from cluster.io.storage.files import write_private
 from cluster.io.walletdb.sqlite_file import SqliteFile
 from taproot import OWN_INDEXES
@@ -168,7 +169,7 @@ def _upgrade(database: SqliteFile) -> None:
         if version == VERSION:
             return
         copy = database.file.with_name(f"{database.file.name}.schema-1")
-        if version == 1 and not copy.exists():
+        if version == 1 and not exists(copy):
             write_private(copy, db.serialize(), replace=False)
         for statement in "".join(_STEPS[version:]).split(";"):  # `executescript` would commit first
             db.execute(statement)

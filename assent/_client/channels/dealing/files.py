@@ -16,6 +16,7 @@ from assent._client.channels.dealing.sizes import file_bytes, megabytes
 from cluster.errors import StateError, UsageError
 from cluster.features.channels.process.book_files import spare_bytes
 from cluster.features.channels.protocol.requests import BOOK_PIECE_BYTES
+from cluster.io.presence import is_file, paths_in
 from cluster.io.settings.user_files import STANDARD_INPUT, read_user_file
 from cluster.io.storage.files import move, sync
 from frost.locks import LOCK_SIZE
@@ -71,7 +72,7 @@ def opened_book(path: Path, network: str, key: bytes, spool: Path | None = None)
                 file: IO[bytes] = stack.enter_context(tempfile.TemporaryFile(dir=spool))
                 _spool(file, network, key)
             else:
-                if not path.is_file():
+                if not is_file(path):
                     read_user_file(
                         path, max_bytes=0
                     )  # raises the error that every command gives for such a path
@@ -119,7 +120,7 @@ def finish(file: IO[bytes], path: Path) -> None:
 
 def _remove_unfinished(directory: Path) -> None:
     """Delete what killed commands have left. A running one holds the lock of its file."""
-    for path in directory.glob(f"{_PREFIX}*{_SUFFIX}"):
+    for path in paths_in(directory, f"{_PREFIX}*{_SUFFIX}"):
         with suppress(OSError), path.open("r+b") as file:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             path.unlink()

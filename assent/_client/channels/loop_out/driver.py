@@ -130,7 +130,7 @@ class _Claimer:
                 or self._is_paid(payment.channel)
                 or self._unrecorded(outputs)
             ):
-                if self._unsent.exists() and not self._release():
+                if self._unsent.is_written() and not self._release():
                     continue
                 self._follow_claim(outputs, tip, payment.channel)
             else:

@@ -47,6 +47,7 @@ from cluster.errors import ClusterError, Refused, UsageError, Waiting
 from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.lost_books import lost_book
+from cluster.io.presence import exists
 from curve import tagged_hash
 from policy.judging import channel_tags
 from policy.profile.wording import sats
@@ -229,7 +230,7 @@ class _Renewer:
         if self.old.phase is ChannelPhase.OPEN:
             self._show(successor.sats, self._new, we_fund=successor.we_fund)
             self._command.ask_to_confirm()
-            if (new := self._new) and new.is_certified and not self._plans.path.exists():
+            if (new := self._new) and new.is_certified and not exists(self._plans.path):
                 self._plans.store(Plan(new.sats, new.we_fund, new.book_bits, 0))
         if successor.is_own and (self._new is None or self._new.phase is not ChannelPhase.OPEN):
             self._fund(successor.id[:16], successor.sats)

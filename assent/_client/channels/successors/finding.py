@@ -17,6 +17,7 @@ from assent._client.channels.results import Channel, ChannelPhase
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused, StateError
 from cluster.features.channels.protocol.requests import Status
+from cluster.io.presence import exists, paths_in
 from cluster.io.storage.files import read_private, write_private
 from curve import tagged_hash
 from lightning.log.state import Stage
@@ -133,7 +134,7 @@ class Invitations:
 
     def __init__(self, directory: Path, old: Channel) -> None:
         self._path, self._peer = directory / f"{old.id}.renewal", old.peer
-        self.own = read_file(self._path, Invitation) if self._path.exists() else None
+        self.own = read_file(self._path, Invitation) if exists(self._path) else None
 
     def invite(self, sats: int, channels: Sequence[Channel]) -> None:
         """Store that the peer's next channel is the successor. A repeat changes only the amount."""
@@ -150,7 +151,7 @@ class Invitations:
         assert self.own is not None
         others = {
             *self.own.others,
-            *(read_file(path, Invitation).taken for path in self._path.parent.glob("*.renewal")),
+            *(read_file(path, Invitation).taken for path in paths_in(self._path.parent, "*.renewal")),
         }
         theirs = (it for it in channels if it.peer == self._peer and not it.we_fund and it.has_exit)
         live = (

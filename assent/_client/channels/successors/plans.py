@@ -18,6 +18,7 @@ from assent._client.syncing.state import KnownWallet, stored_wallet
 from cluster.errors import StateError
 from cluster.features.channels.protocol.reports import BookBits
 from cluster.features.channels.protocol.requests import Status
+from cluster.io.presence import exists, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.party import opened
@@ -46,7 +47,7 @@ class PlanFile:
 
     def read(self) -> Plan | None:
         """Return the plan, if there is one. Raise StateError if it is damaged."""
-        return read_file(self.path, Plan) if self.path.exists() else None
+        return read_file(self.path, Plan) if exists(self.path) else None
 
     def store(self, plan: Plan | None) -> None:
         """Replace the plan, or delete it."""
@@ -60,7 +61,7 @@ def unfinished_renewals(datadir: DataDir, name: str) -> list[str]:
     """Return the ids of a wallet's channels that have a plan, and were open when last seen. This asks no host."""
     with opened(datadir, "client") as party:
         known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
-    paths = BookCopies(datadir, known.wallet.wallet_id).directory.glob("[0-9a-f]" * 64 + ".plan")
+    paths = paths_in(BookCopies(datadir, known.wallet.wallet_id).directory, "[0-9a-f]" * 64 + ".plan")
     if not (planned := {path.stem for path in paths}):
         return []
     with stored_wallet(datadir, known) as wallet:
@@ -72,7 +73,7 @@ def with_renewals(listing: ChannelList, status: Status, directory: Path) -> Chan
     """Mark both channels of each renewal that this client has started and not finished."""
     marks = {}
     for old in listing.channels:
-        if old.phase is ChannelPhase.OPEN and PlanFile(directory, old).path.exists():
+        if old.phase is ChannelPhase.OPEN and exists(PlanFile(directory, old).path):
             new = next(_successors(directory, status, listing.channels, old), None)
             command = f"`assent channel renew {short_id(old)}` continues"
             if new is None:

@@ -12,6 +12,7 @@ from assent._client.datadir.records import wallets_of_client
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payments.all_wallets import AllWallets
+from cluster.io.presence import exists, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, write_private
 from cluster.process.party import opened
@@ -27,9 +28,9 @@ class UnsentNote:
         assert ledger.party is not None  # only a client has loop outs
         self._path = ledger.party.datadir.path / f"unsent-claim-{payment_id.hex()}"
 
-    def exists(self) -> bool:
+    def is_written(self) -> bool:
         """Return True if the note is there."""
-        return self._path.exists()
+        return exists(self._path)
 
     def write(self) -> None:
         """Write the note, before the claim is recorded."""
@@ -37,14 +38,14 @@ class UnsentNote:
 
     def delete(self) -> None:
         """Delete the note durably, before the claim is broadcast."""
-        if self.exists():
+        if self.is_written():
             self._path.unlink()
             fsync_directory(self._path.parent)
 
 
 def may_be_revealed(ledger: Ledger, loop: LoopOutRecord) -> bool:
     """Return True if a claim of this loop out may have been broadcast."""
-    return len(loop.claims) > 1 or (bool(loop.claims) and not UnsentNote(ledger, loop.payment).exists())
+    return len(loop.claims) > 1 or (bool(loop.claims) and not UnsentNote(ledger, loop.payment).is_written())
 
 
 def has_claims_out(ledger: Ledger) -> bool:
@@ -60,6 +61,6 @@ def must_follow_claims(datadir: DataDir) -> bool:
 
 def delete_unsent_notes(datadir: DataDir) -> None:
     """Delete all notes because the log was replaced. Another writer may have broadcast those claims."""
-    for path in datadir.path.glob("unsent-claim-*"):
+    for path in paths_in(datadir.path, "unsent-claim-*"):
         path.unlink()
         fsync_directory(datadir.path)

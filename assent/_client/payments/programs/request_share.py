@@ -16,6 +16,7 @@ from assent._client.payment_state.channel_tables import UNAPPROVED_REQUESTS
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.queue import UNSIGNED_REQUESTS
 from cluster.errors import Refused
+from cluster.io.presence import paths_in
 from cluster.protocol.records.payments import AttemptRecord
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, Quota
 
@@ -72,7 +73,7 @@ def _unsigned(ledger: Ledger, query: str, since_ms: int) -> Iterator[tuple[bytes
     yield from ledger.book.rows(query, since_ms)
     assert ledger.party is not None  # only a client has payments
     own = ledger.party.datadir.coins_file(ledger.wallet_id).absolute()
-    for file in set(own.parent.glob("coins-*.sqlite3")) - {own}:
+    for file in set(paths_in(own.parent, "coins-*.sqlite3")) - {own}:
         # A database that is damaged, or that an older release wrote, has no queue that is being driven.
         with suppress(sqlite3.Error), closing(sqlite3.connect(f"{file.as_uri()}?mode=rw", uri=True)) as db:
             yield from db.execute(query, (since_ms,)).fetchall()

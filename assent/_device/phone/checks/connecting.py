@@ -16,6 +16,7 @@ from websockets.typing import Origin
 from websockets.uri import parse_uri
 
 from chain.connector import Connector
+from chain.tls import client_context
 from cluster.errors import one_line
 from cluster.features.phone.gateway.probe import PROBE_BYTES, PROBE_PATH
 from cluster.io.state_store.config import is_loopback
@@ -132,7 +133,7 @@ class PublicGateway(PublicAddress):
     def test_certificate(self) -> str:
         """Test that the certificate is trusted, is for this name, and has not expired."""
         try:
-            with ssl.create_default_context().wrap_socket(self._connect(), server_hostname=self._host) as tls:
+            with client_context().wrap_socket(self._connect(), server_hostname=self._host) as tls:
                 ends_s = ssl.cert_time_to_seconds(str((tls.getpeercert() or {})["notAfter"]))
         except ssl.SSLCertVerificationError as error:
             raise Problem(self._distrust(error)) from None
@@ -146,7 +147,7 @@ class PublicGateway(PublicAddress):
     def test_websocket(self, mark: bytes) -> str:
         """Test that a WebSocket from the app's origin arrives at the gateway that sends `mark`."""
         origin = _origin(self._gateway)
-        tls = ssl.create_default_context() if self.uses_tls else None
+        tls = client_context() if self.uses_tls else None
         try:
             with closing(self._connect()) as connection:
                 is_ours = read_mark(connection, self._where, tls, origin, self._timeout_s) == mark

@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster.features.channels.protocol.requests import MAX_BOOKS
+from cluster.io.presence import paths_in
 from cluster.io.storage.files import fsync_directory, move, sync
 from frost.locks import LOCK_SIZE
 from lightning.book import BOOK_TAG, OLD_MAX_BITS, BookHeader
@@ -79,9 +80,9 @@ class _WalletBooks:
         self._directory, self._group = directory, group
         self._uploads: dict[bytes, Indexer] = {}
         self.books: dict[bytes, IndexedBook] = {}
-        for path in directory.glob("*.part"):
+        for path in paths_in(directory, "*.part"):
             _remove(path)
-        for path in sorted(directory.glob("*.book"), key=_modified_ns):
+        for path in sorted(paths_in(directory, "*.book"), key=_modified_ns):
             # A file that fails stays, since the fault may pass. A new upload of the book replaces it.
             with suppress(Refusal):
                 self._load(path)

@@ -11,6 +11,7 @@ from chain.blocks import raw_block
 from chain.source import ChainFault, ChainTx, Source
 from chain.spend_filters import spend_filter
 from cluster.errors import ClusterError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
 from cluster.process.config import read_config
@@ -59,7 +60,7 @@ def connect_for_proofs(datadir: DataDir) -> Source:
     device = DataDir(datadir.root.parent, datadir.network)
     if not own.chain and device.beside("coordinator").path == datadir.path:
         for neighbour in (device.beside("client"), device):
-            if neighbour.config_file.exists():
+            if exists(neighbour.config_file):
                 with suppress(ClusterError):
                     config = read_config(neighbour)
                     break

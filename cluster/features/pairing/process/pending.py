@@ -13,6 +13,7 @@ from cluster.features.pairing.process.carrier import named_carrier
 from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
 from cluster.features.pairing.protocol.admission.plan import Pending, read_pending
 from cluster.features.pairing.signer import adopt_first
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import Party
@@ -40,7 +41,7 @@ def store_pending(datadir: DataDir, pending: Pending | None) -> None:
 
 def load_pending(datadir: DataDir) -> Pending | None:
     """Return what a newcomer has agreed, or None. Raise StateError if the file is malformed."""
-    data = read_private(datadir.pending_file) if datadir.pending_file.exists() else b""
+    data = read_private(datadir.pending_file) if exists(datadir.pending_file) else b""
     try:
         return read_pending(data) if data else None
     except ValueError as error:
@@ -86,7 +87,7 @@ def coordinators_to_ask(party: Party, pending: Pending, board: Board) -> list[Co
 def still_pending(datadir: DataDir, why: str = "") -> Waiting:
     """Return the error that every command gives on a newcomer's device. `why` says what could not be checked."""
     pending = load_pending(datadir)
-    if not datadir.pending_file.exists():  # another process of this device has just deleted it
+    if not exists(datadir.pending_file):  # another process of this device has just deleted it
         return Waiting(
             "this device has just become a member, and is starting; repeat the command in a few seconds",
             code="member-pending",

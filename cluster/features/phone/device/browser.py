@@ -14,6 +14,7 @@ from cluster.errors import ClusterError, PeerError, UsageError
 from cluster.features.phone.device.acts import ACTS, Call
 from cluster.features.phone.device.phone import Phone
 from cluster.features.phone.device.selfcheck import check_answers
+from cluster.io.presence import paths_in
 from cluster.protocol.inputs.forms import error_reply
 from cluster.protocol.machine.step import Now
 from cluster.protocol.records.log import Record
@@ -96,7 +97,7 @@ class BrowserPhone:
         """Load the phone from storage, after a self-test that the browser computes cryptography correctly."""
         require_c_backend()
         check_answers()
-        ready = {path.stem: path.read_text(encoding="utf-8") for path in sorted(READY.glob("*.yaml"))}
+        ready = {path.stem: path.read_text(encoding="utf-8") for path in paths_in(READY, "*.yaml")}
         rows = [Record(str(kind), plain(wallet), plain(body)) for kind, wallet, body in records]
         self.phone = Phone(BrowserHost(js), rows, {str(name): plain(value) for name, value in things}, ready)
 

@@ -22,6 +22,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PrivateFormat
 
 from cluster.errors import ConfigError, StateError
 from cluster.features.pairing.protocol.gateway import is_pin, pin_of
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_public
 
@@ -99,7 +100,7 @@ def store_pin(coordinator: DataDir, pin: str) -> None:
 def stored_pin(coordinator: DataDir) -> str:
     """Return the stored pin. Raise StateError if it is missing or damaged."""
     file = _pin_file(coordinator)
-    pin = read_file(file).decode("ascii", "replace").strip() if file.exists() else ""
+    pin = read_file(file).decode("ascii", "replace").strip() if exists(file) else ""
     if not is_pin(pin):
         raise StateError(
             f"{file} is missing or damaged; the gateway writes it when it starts, so run `assent stop` and "

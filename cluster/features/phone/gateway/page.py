@@ -7,6 +7,7 @@ from pathlib import Path
 
 from cluster.errors import ConfigError
 from cluster.features.phone.gateway.server import Answer
+from cluster.io.presence import is_file
 
 __all__ = ["Page"]
 
@@ -38,7 +39,7 @@ class Page:
     def __init__(self, folder: Path) -> None:
         """Index the directory. Raise ConfigError if it has no `index.html`."""
         self._files = {
-            f"/{path.relative_to(folder).as_posix()}": path for path in folder.rglob("*") if path.is_file()
+            f"/{path.relative_to(folder).as_posix()}": path for path in folder.rglob("*") if is_file(path)
         }
         if "/index.html" not in self._files:
             raise ConfigError(

@@ -14,6 +14,7 @@ from threading import Lock
 
 from cluster.errors import Refused, StateError
 from cluster.features.pairing.protocol.gateway import TICKET_BYTES
+from cluster.io.presence import exists, paths_in
 from cluster.io.storage.files import MAX_FILE_BYTES, move, read_private, write_private
 from cluster.protocol.roster.roster import Roster
 
@@ -67,21 +68,21 @@ class PhoneBackups:
             elif (
                 holder
                 and not roster.has_left(holder)
-                and (not marker.exists() or read_private(marker) != holder)
+                and (not exists(marker) or read_private(marker) != holder)
             ):
                 self._set_aside(name)
                 write_private(marker, holder)
-            for file in () if name in kept else self._folder.glob(f"phone-{name}.old*.parcel"):
+            for file in () if name in kept else paths_in(self._folder, f"phone-{name}.old*.parcel"):
                 file.unlink()
 
     def _set_aside(self, phone: str) -> None:
-        if self._file(phone).exists():
+        if exists(self._file(phone)):
             places = (self._file(phone + ".old" * times) for times in count(1))
-            move(self._file(phone), next(place for place in places if not place.exists()), replace=True)
+            move(self._file(phone), next(place for place in places if not exists(place)), replace=True)
 
     def names(self) -> list[str]:
         """Return the names of the phones that have a backup here."""
-        return sorted(file.stem.removeprefix("phone-") for file in self._folder.glob("phone-*.parcel"))
+        return sorted(file.stem.removeprefix("phone-") for file in paths_in(self._folder, "phone-*.parcel"))
 
     def tickets(self) -> dict[str, bytes]:
         """Return the access token (ticket) for each stored phone backup, by phone name."""
@@ -101,4 +102,4 @@ class PhoneBackups:
         return self._folder / f"phone-{phone}.parcel"
 
     def _read(self, phone: str) -> bytes:
-        return read_private(self._file(phone)) if self._file(phone).exists() else b""
+        return read_private(self._file(phone)) if exists(self._file(phone)) else b""

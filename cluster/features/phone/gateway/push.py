@@ -18,6 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.errors import StateError, UsageError, one_line
+from cluster.io.presence import exists
 from cluster.io.state_store.config import Address
 from cluster.io.state_store.http_connection import HttpConnection
 from cluster.io.state_store.protocol import StoreUnavailable
@@ -77,8 +78,8 @@ class Push:
         self._file, self._contact, self._services = file, contact, tuple(services)
         self._lock = Lock()
         self._failures: dict[bytes, str] = {}
-        self._record = _read(file) if file.exists() else _new_record()
-        if not file.exists():
+        self._record = _read(file) if exists(file) else _new_record()
+        if not exists(file):
             write_private(file, msgspec.json.encode(self._record))
 
     @property
