@@ -22,7 +22,8 @@ from tools.locked import PIP, install_lock, say
 
 ROOT = Path(__file__).resolve().parents[1]
 _OF_EVERY_VENV = re.compile(
-    r"bin|bin/(python[\d.]*|[aA]ctivate\S*|deactivate\S*|pydoc.bat|assent|__pycache__)|include|include/python[\d.]*"
+    r"bin|bin/(python[\d.]*|𝜋thon|[aA]ctivate\S*|deactivate\S*|pydoc.bat|assent|__pycache__)"
+    r"|include|include/python[\d.]*"
     r"|lib|lib64|lib(64)?/python[\d.]*|share|share/man|pyvenv\.cfg|\.gitignore|\.lock|CACHEDIR\.TAG|(.*/)?\.DS_Store"
 )
 _MARK = "assent-install.lock"

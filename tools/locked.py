@@ -46,7 +46,7 @@ def _pip(python: Path, lock: Path, *arguments: str | Path) -> None:
             if line.startswith(b"Collecting "):
                 say(".", end="")
             elif line.startswith(b"Installing collected packages"):
-                say(f"\nthe hashes match; installing {line.count(b',') + 1} packages", end="")
+                say("\nthe hashes match; installing", end="")
     if pip.returncode:
         sys.exit(f"\ncannot install {lock.name}; fix what pip reports above, and run the same command again")
 

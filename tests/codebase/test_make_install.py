@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import venv
 from pathlib import Path
 
 import pytest
@@ -35,6 +36,12 @@ def test_an_upgrade_keeps_the_path_and_the_previous_environment(target: Path) ->
         install(default_directory(target.parent), wheel=Path(version))
     assert program(target) == [str(target), "requirements.lock", "third"]
     assert "second" in program(target.parent / ".assent-install/previous")
+
+
+def test_nothing_that_this_pythons_venv_creates_stops_an_upgrade(target: Path) -> None:
+    venv.create(target, symlinks=True)
+    install(target, wheel=Path("second"))
+    assert "second" in program(target)
 
 
 def test_a_failed_upgrade_leaves_the_old_program(target: Path) -> None:
