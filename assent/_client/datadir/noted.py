@@ -18,11 +18,12 @@ __all__ = ["files_with_notes", "noted_phones"]
 
 
 def files_with_notes(node: DataDir) -> Iterator[bytes]:
-    """Yield the content of each of a node's own backup files that has notes."""
-    for path in paths_in(node.backup_dir, "*.json"):
-        with suppress(ClusterError):
-            if rules_in(file := read_file(path, max_bytes=MAX_FILE_BYTES)).notes:
-                yield file
+    """Yield the content of each of a node's own backup files that has notes and can be read."""
+    with suppress(OSError):
+        for path in paths_in(node.backup_dir, "*.json"):
+            with suppress(ClusterError):
+                if rules_in(file := read_file(path, max_bytes=MAX_FILE_BYTES)).notes:
+                    yield file
 
 
 def noted_phones(node: DataDir) -> list[str]:

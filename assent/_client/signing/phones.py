@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 
 from assent._client.datadir.noted import noted_phones
 from cluster.io.presence import exists
@@ -18,7 +19,10 @@ def known_phones(client: DataDir) -> list[str]:
 
     # The coordinator is beside the first device's client, and inside a client that replaced both.
     devices = (DataDir(client.root.parent, client.network), client)
-    stored = (name for device in devices for name in PhoneBackups(device.beside("coordinator").path).names())
+    stored = []
+    for device in devices:
+        with suppress(OSError):  # the names only word advice, so they must not stop a payment
+            stored += PhoneBackups(device.beside("coordinator").path).names()
     return list(dict.fromkeys((*stored, *(name for device in devices for name in noted_phones(device)))))
 
 

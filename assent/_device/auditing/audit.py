@@ -89,9 +89,10 @@ def load_record_log(file: Path) -> ChainFile:
 
 def _databases_in(directory: Path) -> list[Path]:
     """Return the databases of a device, or else of the devices whose directories lie in this one."""
-    databases = _databases_of(directory) or [
-        file for folder in filter(is_dir, paths_in(directory, "*")) for file in _databases_of(folder)
-    ]
+    databases = _databases_of(directory)
+    if not databases:
+        folders = (it for it in paths_in(directory, "*") if it.name != "lost+found" and is_dir(it))
+        databases = [file for folder in folders for file in _databases_of(folder)]
     if not databases:
         raise StateError(
             f"{directory} contains no {_DATABASE}; give a device's data directory, or a folder of those",

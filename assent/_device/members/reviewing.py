@@ -10,8 +10,8 @@ from itertools import product
 
 from msgspec import Struct
 
-from assent._client.datadir.noted import noted_phones
 from assent._client.keeping import uses_store
+from assent._client.signing.phones import known_phones
 from assent._device.checks.losses import recognise, wallet_views
 from assent._device.members.receivers import check_nodes_read
 from assent._device.members.sent_policies import own_policies, profile_in
@@ -28,7 +28,6 @@ from cluster.admin.resharing_replies import NodeChange
 from cluster.admin.status_replies import Heads
 from cluster.errors import ClusterError, Refused, StateError
 from cluster.features.pairing.newcomer_policies import Knowledge, with_compared_policies
-from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.process.device_connection import now
 from cluster.process.party import own_identity_beside
 from cluster.protocol.members.board import Board
@@ -208,7 +207,7 @@ def phones_of(voter: Voter) -> Collection[str]:
     if not isinstance(voter, NodeVoter):
         return ()
     datadir = voter.node.datadir
-    return {*PhoneBackups(datadir.beside("coordinator").path).tickets(), *noted_phones(datadir)}
+    return known_phones(datadir.beside("client"))
 
 
 def air_gapped_of(voter: Voter) -> Collection[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from hashlib import sha256
@@ -15,7 +16,7 @@ from assent._device.renewal.late_acts import list_late_acts
 from assent._device.renewal.late_loop_outs import late_loop_outs
 from assent.events import Progress
 from cluster.errors import ClusterError, StateError
-from cluster.io.presence import exists, paths_in
+from cluster.io.presence import paths_in
 from cluster.io.storage.copying import remove_with_logs
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
@@ -110,7 +111,7 @@ def _former_stores(records: Iterable[Record]) -> Iterator[Record]:
 def _records_up_to(datadir: DataDir, head: Head) -> Iterator[Iterator[Record]]:
     """The hash proves the records, so any file that leads to it will do."""
     set_aside = (folder / datadir.database.name for folder in paths_in(datadir.path, "set-aside-*"))
-    files = (datadir.database, *filter(exists, set_aside))
+    files = (datadir.database, *filter(os.path.exists, set_aside))  # an unreadable one is skipped
     for file in files if head.height else ():
         try:
             log = Store.open(file)

@@ -8,6 +8,7 @@ from unittest import mock
 import pytest
 
 from assent._client.payments.driving.unsent_claims import delete_unsent_notes
+from assent._client.signing.phones import known_phones
 from assent._client.stored_log.unsettled import read_acts
 from cluster.io.presence import exists, is_dir, is_file, is_symlink, paths_in
 from cluster.io.storage.datadir import DataDir
@@ -57,3 +58,12 @@ def test_a_takeover_that_cannot_list_the_notes_of_unsent_claims_fails(tmp_path):
     datadir.path.mkdir(parents=True, exist_ok=True)
     with raises_with(errno.EMFILE, "listdir", "scandir"):
         delete_unsent_notes(datadir)
+
+
+def test_a_folder_that_only_words_advice_stops_no_payment(tmp_path):
+    device = DataDir(tmp_path, "regtest")
+    for folder in (device.backup_dir, device.beside("coordinator").path):
+        folder.mkdir(parents=True)
+    with mock.patch.object(os, "listdir", side_effect=PermissionError) as listing:
+        assert known_phones(device.beside("client")) == []
+    assert listing.call_count == 2
