@@ -7,7 +7,7 @@ import re
 from enum import EnumType
 from importlib import import_module
 from operator import attrgetter
-from typing import Any, NewType, is_protocol
+from typing import Any, NewType, get_origin, is_protocol
 
 from stored.archives import PROJECT, ROOT
 
@@ -66,7 +66,7 @@ def described(value: Any) -> dict[str, list[str]]:
     ours = [cls for cls in classes if cls is value or cls.__module__.partition(".")[0] in PACKAGES]
     names = {name for cls in ours for name in (*vars(cls), *inspect.get_annotations(cls))}
     members = {"members": sorted(name for name in names if not name.startswith("_"))}
-    if isinstance(value, EnumType | NewType) or is_protocol(value):
+    if isinstance(value, EnumType | NewType) or get_origin(value) or is_protocol(value):
         return members  # their signatures are Python's, and differ between its versions
     return members | {
         "parameters": [p.name for p in parameters],

@@ -147,5 +147,6 @@ class _Without(ast.NodeTransformer):
 
 def _compiled(module, node, tag):
     tree = ast.Module([_Without(module, tag).visit(deepcopy(node))], [])
+    tree.body[0].type_params = []  # they would wrap the function in another
     code = compile(ast.fix_missing_locations(tree), module.__file__, "exec")
     return next(each for each in code.co_consts if isinstance(each, CodeType) and each.co_name == node.name)

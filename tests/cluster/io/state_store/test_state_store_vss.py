@@ -247,7 +247,7 @@ def flood(header: bytes) -> Callable[[socket.socket], None]:
         (drip, "in time"),
         (drip_header, "in time"),
         (silence, "in time"),
-        (continues, "too large|in time"),
+        (continues, "too large|in time|not valid HTTP"),
         (flood(HEAD + b"\r\n"), "larger|too large"),
         (flood(HEAD + b"content-length: 9999999999\r\n\r\n"), "larger"),
         (flood(HEAD + b"content-length: -5\r\n\r\n"), "larger|too large"),
