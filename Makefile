@@ -165,7 +165,7 @@ build/caddy/usr/bin/caddy:
 
 # BDK, which sweeps wallets without Assent.
 $(PEERS)/bdk/ready: | $(READY)
-	@$(PY) -m venv --clear --without-pip "$(@D)"
+	@$(OLDER_VENV) "$(@D)"
 	@.venv/bin/uv pip install --quiet --python "$(@D)" "bdkpython == 3.1.1" && touch "$@"
 
 # And LDK, which takes minutes too. Only TIER=all and TIER=soak run its tests, and those of the apps.
