@@ -21,6 +21,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR
 from bench.flood import flood, flooder_words
 from bench.process import resident_mib
 from cluster.io.storage.datadir import DataDir
+from cluster.process.control_socket import control_call
 from cluster.process.party import opened
 
 pytestmark = pytest.mark.slow
@@ -51,7 +52,9 @@ def sign(cluster: CrashCluster, label: str) -> None:
 
 
 def traffic(cluster: CrashCluster) -> Mapping[str, int]:
-    found = cluster.ask(COORDINATOR, {"do": "status"})["traffic"]
+    """Wait long: the coordinator first handles a member's whole burst, which takes seconds on a busy machine."""
+    control = DataDir(cluster.datadir(COORDINATOR), NETWORK).control_socket
+    found = control_call(control, {"do": "status"}, PATIENCE_S)["traffic"]
     assert isinstance(found, dict)
     return found
 
