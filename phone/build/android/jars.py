@@ -70,7 +70,7 @@ def _fetch(jar: Jar, lock: Path) -> None:
         done = output_of("mvn", "--quiet", "--batch-mode", f"-Dmaven.repo.local={work}", goal, cwd=Path(work))
         file = Path(work, *jar.group.split("."), jar.artifact, jar.version, jar.name)
         if not file.exists():
-            reason = (done.stdout or done.stderr).strip().partition("\n")[0]
+            reason = " ".join((done.stdout or done.stderr).strip().splitlines()[:2])
             raise BuildError(
                 f"Maven could not fetch {jar.name}; check the connection, and build again: {reason}"
             )

@@ -19,7 +19,10 @@ import android.os.Build;
 import android.os.PowerManager;
 import android.provider.Settings;
 import java.io.IOException;
-import java.security.Permission;
+import java.net.Proxy;
+import java.net.ProxySelector;
+import java.net.SocketAddress;
+import java.net.URI;
 import java.util.List;
 import org.junit.After;
 import org.junit.Before;
@@ -129,12 +132,14 @@ public class BellTest extends App {
     /** An exception that left the poll's thread would end the app, and the job would not finish. */
     @Test
     public void aDeniedNetworkCountsAsAnUnreachableGateway() throws Exception {
-        System.setSecurityManager(new SecurityManager() {
+        ProxySelector usual = ProxySelector.getDefault();
+        // Every connection asks the selector first, so it can throw what Android throws.
+        ProxySelector.setDefault(new ProxySelector() {
             @Override
-            public void checkPermission(Permission any) {}
+            public void connectFailed(URI uri, SocketAddress address, IOException error) {}
 
             @Override
-            public void checkConnect(String host, int port) {
+            public List<Proxy> select(URI uri) {
                 throw new SecurityException("Permission denied (missing INTERNET permission?)");
             }
         });
@@ -142,7 +147,7 @@ public class BellTest extends App {
             assertThrows(IOException.class, () -> Pinned.connect(gateway.where.replace("127.0.0.1", "localhost")));
             assertEquals(0, poll("HTTP/1.1 200 OK"));
         } finally {
-            System.setSecurityManager(null);
+            ProxySelector.setDefault(usual);
         }
         assertEquals(1, poll("HTTP/1.1 200 OK"));
     }
