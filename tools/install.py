@@ -21,6 +21,7 @@ from pathlib import Path
 from tools.locked import PIP, install_lock, say
 
 ROOT = Path(__file__).resolve().parents[1]
+# Python 3.14 really creates the link `𝜋thon`.
 _OF_EVERY_VENV = re.compile(
     r"bin|bin/(python[\d.]*|𝜋thon|[aA]ctivate\S*|deactivate\S*|pydoc.bat|assent|__pycache__)"
     r"|include|include/python[\d.]*"

@@ -10,6 +10,7 @@ import pytest
 from assent._client.payments.driving.unsent_claims import delete_unsent_notes
 from assent._client.signing.phones import known_phones
 from assent._client.stored_log.unsettled import read_acts
+from assent._device.auditing.audit import _databases_in
 from cluster.io.presence import exists, is_dir, is_file, is_symlink, paths_in
 from cluster.io.storage.datadir import DataDir
 
@@ -67,3 +68,11 @@ def test_a_folder_that_only_words_advice_stops_no_payment(tmp_path):
     with mock.patch.object(os, "listdir", side_effect=PermissionError) as listing:
         assert known_phones(device.beside("client")) == []
     assert listing.call_count == 2
+
+
+def test_an_audit_of_a_stick_does_not_look_into_its_lost_and_found(tmp_path):
+    home, lost = (DataDir(tmp_path / name, "regtest") for name in ("home", "lost+found"))
+    for device in (home, lost):
+        device.path.mkdir(parents=True)
+        device.database.touch()
+    assert _databases_in(tmp_path) == [home.database]
