@@ -47,7 +47,11 @@ def all_codes() -> set[str]:
 @cache
 def specific_codes() -> dict[str, set[str]]:
     """Return the literal codes in the source, by the class of `cluster.errors` that carries them."""
-    files = [file for package in ("assent", "cluster") for file in sorted((_ROOT / package).rglob("*.py"))]
+    files = [
+        file
+        for package in ("assent", "assent_migrations", "cluster")
+        for file in sorted((_ROOT / package).rglob("*.py"))
+    ]
     every = (node for file in files for node in ast.walk(ast.parse(file.read_bytes())))
     nodes = [node for node in every if isinstance(node, ast.ClassDef) or getattr(node, "keywords", None)]
     classes = [node for node in nodes if isinstance(node, ast.ClassDef) and node.bases]

@@ -29,7 +29,18 @@ HOME = Path(__file__).resolve().parents[2]
 """The directory that contains Assent's packages."""
 
 DISTRIBUTION = "assent"
-PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "lightning", "policy", "cluster", "assent")
+PACKAGES = (
+    "curve",
+    "frost",
+    "musig2",
+    "taproot",
+    "chain",
+    "lightning",
+    "policy",
+    "cluster",
+    "assent",
+    "assent_migrations",
+)
 
 # Matches only a first path segment: `policy/…`, `policy.py` or `policy.cpython-311-….so`, but not
 # `boto/policy.py`.

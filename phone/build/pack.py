@@ -39,7 +39,7 @@ ROOTS = (
     "taproot.describe_psbt",
     "taproot.previous",
 )
-OURS = ("cluster", "policy", "taproot", "frost", "musig2", "curve")
+OURS = ("cluster", "policy", "taproot", "frost", "musig2", "curve", "assent_migrations")
 NOT_HERE = {
     "cluster.features.channels.admin.facts",
     "cluster.features.channels.admin.hosts",

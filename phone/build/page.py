@@ -16,7 +16,7 @@ from assent._client.backups.leaving_files import script_sha256
 from cluster.features.pairing.protocol.set_ups import READY_NAMES
 from phone.build.inputs import HERE, ROOT, BuildError, Inputs, cache, run, whole
 
-OURS = ("cluster", "curve", "frost", "musig2", "taproot", "policy")
+OURS = ("cluster", "curve", "frost", "musig2", "taproot", "policy", "assent_migrations")
 QUORUM_RULE = ("__init__.py", "group.py", "values.py")
 """All that a phone has of `lightning`. It holds no channel, but checks the charter of a channel wallet."""
 

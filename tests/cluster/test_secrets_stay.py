@@ -34,7 +34,18 @@ if TYPE_CHECKING:
 ROOT_PREFIX = cluster.protocol.keys.seed.__file__.removesuffix("cluster/protocol/keys/seed.py")
 PACKAGES = tuple(
     f"{ROOT_PREFIX}{name}/"
-    for name in ("curve", "frost", "musig2", "taproot", "chain", "lightning", "policy", "cluster", "assent")
+    for name in (
+        "curve",
+        "frost",
+        "musig2",
+        "taproot",
+        "chain",
+        "lightning",
+        "policy",
+        "cluster",
+        "assent",
+        "assent_migrations",
+    )
 )
 
 DOORS = {

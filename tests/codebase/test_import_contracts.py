@@ -15,7 +15,18 @@ import pytest
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "lightning", "policy", "cluster", "assent")
+PACKAGES = (
+    "curve",
+    "frost",
+    "musig2",
+    "taproot",
+    "chain",
+    "lightning",
+    "policy",
+    "cluster",
+    "assent",
+    "assent_migrations",
+)
 
 # One import for each contract, each in a file of its own.
 FORBIDDEN = {

@@ -7,7 +7,18 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = ("assent", "cluster", "policy", "chain", "lightning", "taproot", "frost", "musig2", "curve")
+PACKAGES = (
+    "assent",
+    "cluster",
+    "policy",
+    "chain",
+    "lightning",
+    "taproot",
+    "frost",
+    "musig2",
+    "curve",
+    "assent_migrations",
+)
 
 AVOIDED = re.compile(
     r"(?<![\w`/.-])(letters?|rooms?|floors?|house|desks?|doors?|porch"
