@@ -280,7 +280,6 @@ def test_a_stopped_process_names_the_command_that_starts_it(tmp_path):
     assert advice(joined) == "assent run"
 
 
-@pytest.mark.slow
 def test_a_node_loads_no_policy_report_before_it_is_asked_for_one():
     code = "import sys, cluster.admin.node_handler; print(*sys.modules)"
     loaded = subprocess.run(
@@ -295,7 +294,6 @@ def test_a_node_loads_no_policy_report_before_it_is_asked_for_one():
     assert not late & set(loaded)
 
 
-@pytest.mark.slow
 def test_a_program_manages_a_running_node(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     home = Home.make(tmp_path, FRIENDS.replace("then: approve", "then: ask"))

@@ -40,14 +40,12 @@ def test_greeting_headers_filters_and_blocks(tmp_path: Path) -> None:
         assert [height for height, _ in nodes.blocks([OWN], 0, 5)] == [1]
 
 
-@pytest.mark.slow
 def test_what_both_nodes_took_counts_as_sent(tmp_path: Path) -> None:
     with CorePeer(FEW) as one, CorePeer(FEW) as other, connect(tmp_path, one, other) as nodes:
         nodes.send(RAW)
         assert one.mempool == other.mempool == [TX.id]
 
 
-@pytest.mark.slow
 def test_the_line_still_works_after_sending(tmp_path: Path) -> None:
     with CorePeer(FEW) as one, connect(tmp_path, one) as nodes:
         nodes.send(RAW)
@@ -190,14 +188,12 @@ def test_what_both_nodes_dropped_in_silence_is_not_called_broadcast(tmp_path, sh
         nodes.send(RAW)
 
 
-@pytest.mark.slow
 def test_evidence_from_one_node_is_enough(tmp_path):
     with CorePeer(FEW, refuses=True) as one, CorePeer(FEW) as other, connect(tmp_path, one, other) as nodes:
         nodes.send(RAW)
         assert (one.mempool, other.mempool) == ([], [TX.id])
 
 
-@pytest.mark.slow
 def test_a_transaction_that_a_node_drops_right_after_the_handshake_is_sent_again(tmp_path):
     class NotReady(CorePeer):
         def _manner(self, state, command, payload):
@@ -310,7 +306,6 @@ def test_transactions_reach_each_peer_in_order_over_one_connection(tmp_path):
         assert one.relay_connections == other.relay_connections == 1
 
 
-@pytest.mark.slow
 def test_each_of_many_transactions_is_judged_alone(tmp_path):
     replies = {
         MANY_RAW[1]: [Reject("tx", 0x10, "bad input", MANY[1].id)],

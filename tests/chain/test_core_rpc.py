@@ -76,7 +76,6 @@ def rpc(scripts_in_a_block: int = 1, asked: list[str] | None = None, **errors: i
         server.server_close()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scripts_in_a_block", [7_500, 7_700, 10_073])
 def test_two_days_of_blocks_are_searched(tmp_path: Path, scripts_in_a_block: int) -> None:
     """Block 565,900 has 10,073 scripts."""

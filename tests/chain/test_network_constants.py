@@ -12,7 +12,7 @@ from chain.connection import PORTS, PeerConnection
 from chain.headers import Headers
 from taproot import Network, PublicWallet, WalletPath
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
+pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 
 ONION = "a" * 16 + ".onion"
 

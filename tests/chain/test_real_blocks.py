@@ -37,7 +37,6 @@ def read_by_library(block):
     return tuple(ChainTx.of(tx) for tx in Block.parse(block, check_validity=False).transactions)
 
 
-@pytest.mark.slow
 def test_a_full_mainnet_block_is_read_as_the_library_reads_it(mainnet_block):
     parsed = transactions(mainnet_block, MAINNET_HASH)
     assert len(parsed) == 4_864
@@ -65,7 +64,6 @@ def test_the_spend_filter_of_a_mainnet_block_tells_its_spent_outputs_from_the_ot
     assert matching(block_hash, spend_filter(block_hash, spent), spent | created) == spent
 
 
-@pytest.mark.slow
 def test_every_transaction_of_a_mainnet_block_is_proven_by_its_branch(mainnet_block):
     parsed = transactions(mainnet_block, MAINNET_HASH)
     for index, branch in enumerate(branches([tx.txid for tx in parsed], range(len(parsed)))):

@@ -24,8 +24,6 @@ from cluster.protocol.messages.oracles import AttestationsQuery
 from cluster.protocol.oracles.attestations import Attestation, attest, hash256
 from curve import SecretScalar
 
-pytestmark = pytest.mark.slow
-
 BUILD = Path(__file__).parents[1] / "peers" / "txoo" / "build"
 NOW_S = 1_798_000_000
 

@@ -362,7 +362,6 @@ def fuzz(check: Callable[[bytes], None], good: tuple[bytes, ...]) -> int:
     return ROUNDS * ROUND
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", DOORS)
 def test_a_reader_answers_malformed_bytes_with_its_own_error(
     name: str, monkeypatch: pytest.MonkeyPatch
@@ -389,7 +388,6 @@ def test_a_reader_answers_malformed_bytes_with_its_own_error(
     assert refused > tries / 4
 
 
-@pytest.mark.slow
 def test_frames_of_any_number_and_size_leave_the_door_open() -> None:
     """The frames come from a member, so they pass CURVE. An honest message must still arrive afterwards."""
     server, member = bytes([1]) * 32, bytes([2]) * 32

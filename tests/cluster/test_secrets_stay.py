@@ -142,7 +142,6 @@ def notes(monkeypatch: pytest.MonkeyPatch) -> Iterator[Notes]:
         sys.settrace(before)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["frost", "musig2"])
 def test_no_traceback_of_keygen_and_signing_shows_a_secret(notes: Notes, scheme: str) -> None:
     world = World(2 if scheme == "frost" else 3, 3)
@@ -171,7 +170,6 @@ def test_no_traceback_of_keygen_and_signing_shows_a_secret(notes: Notes, scheme:
     assert found.keys() & DOORS  # the search does detect a real leak
 
 
-@pytest.mark.slow
 def test_no_share_of_a_resharing_or_recovery_reaches_a_traceback_file_or_message(
     notes: Notes, tmp_path, monkeypatch
 ) -> None:

@@ -36,7 +36,6 @@ def test_long():
 MODULE = "from worlds.outside import outside_data\noutside_data('missing.bin')\n"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_the_lines_stand_just_before_the_totals(tmp_path, workers):
     (tmp_path / "present.bin").write_bytes(b"headers")

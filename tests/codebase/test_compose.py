@@ -166,7 +166,6 @@ def make_wallet(compose: PlainCompose) -> None:
     result(compose, "client", keygen, passphrase=True)
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 @pytest.mark.skipif(not os.environ.get("ASSENT_COMPOSE"), reason="runs only with ASSENT_COMPOSE=1")
 def test_the_set_up_leads_to_a_healthy_cluster_whose_api_answers(compose: PlainCompose) -> None:

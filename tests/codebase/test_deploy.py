@@ -108,7 +108,6 @@ def wheel_files(source: Path, out: Path) -> set[str]:
         return set(archive.namelist())
 
 
-@pytest.mark.slow
 def test_what_the_container_file_copies_builds_the_whole_wheel(tmp_path: Path) -> None:
     workdir = tmp_path / "workdir"
     workdir.mkdir()

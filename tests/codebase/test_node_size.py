@@ -25,8 +25,6 @@ from assent.demo.regtest import RegtestChain
 from cluster.process.ownership import PACKAGES
 from taproot import Network, PublicWallet, WalletPath
 
-pytestmark = pytest.mark.slow
-
 MAX_LINES = 66_000
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"

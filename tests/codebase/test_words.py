@@ -4,8 +4,6 @@ import ast
 import re
 from pathlib import Path
 
-import pytest
-
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = (
     "assent",
@@ -51,7 +49,6 @@ def test_the_docs_use_ordinary_words():
     assert {page.name: words for page, text in texts.items() if (words := avoided_in(text))} == {}
 
 
-@pytest.mark.slow
 def test_help_errors_and_docstrings_use_ordinary_words():
     uses = [
         f"{file.relative_to(ROOT)}:{node.lineno}: {words}"

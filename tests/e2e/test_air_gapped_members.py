@@ -2,14 +2,11 @@
 
 from contextlib import ExitStack
 
-import pytest
 from e2e.test_newcomers import Office
 from e2e.test_people_processes import POLICY
 from e2e.warm import WarmCluster
 
 from assent.demo.local_cluster import COORDINATOR
-
-pytestmark = pytest.mark.slow
 
 NODES = dict.fromkeys(("home", "spare"), POLICY + "change: {cooldown: 1s, or_after: 1s}\n")
 PEOPLE = dict.fromkeys(("ann", "ben", "eve"), ("treasurer",))

@@ -19,8 +19,6 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.copies import open_backup
 
-pytestmark = pytest.mark.slow
-
 QUICK_CHANGE = OPEN.replace("cooldown: 48h", "cooldown: 1s, or_after: 1s")
 NODES = {"home": QUICK_CHANGE, "office": QUICK_CHANGE.replace("approve", "ask"), "spare": QUICK_CHANGE}
 

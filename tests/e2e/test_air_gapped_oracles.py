@@ -18,8 +18,6 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.judge.profiles import Profiles, Texts
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def safe(tmp_path):

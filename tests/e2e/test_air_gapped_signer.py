@@ -19,8 +19,6 @@ from assent.demo.regtest import RegtestChain
 from cluster.protocol.wallets.backup import read_backup
 from taproot import Network, address_to_script
 
-pytestmark = pytest.mark.slow
-
 CUT_OFF = [shutil.which("unshare") or "false", "--map-root-user", "--net"]
 FALSE_CLOCK = "import time; time.time_ns = lambda: 10**9; time.time = lambda: 1.0; "
 

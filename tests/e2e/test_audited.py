@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
 from e2e.overheard import Overheard
 from worlds.spends import STRANGER, payment
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.protocol.wallets.backup import read_backup
-
-pytestmark = pytest.mark.slow
 
 POLICY = f"""\
 schema: 1

@@ -22,8 +22,6 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 
-pytestmark = pytest.mark.slow
-
 needs_mounts = pytest.mark.skipif(not can_mount(), reason="only root may mount a small disk")
 MEMBERS = ("home", COORDINATOR)
 

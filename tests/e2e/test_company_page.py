@@ -16,7 +16,7 @@ from e2e.tour import REPOSITORY
 from worlds.ports import free_port
 from worlds.waiting import eventually
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 PAGE = REPOSITORY / "docs" / "guides" / "enterprise-3-of-5.md"
 HOUR_S = 3_600

@@ -12,7 +12,7 @@ from e2e.joined import FRIEND, Devices
 from worlds.btcd import FAUCET, MINER, Btcd, program
 from worlds.waiting import eventually
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
+pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 
 FEE = ("--fee", "2sat/vB")
 

@@ -26,8 +26,6 @@ from worlds.waiting import PATIENCE_S
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.errors import StateError
 
-pytestmark = pytest.mark.slow
-
 FULL = os.environ.get("ASSENT_CRASH_MATRIX") == "full"
 SCHEMES = ["frost", "musig2"][: 1 + FULL]
 """Both schemes sign with the same messages and records; the in-memory tests crash every step of each."""

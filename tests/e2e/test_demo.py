@@ -31,8 +31,6 @@ from cluster.protocol.records.table import read as read_record
 from curve import schnorr_verify
 from taproot import Network, PublicWallet, address_to_script, read_spend, signing_tasks
 
-pytestmark = pytest.mark.slow
-
 NODES = ("home", "phone", "offline")
 FUNDED_SATS = 5_000_000_000
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 AS_ON_MACOS = """
 import ctypes, os, resource, socket, struct, sys, time, types

@@ -15,8 +15,6 @@ from cluster.protocol.members.copies import open_backup
 from cluster.protocol.messages.hello import UPGRADE_ADVICE
 from taproot import Network, script_to_address
 
-pytestmark = pytest.mark.slow
-
 NODES = dict.fromkeys(("home", "office", "shop"), QUICK_CHANGE)
 MACHINES = (COORDINATOR, *NODES, CLIENT)
 

@@ -24,8 +24,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import opened
 
-pytestmark = pytest.mark.slow
-
 STRANGERS = 4_000
 MOST_MORE_MIB = 20.0
 KNOCKER = Path(__file__).with_name("flooding.py")

@@ -8,7 +8,6 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-import pytest
 from e2e.crash_cluster import CrashCluster, profiles
 from e2e.joined import Devices, root_of
 from e2e.terminals import Terminal
@@ -22,8 +21,6 @@ from worlds.waiting import PATIENCE_S
 from assent.cli.commands import run
 from assent.demo.local_cluster import COORDINATOR
 from cluster.features.pairing.protocol.gateway import DONE, GatewayLink, answer_to
-
-pytestmark = pytest.mark.slow
 
 LAUNCHER = Path(__file__).with_name("gateway_launcher.py")
 

@@ -18,8 +18,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.hardening import MEMORY_BYTES
 from cluster.process.party import unseal_seed
 
-pytestmark = pytest.mark.slow
-
 CORE_LIMITS = resource.getrlimit(resource.RLIMIT_CORE)
 
 

@@ -25,7 +25,6 @@ from worlds.waiting import PATIENCE_S, eventually
 from cluster.protocol.wallets.backup import decode_backup
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.skipif(not server().exists(), reason="needs ElectrumX: make peers"),
     pytest.mark.skipif(
         not all(map(shutil.which, ("chromium", "pdftoppm", "zbarimg"))),

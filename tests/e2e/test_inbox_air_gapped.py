@@ -6,14 +6,11 @@ import json
 import re
 from contextlib import chdir, closing
 
-import pytest
 from e2e.joined import FRIEND, Devices
 from e2e.offline_device import Safe, joins
 from worlds.advice import WORKS, advised
 
 from cluster.io.settings.payees import with_payee
-
-pytestmark = pytest.mark.slow
 
 
 def typed(devices: Devices, name: str, *words: str, answers: tuple[str, ...] = (), exits: int = 0) -> str:

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
 from e2e.joined import Devices
-
-pytestmark = pytest.mark.slow
 
 
 def test_seven_commands_to_the_address(tmp_path: Path) -> None:

@@ -5,11 +5,8 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-import pytest
 from e2e.joined import QUICK, Devices
 from e2e.terminals import Terminal
-
-pytestmark = pytest.mark.slow
 
 GOES = "import assent._device.joining.join as it; it.finish_wallet = lambda *_, **__: exit(9)"
 """Makes a device stop before its part of key generation."""

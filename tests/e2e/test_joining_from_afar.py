@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
 from e2e.chaos_proxy import ChaosProxy
 from e2e.joined import Devices
 from e2e.tour import free_port
-
-pytestmark = pytest.mark.slow
 
 
 def test_behind_a_forwarded_port(tmp_path: Path) -> None:

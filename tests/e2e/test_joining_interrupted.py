@@ -10,8 +10,6 @@ from e2e.joined import ASKED, OWN, QUICK, Devices
 from e2e.terminals import Terminal
 from e2e.tour import free_port
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def devices(tmp_path: Path) -> Iterator[Devices]:

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
 from e2e.joined import Devices, root_of
 from worlds.socks import proxy
 
 from cluster.process.config import read_config
 
-pytestmark = pytest.mark.slow
 NAME = f"{'b3' * 28}.onion"
 
 

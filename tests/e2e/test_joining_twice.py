@@ -11,8 +11,6 @@ from e2e.joined import QUICK, Devices
 from assent._device.directory.setup_progress import PROGRESS_VERSION, Progress, store_progress
 from cluster.io.storage.datadir import DataDir
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def devices(tmp_path: Path) -> Iterator[Devices]:

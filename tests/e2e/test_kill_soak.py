@@ -36,7 +36,7 @@ from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.wallets.wallet import Wallet
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 REQUESTS = int(os.environ.get("ASSENT_KILL_REQUESTS", "100"))
 KILL_EVERY_S = 0.7

@@ -16,7 +16,7 @@ from worlds.waiting import PATIENCE_S, eventually
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from bench.living import FRIEND, PROFILE
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
+pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 
 NODES = tuple(f"node{number}" for number in range(15))
 THRESHOLD = 11

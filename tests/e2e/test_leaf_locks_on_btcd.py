@@ -13,7 +13,7 @@ from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
+pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 
 POLICIES = dict.fromkeys("abc", POLICY.replace("[blocks]", "[alone]"))
 FEE = ("--fee", "2sat/vB")

@@ -21,8 +21,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
 from taproot.invoices import read_invoice
 
-pytestmark = pytest.mark.slow
-
 PASSPHRASE = f"the passphrase of {CLIENT}"
 
 

@@ -6,7 +6,6 @@ import shutil
 import time
 from pathlib import Path
 
-import pytest
 from e2e.seed_phrases import seed_phrase
 from e2e.test_worst_day import NODES, POLICY
 from e2e.warm import WarmCluster
@@ -17,8 +16,6 @@ from cluster.coordinator.rebuilding import FRESH_MS
 from cluster.protocol.wallets.backup import read_backup
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
-
-pytestmark = pytest.mark.slow
 
 
 def pays(cluster: LocalCluster, wallet: Wallet, index: int) -> Done:

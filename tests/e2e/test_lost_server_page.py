@@ -16,8 +16,6 @@ from cluster.io.storage.files import write_private
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.wallets.backup_channels import settings_in
 
-pytestmark = pytest.mark.slow
-
 PAGE = "survive-a-lost-server"
 
 

@@ -4,7 +4,6 @@ import json
 import shutil
 import time
 
-import pytest
 from e2e.seed_phrases import seed_phrase
 from e2e.test_dead_disks import Stored
 from money.test_invoices import SWAPS
@@ -16,7 +15,6 @@ from cluster.protocol.wallets.backup import read_backup
 from cluster.protocol.wallets.backup_swaps import swaps_in
 from taproot.swaps import write_swap
 
-pytestmark = pytest.mark.slow
 NODES = ("home", "phone", "offline")
 
 

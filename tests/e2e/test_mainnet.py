@@ -22,8 +22,6 @@ from cluster.process.config import read_config
 from cluster.process.party import opened
 from taproot import Network, address_to_script
 
-pytestmark = pytest.mark.slow
-
 RESCUE, PAYEE = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4", "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2"
 ASKED = r"(?s)no independent.*To go on, type .*: "
 

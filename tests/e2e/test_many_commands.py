@@ -22,8 +22,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
 
-pytestmark = pytest.mark.slow
-
 
 def session(cluster: Overheard, stack: ExitStack) -> ClientSession:
     datadir = DataDir(cluster.datadir(CLIENT), NETWORK)

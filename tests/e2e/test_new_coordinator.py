@@ -8,7 +8,6 @@ import json
 import shutil
 from pathlib import Path
 
-import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
 from e2e.seed_phrases import seed_phrase
 from worlds.waiting import eventually
@@ -20,8 +19,6 @@ from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.table import read
-
-pytestmark = pytest.mark.slow
 
 
 def requests_of(cluster: CrashCluster, name: str) -> set[bytes]:

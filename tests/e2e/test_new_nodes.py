@@ -28,8 +28,6 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.wallets.backup import decode_backup
 from cluster.signer.judge.profiles import Texts
 
-pytestmark = pytest.mark.slow
-
 
 class Owner:
     """The owner of three computers, whose ready policies have a delay of a second instead of two days."""

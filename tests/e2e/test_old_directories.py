@@ -8,7 +8,6 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 from worlds.waiting import eventually
 
@@ -18,8 +17,6 @@ from cluster.io.storage.store import Store
 from cluster.protocol.records.journal import ComplaintRecord
 from cluster.protocol.records.snapshots import EVERY
 from cluster.protocol.records.table import note
-
-pytestmark = pytest.mark.slow
 
 ALL = ("home", "phone", "offline", COORDINATOR, CLIENT)
 

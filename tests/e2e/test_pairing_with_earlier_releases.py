@@ -7,8 +7,6 @@ from e2e.joined import Devices
 from e2e.terminals import Terminal
 from worlds.releases import PROGRAMS, release
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("older", ["home", "phone"])
 @pytest.mark.parametrize("number", [release(14)])

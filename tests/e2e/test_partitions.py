@@ -30,8 +30,6 @@ from cluster.protocol.messages.codec import Message, open_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.transcripts import read_transcript
 
-pytestmark = pytest.mark.slow
-
 HEARTBEAT_S = 5.0
 NODES = ("home", "phone", "offline")
 

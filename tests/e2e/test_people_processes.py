@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-import pytest
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER, payment
 from worlds.waiting import polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.protocol.wallets.backup import read_backup
-
-pytestmark = pytest.mark.slow
 
 POLICY = f"""\
 schema: 1

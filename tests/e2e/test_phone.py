@@ -17,8 +17,6 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
-pytestmark = pytest.mark.slow
-
 
 def test_a_phone_joins_signs_and_signs_again_after_it_was_closed(tmp_path: Path) -> None:
     gateway = f"127.0.0.1:{free_port()}"

@@ -1,6 +1,5 @@
 """Machines of release 14 go on paying while others sign and reject proofs, and see no fault in that."""
 
-import pytest
 from e2e.test_air_gapped_nodes import QUICK_CHANGE
 from worlds.releases import mixed, needs_release
 from worlds.spends import STRANGER, payment
@@ -10,7 +9,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.protocol.members.copies import open_backup
 from taproot import WalletPath
 
-pytestmark = [pytest.mark.slow, needs_release(14)]
+pytestmark = needs_release(14)
 
 NODES = dict.fromkeys(("home", "office", "shop"), QUICK_CHANGE)
 PEOPLE = {"ann": ("clerk",), "bob": ("clerk",)}

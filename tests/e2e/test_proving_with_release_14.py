@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import pytest
 from e2e.owners import Owners
 from worlds.provers import needs_btcd, provers
 from worlds.releases import MixedCluster, any_popen, needs_release
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 
-pytestmark = [pytest.mark.slow, needs_btcd, needs_release(14)]
+pytestmark = [needs_btcd, needs_release(14)]
 
 
 class MixedOwners(MixedCluster):

@@ -3,7 +3,6 @@
 import json
 from contextlib import ExitStack
 
-import pytest
 from e2e.test_air_gapped_nodes import Carrier
 from e2e.test_new_nodes import until
 from e2e.test_rescue_after_resharing import recover
@@ -21,8 +20,6 @@ from assent.cli.commands import run
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.admin.member_files import write_members_file
 from taproot import read_spend
-
-pytestmark = pytest.mark.slow
 
 SEATS = {"node0": "node0", "node1": "new1", "node2": "node2", "office": "office"}
 """The seats by name. `node1` is a successor, and `office` was added."""

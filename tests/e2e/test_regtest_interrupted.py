@@ -16,8 +16,6 @@ from worlds.paper_money import a_home
 from worlds.ports import free_port
 from worlds.waiting import eventually
 
-pytestmark = pytest.mark.slow
-
 QUESTION = b'{"id": 1, "method": "blockchain.block.headers", "params": [0, 100]}\n'
 
 CTRL_C_IN_THE_KERNELS_CALLBACK = """

@@ -18,8 +18,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.protocol.requests.wallet_payloads import GetToken, Token
 
-pytestmark = pytest.mark.slow
-
 RELEASE_14 = os.environ.get("ASSENT_RELEASE_14", "")
 NODES = dict.fromkeys(("home", "branch"), POLICY)
 PARTIES = {

@@ -5,7 +5,6 @@ from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
-import pytest
 from e2e.test_worst_day import PLACE, POLICY, approve_rescue, scan
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
@@ -20,8 +19,6 @@ from assent.node import Node
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.wallets.backup_channels import rules_in
-
-pytestmark = pytest.mark.slow
 
 SEATS = {"node1": "new1", "node2": "node2", "office": "office"}
 """The nodes that are recovered, by name: a successor, a first member and an added node."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-import pytest
 from e2e import cosigner_process
 from e2e.test_cosigner import Cosigner
 from e2e.test_worst_day import PLACE, POLICY, approve_rescue, free_port, scan
@@ -15,7 +14,6 @@ from worlds.bitcoin_rules import core_accepts
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from taproot import Network, address_to_script
 
-pytestmark = pytest.mark.slow
 NODES = ("home", "phone")
 
 

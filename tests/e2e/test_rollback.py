@@ -15,8 +15,6 @@ from worlds.waiting import eventually
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.io.storage.datadir import DataDir
 
-pytestmark = pytest.mark.slow
-
 FILES = ("records.sqlite3", "records.sqlite3-wal", "records.sqlite3.head")
 
 

@@ -18,8 +18,6 @@ from worlds.waiting import eventually
 from cluster.features.airgap.device.envelope import unwrap, wrap
 from cluster.protocol.wallets.backup import read_backup
 
-pytestmark = pytest.mark.slow
-
 THERE, BACK = "to-offline.bundle", "from-offline.bundle"
 
 

@@ -11,8 +11,6 @@ from worlds.tls_proxy import Authority, TlsProxy
 from assent._device.phone.page_files import page_folder
 from cluster.errors import ConfigError
 
-pytestmark = pytest.mark.slow
-
 
 def test_the_answer_is_tested_before_during_and_after_the_set_up(tmp_path, monkeypatch):
     try:

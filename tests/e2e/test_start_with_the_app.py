@@ -3,7 +3,6 @@
 import json
 from contextlib import closing
 
-import pytest
 from e2e.joined import FRIEND, QUICK, Devices, root_of
 from e2e.test_phone import _joined
 from worlds.phone_owner import PhoneOwner
@@ -11,8 +10,6 @@ from worlds.ports import free_port
 
 from assent.demo.regtest import RegtestChain
 from taproot import Network, address_to_script
-
-pytestmark = pytest.mark.slow
 
 CODE = r"\n    (assent:#j=\S+)\n"
 

@@ -3,7 +3,6 @@
 import json
 from datetime import datetime
 
-import pytest
 from e2e.joined import QUICK, root_of
 from e2e.terminals import Person
 from e2e.test_new_nodes import owner, past_spares, until  # noqa: F401
@@ -18,7 +17,6 @@ from cluster.protocol.requests.wallet_payloads import GetToken, Token
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
 
 REPLACE = ("member", "replace", "home-client")
 

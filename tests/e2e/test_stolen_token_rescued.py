@@ -10,7 +10,7 @@ from worlds.ports import free_port
 from worlds.started import RESCUE
 from worlds.waiting import eventually
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
+pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 
 COIN = 2_000_000
 

@@ -27,8 +27,6 @@ from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Body, KeygenRequest, Kind, StatusQuery
 from cluster.protocol.roster.roster import Roster
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:

@@ -18,7 +18,7 @@ from worlds.started import RESCUE
 
 from cluster.protocol.members.holders import LIMIT
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
+pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 
 PAGE = "replace-a-device"
 NEWCOMERS = ("office", "shop")

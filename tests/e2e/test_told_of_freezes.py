@@ -6,15 +6,12 @@ import json
 import sys
 from contextlib import closing
 
-import pytest
 from e2e.joined import Devices, root_of
 from e2e.test_inbox_air_gapped import typed
 from worlds.waiting import eventually
 
 from assent._client.settings.service_config import service_file
 from cluster.io.storage.files import write_private
-
-pytestmark = pytest.mark.slow
 
 APPEND = "import sys; open(sys.argv[1], 'a').write(sys.stdin.read())"
 

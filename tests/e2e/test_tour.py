@@ -13,7 +13,7 @@ from cluster.protocol.wallets.backup import read_backup
 from taproot import read_spend
 
 # Each block of the page has its own timeout. On a busy machine all of them take longer than a test may.
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 PAGE = REPOSITORY / "docs/start/manual-setup.md"
 

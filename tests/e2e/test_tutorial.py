@@ -5,13 +5,10 @@ from __future__ import annotations
 import re
 import shlex
 
-import pytest
 from e2e.joined import Devices
 from e2e.tour import REPOSITORY
 from pages.typed_commands import typed
 from worlds.ports import free_port
-
-pytestmark = pytest.mark.slow
 
 # What differs between runs: the invitation, ids, random words and the devices' order.
 VARYING = re.compile(

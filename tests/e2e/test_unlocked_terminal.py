@@ -12,8 +12,6 @@ from e2e.offline_device import Safe, joins
 from e2e.terminals import PROGRAM, Terminal
 from e2e.tour import free_port
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def safe(tmp_path: Path) -> Iterator[Safe]:

@@ -12,8 +12,6 @@ from e2e.terminals import Terminal
 from worlds.ports import free_port
 from worlds.waiting import eventually
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def three_devices(tmp_path: Path) -> Iterator[Devices]:

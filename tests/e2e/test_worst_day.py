@@ -6,7 +6,6 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-import pytest
 from e2e.seed_phrases import seed_phrase
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
@@ -21,8 +20,6 @@ from cluster.process.party import unseal_seed
 from cluster.protocol.wallets.backup import read_backup
 from cluster.protocol.wallets.backup_paper import qr_parts
 from taproot import Network, OutPoint, WalletPath, address_to_script
-
-pytestmark = pytest.mark.slow
 
 PLACE = "bcrt1qsf800p6p285u338hc0yzr589mftr5s9m9wknx2"
 POLICY = f"""\

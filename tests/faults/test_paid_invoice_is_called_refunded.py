@@ -32,7 +32,6 @@ def stripped(block):
     return BlockPayload(block, True, check_validity=False)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("strips", [True, pytest.param(False, id="control")])
 def test_coins_that_the_provider_took_are_not_said_to_be_back(strips, tmp_path, monkeypatch, capsys):
     pocket = Pocket(a_home(tmp_path, policy=SWAPS), monkeypatch, capsys)

@@ -1,13 +1,10 @@
 """A key generation times out, and the computers try again: the phone must take part in the second try."""
 
-import pytest
 from e2e.joined import OWN, QUICK, Devices, type_codes
 from e2e.test_joining_failed_key import GOES, typed
 from e2e.tour import free_port
 from worlds.phone_owner import PhoneOwner
 from worlds.waiting import PATIENCE_S
-
-pytestmark = pytest.mark.slow
 
 HURRIES = "import assent._device.joining.finish as it; it.PROPOSAL_LIFE_S = 8"
 

@@ -60,7 +60,6 @@ def ask(home, psbt, leaf=""):
     return request_id
 
 
-@pytest.mark.slow
 def test_an_invoice_that_it_has_paid_is_not_paid_again(tmp_path):
     home = a_home(tmp_path, policy=texts("solo").text.partition("\ntests:\n")[0] + "\n")
     world, public = home.world, home.wallet.public

@@ -6,8 +6,6 @@ from worlds.homely import Home
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
-pytestmark = pytest.mark.slow
-
 ASKS = FRIENDS.replace("then: approve", "then: ask\n    unlocked: true")
 ASSENT = f"{PROGRAM[0]} -c '{PROGRAM[2]}'"
 

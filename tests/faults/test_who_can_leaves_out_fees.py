@@ -54,7 +54,6 @@ def times_signed(world, wallet, script, sats, fee_sats):
     raise AssertionError("nothing limits the thief")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("set_up", "t", "n"), [("solo", 2, 3), ("couple", 2, 3), ("company", 3, 5)])
 def test_no_more_leaves_than_is_told(set_up, t, n, tmp_path, capsys):
     world = PolicedWorld("", t, n, people=PEOPLE)

@@ -523,7 +523,6 @@ def test_an_altered_investigation_message_convicts_nobody_for_certain_but_the_co
     assert caught.value.coordinator
 
 
-@pytest.mark.slow
 def test_every_single_byte_of_every_message_counts() -> None:
     cstate, _ = RUN.coordinate()
     for i in range(len(DONE.cmsg1)):

@@ -63,7 +63,6 @@ class Scene:
         return {name: value if self.rng.random() < 0.6 else None for name, value in everything.items()}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(500))
 def test_a_random_session_is_byte_equal(seed: int) -> None:
     scene = Scene(seed)

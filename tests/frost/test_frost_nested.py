@@ -56,7 +56,6 @@ def test_every_quorum_completes_what_any_other_presigned(t, n):
             assert_signs(funding, session, session.complete(presignature, secret), peer_psig)
 
 
-@pytest.mark.slow
 def test_both_key_orders_sign_with_all_parities():
     seen = set()
     for _ in range(1000):

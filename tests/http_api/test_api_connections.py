@@ -210,7 +210,6 @@ def test_a_server_that_cannot_start_says_why(
     assert refusal() == "missing-extra"
 
 
-@pytest.mark.slow
 def test_the_document_and_a_service_without_http_need_no_extra(tmp_path: Path) -> None:
     script = (
         "import sys; sys.modules.update(starlette=None, uvicorn=None, h11=None); import assent.service.commands; "

@@ -64,7 +64,6 @@ def pocket(
         yield pocket
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
     pocket: ServedPocket, client: ApiClient, monkeypatch: pytest.MonkeyPatch

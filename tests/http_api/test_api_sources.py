@@ -27,8 +27,6 @@ from assent.http.sharing import Shared
 from assent.service.channels import ChannelWorker
 from cluster.signer.node.owner_commands import Freeze
 
-pytestmark = pytest.mark.slow
-
 MSAT = 21_000
 SOLD_OUT = {"status": "ERROR", "reason": "sold out"}
 

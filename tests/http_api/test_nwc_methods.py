@@ -37,8 +37,6 @@ from cluster.protocol.records.tokens import Scope
 from cluster.signer.node.owner_commands import Answer, Freeze
 from lightning.invoices import read_payable
 
-pytestmark = pytest.mark.slow
-
 CHANNELS = ("--wallet", "channels")
 
 

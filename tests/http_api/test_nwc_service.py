@@ -26,8 +26,6 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.table import note
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory):

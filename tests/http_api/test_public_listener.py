@@ -24,8 +24,6 @@ from assent.service.channels import ChannelWorker
 from assent.service.optional_parts import OptionalParts
 from cluster.io.storage.files import write_private
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory):

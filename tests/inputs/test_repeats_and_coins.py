@@ -73,7 +73,6 @@ def test_row_04_new_coins_are_moved_and_nothing_else_is_reported_as_done(pocket,
     assert (second["outcome"], list(pocket.node.pool)) == ("paid", [bytes.fromhex(second["txid"])[::-1]])
 
 
-@pytest.mark.slow
 def test_row_09_confirmed_coins_come_first_and_chains_stay_short(pocket):
     pocket.earn(5_000_000, 7_000_000, 8_000_000, 9_000_000)
     for number in range(27):
@@ -82,7 +81,6 @@ def test_row_09_confirmed_coins_come_first_and_chains_stay_short(pocket):
     assert max(depth(pocket, tx) for tx in pocket.node.pool.values()) == 7
 
 
-@pytest.mark.slow
 def test_row_09_the_26th_in_a_chain_is_refused_and_names_what_it_waits_for(pocket):
     pocket.earn(9_000_000)
     txids = [pocket("pay", payee(number), "50000sat", *FEE)["txid"] for number in range(25)]

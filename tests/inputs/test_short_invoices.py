@@ -5,8 +5,6 @@ from money.test_invoices import fresh, home, pocket, provider  # noqa: F401
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize(
     ("minutes", "more", "rate_kvb", "is_warned"),

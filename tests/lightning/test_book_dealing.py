@@ -14,7 +14,6 @@ from lightning.book import BOOK_TAG, Purpose, check_header, check_proven, leaf_h
 from lightning.dealing import MAGIC, MAX_HEAD_SIZE, Book, read_header
 from lightning.values import Refusal
 
-pytestmark = pytest.mark.slow
 SIZE = 512
 
 

@@ -15,7 +15,7 @@ from assent._client.parsing.values import coin_of
 from assent.demo.local_cluster import CLIENT, LocalCluster
 from taproot import CHANGE, Coin, Payment, PublicWallet, WalletPath, build_psbt
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd]
+pytestmark = pytest.mark.lnd
 
 CAPACITY_SATS = 1_000_000
 PRICE_SATS = 20_000

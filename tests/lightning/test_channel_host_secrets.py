@@ -20,7 +20,6 @@ from curve import N, SecretScalar
 from lightning.book import Purpose, lock_label
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.lnd,
     pytest.mark.skipif(
         sys.platform != "linux" or os.geteuid(), reason="only root may read the host's memory"

@@ -16,7 +16,6 @@ from worlds.lnd import TAPROOT, Lnd
 KILLS, _, SHARE = os.environ.get("ASSENT_CHANNEL_KILLS", "").partition(":")
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.lnd,
     pytest.mark.patient,
     pytest.mark.skipif(not KILLS, reason="set ASSENT_CHANNEL_KILLS=1 or all"),

@@ -20,7 +20,6 @@ from cluster.io.storage.datadir import DataDir
 
 IS_ON = os.environ.get("ASSENT_LND_RECOVERY") == "all"
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.lnd,
     pytest.mark.skipif(not IS_ON, reason="set ASSENT_LND_RECOVERY=all"),
 ]

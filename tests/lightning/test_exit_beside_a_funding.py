@@ -7,7 +7,7 @@ from worlds.lnd import Lnd, confirm
 from assent.demo.local_cluster import CLIENT
 from policy.judging.channel_tags import EXIT_COIN
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd]
+pytestmark = pytest.mark.lnd
 
 
 def test_an_exit_gets_its_fee_while_a_funding_waits(btcd, tmp_path, monkeypatch):

@@ -17,7 +17,6 @@ from cluster.process.party import unseal_seed
 from cluster.signer.node.node import HELLO_EVERY_MS
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.lnd,
     pytest.mark.skipif(os.environ.get("ASSENT_LND_RECOVERY") != "all", reason="set ASSENT_LND_RECOVERY=all"),
 ]

@@ -11,7 +11,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.admin.channel_requests import UseSettings
 from cluster.errors import AuthenticationError
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd]
+pytestmark = pytest.mark.lnd
 
 
 @pytest.fixture(params=[None, release(14)])

@@ -8,7 +8,7 @@ from worlds.lnd import Lnd
 
 from lightning.revocation import STATE_OLD
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd]
+pytestmark = pytest.mark.lnd
 
 SATS, PUSH_SATS, PAID_SATS = 1_000_000, 300_000, 50_000
 

@@ -13,7 +13,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.protocol.wallets.backup_channels import channels_in
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.lnd,
     pytest.mark.skipif(os.environ.get("ASSENT_LND_RECOVERY") != "all", reason="set ASSENT_LND_RECOVERY=all"),
 ]

@@ -6,7 +6,7 @@ from worlds.lnd import TAPROOT, Lnd
 
 from cluster.errors import Waiting
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd]
+pytestmark = pytest.mark.lnd
 
 
 def test_a_channel_is_renewed_by_us_and_then_by_the_peer(btcd, tmp_path_factory):

@@ -16,7 +16,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.reading import read_chain
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.lnd,
     pytest.mark.skipif(os.environ.get("ASSENT_LND_RECOVERY") != "all", reason="set ASSENT_LND_RECOVERY=all"),
 ]

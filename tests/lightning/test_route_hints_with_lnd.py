@@ -7,7 +7,7 @@ from worlds.lnd import Lnd, LndError, confirm
 
 from assent.demo.local_cluster import CLIENT
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd]
+pytestmark = pytest.mark.lnd
 
 
 def test_lnd_and_assent_pay_and_are_paid_by_the_printed_hints(btcd, tmp_path):

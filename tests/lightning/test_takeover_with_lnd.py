@@ -16,7 +16,7 @@ from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.patient]
+pytestmark = [pytest.mark.lnd, pytest.mark.patient]
 
 STANDBY = "standby"
 PUSHED_SATS, BILL_SATS, ORDER_SATS = 400_000, 1_000, 7_000

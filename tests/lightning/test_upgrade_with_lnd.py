@@ -24,7 +24,7 @@ from cluster.process.party import unseal_seed
 from cluster.protocol.records.channels import ChannelHostRecord
 from cluster.protocol.records.table import read
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.patient]
+pytestmark = [pytest.mark.lnd, pytest.mark.patient]
 
 SATS, PUSH_SATS, SENT_SATS, RECEIVED_SATS, ON_CHAIN_SATS = 1_000_000, 300_000, 2_000, 7_000, 100_000
 HELD_SATS = 21_000

@@ -14,7 +14,6 @@ from assent.cli.commands import run
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.lnd,
     pytest.mark.patient,
     pytest.mark.skipif(os.environ.get("ASSENT_LND_RECOVERY") != "all", reason="set ASSENT_LND_RECOVERY=all"),

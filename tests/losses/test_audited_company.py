@@ -17,7 +17,7 @@ from worlds.ports import free_port
 
 from cluster.io.storage.files import write_private
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 DATA = ".local/share/assent"
 

@@ -28,7 +28,6 @@ def test_every_row_about_channels_names_a_test_that_exists():
         ] == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("t", "n"), [(3, 4), pytest.param(2, 3, marks=longer)])
 def test_two_lost_members_cannot_exit_but_have_the_peer_close_and_sweep(t, n):
     cluster = Hosts(t, n).accept()
@@ -48,7 +47,6 @@ def test_two_lost_members_cannot_exit_but_have_the_peer_close_and_sweep(t, n):
     assert cluster.balance_sats() > before_sats + 295_000
 
 
-@pytest.mark.slow
 @longer
 def test_without_the_client_that_dealt_its_book_a_channel_is_paid_and_its_owners_close_it():
     cluster = Cluster().accept()

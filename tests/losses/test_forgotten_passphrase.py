@@ -6,15 +6,12 @@ import subprocess
 from contextlib import closing
 from pathlib import Path
 
-import pytest
 from e2e.joined import FRIEND, QUICK, Devices
 from losses.page import section, steps
 from worlds.ports import free_port
 
 from assent.node import Node
 from cluster.io.storage.datadir import DataDir
-
-pytestmark = pytest.mark.slow
 
 PASSPHRASE = "another passphrase of home"
 

@@ -21,8 +21,6 @@ from losses.kinds import KINDS, Kind
 from losses.losses import LOSSES, Loss
 from losses.operator import Operator
 
-pytestmark = pytest.mark.slow
-
 Cell = tuple[Kind, Loss]
 
 

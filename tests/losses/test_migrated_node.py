@@ -14,8 +14,6 @@ from losses.restoring import restore_device
 from losses.routines import past_spares, pay
 from losses.set_ups import SHOP, Made, SetUp
 
-pytestmark = pytest.mark.slow
-
 WARNING = "was recovered, or a quarantine was ended there"
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from contextlib import closing
 
-import pytest
 from e2e.joined import ASKED, OWN
 from e2e.terminals import Terminal
 from losses.first_device import PAGE, STICK, _at_signer, _awaited
@@ -21,8 +20,6 @@ from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.named_amounts import typed_parts
 from cluster.process.config import read_config
 from cluster.process.gateway_config import GatewayConfig, app_gateway_at
-
-pytestmark = pytest.mark.slow
 
 
 def policy_of(handset: Handset) -> dict[str, str]:

@@ -22,8 +22,6 @@ from losses.payouts import (
 from losses.set_ups import COMPANY, COUPLE, LOCKED_COMPANY, LOCKED_SHOP, READY, SHOP, Made, SetUp
 from losses.successors import free_locked_shop, pay_with_new_node
 
-pytestmark = pytest.mark.slow
-
 Story = Callable[[Owners, str], None]
 CELLS: list[tuple[SetUp, str, Story]] = [
     *((set_up, set_up.nodes[0], replace_coordinator) for set_up in READY),

@@ -20,8 +20,6 @@ from losses.successors import replace_node
 from pages.typed_commands import typed
 from worlds.waiting import eventually
 
-pytestmark = pytest.mark.slow
-
 Story = Callable[[Owners, str], None]
 HEADLINE: list[tuple[SetUp, str, Story]] = [
     (TIERS_IN_HAND, "home", restore_first_device),

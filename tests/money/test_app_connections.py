@@ -35,8 +35,6 @@ from cluster.protocol.keys.seed import IdentityKey
 from cluster.protocol.messages.tails import TAIL_REVISION, TOKEN_APP
 from curve import SecretScalar
 
-pytestmark = pytest.mark.slow
-
 OVER, HOUR_MS = "daily-sum-exceeded", 3_600_000
 REAL_TIME = {"sleep": time.sleep, "monotonic": time.monotonic}
 

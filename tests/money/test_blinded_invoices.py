@@ -10,8 +10,6 @@ from worlds.offers import blinded_invoice
 from assent._client.channels.news_line import news_line
 from cluster.features.channels.protocol.payments import AskInvoices
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def purse(tmp_path, monkeypatch, capsys):

@@ -16,8 +16,6 @@ from cluster.protocol.records.table import note
 from cluster.signer.judge.profiles import Texts
 from lightning.values import Refusal
 
-pytestmark = pytest.mark.slow
-
 
 def set_cap(cluster, name, bits):
     profiles, wallet_id, at_ms = (

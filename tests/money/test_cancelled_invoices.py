@@ -22,7 +22,6 @@ from lightning.onion.codes import Code
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
 
 FAILED = Code.INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS
 

@@ -19,8 +19,6 @@ from cluster.features.channels.protocol.hosts import Appointment, approve
 from cluster.features.channels.protocol.payments import AskInvoices
 from cluster.protocol.messages.tails import INVOICE_LOCK
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def purse(tmp_path, monkeypatch, capsys):

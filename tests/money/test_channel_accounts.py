@@ -26,8 +26,6 @@ from cluster.protocol.requests.wallet_payloads import Overview
 from lightning.bolt3.tx import Input, Output, Tx
 from taproot import WalletPath
 
-pytestmark = pytest.mark.slow
-
 ENDINGS = [(how, htlc) for htlc in HTLCS for how in CLOSES if "force" in how or not htlc]
 
 

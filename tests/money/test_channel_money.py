@@ -40,8 +40,6 @@ from lightning.invoices import InvoiceTerms, read_payable, write_invoice
 from lightning.log.steps import End
 from taproot import Network, WalletPath
 
-pytestmark = pytest.mark.slow
-
 CHANNELS = ("--wallet", "channels")
 LARGE_MSAT = 60_000_000
 

@@ -2,7 +2,6 @@
 
 from types import SimpleNamespace
 
-import pytest
 from msgspec.structs import replace
 from worlds.channel_client import Hosted, Purse, lay_down
 from worlds.members import MemberWorld
@@ -12,8 +11,6 @@ from assent._client.payments.results.listing import find_payment
 from assent._device.renewal.companions import share_board
 from cluster.process.party import opened, public_file
 from cluster.protocol.roster.public_part import write_public_part
-
-pytestmark = pytest.mark.slow
 
 
 class Renewing(Hosted, MemberWorld):

@@ -12,8 +12,6 @@ from cluster.features.channels.protocol.payments import PayTrouble
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 def waited_s(purse, *words, fails=5):
     started = time.monotonic()

@@ -35,8 +35,6 @@ from cluster.protocol.wallets.channel_wallet import TRUSTED
 from lightning.gossip.graph import Graph
 from lightning.views import Ending
 
-pytestmark = pytest.mark.slow
-
 SECRET = "correct horse"
 
 

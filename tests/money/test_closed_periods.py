@@ -31,7 +31,6 @@ from cluster.io.storage.files import write_private
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
 
 LATER_MS = 120_000
 

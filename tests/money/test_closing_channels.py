@@ -12,8 +12,6 @@ from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.signer.node.owner_commands import Freeze
 from lightning.bolt3.tx import Input, Output, Tx
 
-pytestmark = pytest.mark.slow
-
 
 class Choosy(Hosted):
     """The members' backends answer with `fault` to each close whose fee is in `refused_fees`."""

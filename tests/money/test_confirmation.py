@@ -92,7 +92,6 @@ def test_payees_at_one_address_keep_their_own_names(pocket, tmp_path):
     assert f"5_000sat to {MINER} (Ada)\npay 6_000sat to {MINER} (Ben)" in pocket.said
 
 
-@pytest.mark.slow
 def test_only_a_command_that_is_typed_into_a_shell_counts_as_started_by_hand(tmp_path):
     (tmp_path / "probe.py").write_text(
         "from assent.cli.money.paying import is_started_by_hand\nprint('by hand:', is_started_by_hand())\n"

@@ -18,7 +18,6 @@ from lightning.log import deltas
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
 
 DAY_MS = 86_400_000
 

@@ -35,8 +35,6 @@ from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import Freeze
 from lightning.invoices import Hint
 
-pytestmark = pytest.mark.slow
-
 
 class _Router(Forwarding, Hosted, Many):
     def __init__(self, books):

@@ -65,7 +65,6 @@ def start(counter, wish=TRANSFER, who="node1"):
     return counter(ConfirmDraft(counter(wish, who).token), who).payment
 
 
-@pytest.mark.slow
 def test_a_payment_from_a_phone_is_made_once(counter):
     first = counter(RENT)
     assert len(counter(GetOverview(10)).history) == 3, "a draft is no payment"

@@ -1,13 +1,10 @@
 """The details that `assent coins` and `assent history` show beside the amounts."""
 
-import pytest
 from worlds.btcd import MINER
 from worlds.paper_money import Pocket, a_home
 
 from chain.source import ChainFault
 from cluster.errors import Waiting
-
-pytestmark = pytest.mark.slow
 
 
 def test_coins_and_history_have_their_labels(tmp_path, monkeypatch, capsys):

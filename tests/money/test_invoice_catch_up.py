@@ -10,8 +10,6 @@ from worlds.channel_client import Purse, lay_down
 from assent._client.payment_state.event_log import EventLog
 from cluster.errors import StateError
 
-pytestmark = pytest.mark.slow
-
 STEPS = (Path(__file__).parents[2] / "docs/reference/events.md").read_text().partition("## Catch up")[2]
 
 

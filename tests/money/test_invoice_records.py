@@ -15,8 +15,6 @@ from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_scr
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 def blocks(pocket, count):
     for _ in range(count):

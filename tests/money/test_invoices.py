@@ -70,7 +70,6 @@ def mined(pocket, more=0):
     return sent
 
 
-@pytest.mark.slow
 def test_an_invoice_is_paid_once_and_its_receipt_is_kept(pocket, provider):
     text = fresh()
     pocket("pay", text, "--provider", provider.url, fails=5)
@@ -294,7 +293,6 @@ def refused(pocket, code, *words):
     return line
 
 
-@pytest.mark.slow
 def test_a_false_offer_is_one_line_and_leaves_nothing(pocket, provider, monkeypatch):
     for _ in range(20):
         pocket.node.confirm()

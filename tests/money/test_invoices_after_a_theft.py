@@ -9,8 +9,6 @@ from assent.phone.lightning import DeviceLightning
 from cluster.errors import Refused
 from cluster.protocol.requests.invoice_payloads import MakeInvoice
 
-pytestmark = pytest.mark.slow
-
 
 def test_new_and_repeated_invoices_warn_and_a_phone_gets_none(tmp_path, monkeypatch, capsys):
     cluster = lay_down(tmp_path, monkeypatch)

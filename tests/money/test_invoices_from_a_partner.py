@@ -12,8 +12,6 @@ from cluster.protocol.requests.wallet_payloads import DraftTransfer, GetStanding
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def partner(home, pocket, provider, monkeypatch):

@@ -48,8 +48,6 @@ from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.phone_requests import needs_owner
 from taproot.invoices import read_invoice
 
-pytestmark = pytest.mark.slow
-
 
 def an_invoice(sats=2_100, **more):
     return swaps.invoice(int(time.time()), sats, os.urandom(4).hex(), **more)

@@ -11,8 +11,6 @@ from assent.service.channels import ChannelWorker
 from cluster.features.channels.host.paying import arrivals, lines
 from cluster.features.channels.protocol.payments import AskNeeds
 
-pytestmark = pytest.mark.slow
-
 
 class TwoPeers(Hosted, Many):
     def __init__(self):

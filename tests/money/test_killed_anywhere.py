@@ -15,8 +15,6 @@ from assent.cli.commands import run
 from cluster.io.walletdb.database import WalletDb
 from taproot import Network, address_to_script
 
-pytestmark = pytest.mark.slow
-
 PAID = address_to_script(MINER, Network.REGTEST)
 PAY = ("pay", MINER, "30_000sat", "--fee", "2sat/vB")
 STEPS = 16

@@ -1,13 +1,10 @@
 """Commands and the wallet service read a state that comes in pieces."""
 
-import pytest
 from money.test_channel_money import cluster, made, purse  # noqa: F401
 
 from cluster.features.channels.protocol import transfer
 
 # ruff: noqa: F811 -- fixtures
-
-pytestmark = pytest.mark.slow
 
 
 def test_a_client_pays_and_its_service_learns_the_capacity(purse, cluster, monkeypatch):

@@ -21,8 +21,6 @@ from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.protocol.wallets.leaf_locks import day
 
-pytestmark = pytest.mark.slow
-
 MONTH = 30 * 144
 LOCKS = {"blocks": {"older": 5}, "month": {"older": MONTH + 10}, "height": {"after": MONTH + 20}}
 

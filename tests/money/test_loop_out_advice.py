@@ -1,14 +1,11 @@
 """What the commands around a loop out tell its owner."""
 
-import pytest
 from worlds.homely import PASS
 from worlds.paper_loops import lending, looper  # noqa: F401
 
 from cluster.errors import Refused, Waiting
 
 # ruff: noqa: F811 -- fixtures
-
-pytestmark = pytest.mark.slow
 
 
 def test_a_loop_out_that_is_too_large_suggests_no_swap(looper):

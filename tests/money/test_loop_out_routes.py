@@ -2,7 +2,6 @@
 
 import re
 
-import pytest
 from profiles.shipped import CONFIGS
 from worlds.channel_accounts import CHANNELS, rows_of
 from worlds.channel_client import Hosted, lay_down
@@ -12,8 +11,6 @@ from worlds.nested import fresh
 from worlds.paper_loops import SATS, Looper, _adopt
 
 from lightning.invoices import Hint, InvoiceTerms, write_invoice
-
-pytestmark = pytest.mark.slow
 
 
 class TwoPeers(Hosted, Many):

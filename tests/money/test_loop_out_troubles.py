@@ -37,8 +37,6 @@ from taproot import Network, address_to_script
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 class Killed(BaseException):
     pass

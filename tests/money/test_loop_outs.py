@@ -37,8 +37,6 @@ from lightning.bolt3.tx import Input, Output, Tx
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 class Killed(BaseException):
     pass

@@ -21,8 +21,6 @@ from cluster.protocol.records.log import Head
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 def succeed(looper, *unseen):
     new = SimpleNamespace(identity=looper.keys.identity, transport=Seed(bytes(32)).keys("regtest").transport)

@@ -24,8 +24,6 @@ from cluster.features.channels.protocol.requests import Phase
 from lightning.duties import FUNDING_WAIT_BLOCKS
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def user(empty):  # noqa: F811

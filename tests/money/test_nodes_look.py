@@ -13,7 +13,6 @@ from worlds.waiting import polls
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers"),
 ]
 

@@ -14,8 +14,6 @@ from assent._client.channels.offer_replies import OfferDesk, fetch_reply
 from cluster.errors import PeerError
 from lightning.invoice_requests import read_reply
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory):

@@ -36,8 +36,6 @@ from lightning.log.state import State
 from lightning.log.steps import FactKind
 from lightning.views import ChannelView, Ending
 
-pytestmark = pytest.mark.slow
-
 COIN_SATS, SATS = 3_000_000, 1_000_000
 INTERRUPTED = 130
 

@@ -13,8 +13,6 @@ from assent._client.payments.commands.command import PaymentCommand
 from assent.cli.money.paying import _Owner
 from cluster.features.channels.host.members import Members
 
-pytestmark = pytest.mark.slow
-
 FROM = ("--from", "vault")
 
 

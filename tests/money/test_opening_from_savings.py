@@ -18,8 +18,6 @@ from lightning.log.state import Stage
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 RESERVE_SATS, FEE_SATS = 170_218, 308
 NEEDED_SATS = SATS + FEE_SATS + RESERVE_SATS
 FROM = ("--from", "vault")

@@ -13,8 +13,6 @@ from taproot import bolt11
 from taproot.invoices import first_field, read_fields
 from taproot.spend import Network
 
-pytestmark = pytest.mark.slow
-
 REQUIRED, OPTIONAL = 48, 49
 
 

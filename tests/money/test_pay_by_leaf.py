@@ -11,8 +11,6 @@ from worlds.paper_money import Pocket, a_home
 from cluster.protocol.wallets.charter import LeafPlan
 from taproot.leaves import OLDER_IS_TIME
 
-pytestmark = pytest.mark.slow
-
 PAY = ("pay", MINER, "30_000sat", "--fee", "2sat/vB", "--leaf")
 
 

@@ -15,8 +15,6 @@ import assent
 from assent._client.payments.order import Intending
 from taproot import Network, script_to_address
 
-pytestmark = pytest.mark.slow
-
 INTENTS = POLICY.replace("max_share: unlimited", "max_share: 1%") + "intents: {from: [client]}\n"
 ONE, TWO, THREE = (script_to_address(script_of(number), Network.REGTEST) for number in (1, 2, 3))
 NOW = ("--fee", "2sat/vB", "--wait", "0s")

@@ -16,8 +16,6 @@ from assent.phone.reports import HERE
 from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
 from taproot import Network, script_to_address
 
-pytestmark = pytest.mark.slow
-
 ONE, TWO, THREE = (script_to_address(script_of(number), Network.REGTEST) for number in (1, 2, 3))
 NOW = ("--fee", "2sat/vB", "--wait", "0s")
 BATCH = ("pay", "acme", "10_000sat", TWO, "20_000sat", THREE, "30_000sat", "--note", "wages", *NOW)

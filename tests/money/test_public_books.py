@@ -29,8 +29,6 @@ from taproot import WalletPath
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 def missing_msat(wallet):
     rows = ChannelRows(wallet.ledger).unexplained()

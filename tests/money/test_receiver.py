@@ -38,8 +38,6 @@ from lightning.log.state import State
 from lightning.values import encode
 from policy.judging.channel_tags import CLIENT
 
-pytestmark = pytest.mark.slow
-
 ADMITTED = {Query, AskHost, payments.SignInvoices, payments.AskReceipts, payments.AskInvoices}
 _NOISE = {"complaint", "peer-head", "peers-heard", "clock"}
 

@@ -21,8 +21,6 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.roster.public_part import read_public_part, write_public_part
 
-pytestmark = pytest.mark.slow
-
 PASSPHRASE = "correct horse"
 ROUTES = b"public: {url: 'https://news.example', paywall: [{path: /paid, price: 500sat}]}"
 

@@ -16,8 +16,6 @@ from cluster.features.channels.host import point_search
 from cluster.features.channels.protocol.host_requests import RecoverChannels
 from cluster.features.channels.signer.claim_view import ClaimView
 
-pytestmark = pytest.mark.slow
-
 
 def close_and_lose_all(cluster):
     """Mine our commitment, lose every disk, and return its txid and our delayed amount."""

@@ -21,8 +21,6 @@ from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.payments import StopReason, StopRecord
 
-pytestmark = pytest.mark.slow
-
 RESERVE = 100_000_000
 FROZEN = "coins: {frozen: [own/0/0]}\n"
 NOW = ("--fee", "2sat/vB", "--wait", "0s")

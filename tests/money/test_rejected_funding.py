@@ -12,8 +12,6 @@ from worlds.started import RESCUE
 from chain.source import NotTaken
 from cluster.protocol.messages.tails import Field
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def pocket(tmp_path, monkeypatch, capsys):

@@ -34,8 +34,6 @@ from lightning.wire import messages as wire
 from policy.judging.channel_tags import DEALER
 from policy.judging.channels import Violation
 
-pytestmark = pytest.mark.slow
-
 WAITS = Waiting.exit_code
 
 

@@ -15,8 +15,6 @@ from cluster.features.channels.protocol.requests import Query, Request
 from cluster.protocol.messages.kinds import Kind
 from lightning.values import encode
 
-pytestmark = pytest.mark.slow
-
 CODE, OTHER_ID = "channel-forwarding", b"o" * 32
 
 

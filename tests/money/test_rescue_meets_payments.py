@@ -23,8 +23,6 @@ from cluster.signer.node.owner_commands import Freeze, Thaw
 from policy.profile import wording
 from taproot import Network, script_to_address
 
-pytestmark = pytest.mark.slow
-
 TO = script_to_address(RESCUE, Network.REGTEST)
 COIN = 50_000_000
 RESERVE_INDEX = 7

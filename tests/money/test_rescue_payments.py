@@ -12,8 +12,6 @@ from assent._client.signing.verdicts import Verdicts
 from chain.source import NotTaken
 from taproot import Network, script_to_address
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def home(tmp_path_factory):

@@ -36,8 +36,6 @@ from cluster.io.storage.files import write_private
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.invoice_payloads import MakeInvoice
 
-pytestmark = pytest.mark.slow
-
 STOPPED, LOW = "channel-sales-stopped", "channel-sales-low"
 TIPS = "/.well-known/lnurlp/tips?amount="
 

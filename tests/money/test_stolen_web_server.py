@@ -32,8 +32,6 @@ from lightning.values import Refusal, encode
 from policy.judging import channel_tags as tags
 from taproot import Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 READY = Path(__file__).parents[2] / "configs" / "channels.yaml"
 DENIED = {"name": "web-server", "when": {"asked_by": ["client"]}}
 OWNERS_ONLY = {"opened_by": ["laptop"], "closed_by": ["laptop"]}

@@ -11,8 +11,6 @@ from assent._client.keeping import NotKept
 from assent.events import ignore
 from assent.service.standby import Standby
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def machines(empty, monkeypatch, tmp_path):

@@ -12,8 +12,6 @@ from assent._client.channels.loop_out.driver import LoopDriver
 from assent._client.channels.loop_out.rules import SAFE_BLOCKS
 from assent._client.keeping import NotKept
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def machines(looper, monkeypatch, tmp_path):

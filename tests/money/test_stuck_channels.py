@@ -29,8 +29,6 @@ from lightning.invoices import read_payable
 from lightning.terms import Limits
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def purse(tmp_path, monkeypatch, capsys):

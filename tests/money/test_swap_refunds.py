@@ -23,7 +23,6 @@ from taproot import read_spend
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
 
 SUMS = ("available_sats", "reserved_sats", "unconfirmed_sats", "frozen_sats", "in_swaps_sats")
 

@@ -23,7 +23,6 @@ from cluster.protocol.requests.wallet_payloads import GetOverview
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
 
 ONION = f"{'a' * 56}.onion"
 

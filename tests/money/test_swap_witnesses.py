@@ -17,7 +17,6 @@ from taproot import Network, address_to_script, read_spend
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
 
 ALTERED = {
     "stripped": lambda stack: [],

@@ -32,8 +32,6 @@ from lightning.invoices import read_payable
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 def serve(purse, ms=8_000):
     end_ms = purse.cluster.now.monotonic_ms + ms

@@ -16,8 +16,6 @@ from cluster.features.channels.process.book_files import BookFiles
 from cluster.features.channels.protocol.requests import BOOK_PIECE_BYTES, BookPiece
 from cluster.io.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 
-pytestmark = pytest.mark.slow
-
 PIECE_BYTES = 2_048
 DEAL = "deal", "--bits", "9"
 

@@ -9,8 +9,6 @@ from worlds.paper_queue import QueuePocket, script_of
 import assent
 from taproot import Network, script_to_address
 
-pytestmark = pytest.mark.slow
-
 HOUR_MS = 3_600_000
 ONE, TWO = (script_to_address(script_of(number), Network.REGTEST) for number in (1, 2))
 NOW = ("--fee", "2sat/vB", "--wait", "0s")

@@ -10,8 +10,6 @@ from worlds.paper_money import Pocket, a_home
 
 from assent.cli.commands import run
 
-pytestmark = pytest.mark.slow
-
 
 def test_each_line_comes_once_whatever_is_started_again(
     tmp_path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]

@@ -29,8 +29,6 @@ from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.listed import MemoryLog
 from lightning.log.steps import MAX_STEPS
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def purse(tmp_path, monkeypatch, capsys):

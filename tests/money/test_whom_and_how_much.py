@@ -26,7 +26,6 @@ def pocket(home: Home, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFi
     return made
 
 
-@pytest.mark.slow
 def test_a_label_that_is_written_as_an_address_redirects_nothing(pocket: Pocket) -> None:
     thief = pocket.wallet.public.address(WalletPath(0, 5))
     Path("labels.jsonl").write_text(json.dumps({"type": "addr", "ref": thief, "label": MINER}))

@@ -14,7 +14,7 @@ from worlds.pairings import READY
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
+pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 
 POLICIES = {"home": READY["solo"], "phone": READY["solo"], "spare": READY["drawer"]}
 BTC = 100_000_000

@@ -79,7 +79,6 @@ def play(seed: int) -> None:
     assert schnorr_verify(tweaked.point.xonly(), msg, signature)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("start", range(0, 500, 50))
 def test_random_sessions_are_byte_equal(start: int) -> None:
     for seed in range(start, start + 50):

@@ -86,7 +86,6 @@ def test_each_note_is_still_there_to_be_explained() -> None:
     assert seen == set(NOTES)
 
 
-@pytest.mark.slow
 def test_the_command_says_so_too(capsys: pytest.CaptureFixture[str]) -> None:
     """`assent policy test` and `assent policy lint`, as a person gives them."""
     files = [str(CONFIGS / f"{name}.yaml") for name in NAMES]
@@ -99,14 +98,12 @@ def test_the_command_says_so_too(capsys: pytest.CaptureFixture[str]) -> None:
 # The sets.
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("roles", [PERSONAL, ENTERPRISE], ids=["personal", "enterprise"])
 def test_a_set_has_nothing_to_mend(roles: tuple[str, ...]) -> None:
     found: tuple[Remark, ...] = lint_set({role: shipped(file_of(role)) for role in roles}, surveyed(roles))
     assert found == ()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("roles", [PERSONAL, ENTERPRISE], ids=["personal", "enterprise"])
 def test_nothing_goes_to_a_stranger_but_by_the_yes_of_two_owners(roles: tuple[str, ...]) -> None:
     found = surveyed(roles)
@@ -182,7 +179,6 @@ def test_the_worst_day_with_a_device_stolen(roles: tuple[str, ...], most: dict[t
     assert found == most
 
 
-@pytest.mark.slow
 def test_the_long_way_shows_what_who_can_says(capsys: pytest.CaptureFixture[str]) -> None:
     text = (CONFIGS.parent / "docs/start/manual-setup.md").read_text(encoding="utf-8")
     command, _, block = text.split("assent policy who-can ")[1].split("```")[:3]

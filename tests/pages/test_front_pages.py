@@ -39,7 +39,6 @@ def symptoms() -> str:
     return "\n".join(re.findall(r"^\| (.*?) \|", read("docs/guides/troubleshooting.md"), re.MULTILINE))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES)
 def test_every_command_and_option_exists(page: str) -> None:
     lines = [*typed(read(page)), *re.findall(r"`assent ([a-z][^`]*)`", read(page))]
@@ -50,7 +49,6 @@ def test_every_command_and_option_exists(page: str) -> None:
         assert {word for word in words if word.startswith("--")} <= options, line
 
 
-@pytest.mark.slow
 def test_every_troubleshooting_code_exists() -> None:
     codes = set(re.findall(r"`([a-z-]+)`", symptoms()))
     assert "restart-needed" in codes
@@ -58,7 +56,6 @@ def test_every_troubleshooting_code_exists() -> None:
     assert codes - known - set(re.findall(r'code="([a-z-]+)"', source())) == set()
 
 
-@pytest.mark.slow
 def test_every_quoted_symptom_is_in_the_source() -> None:
     quotes = re.findall(r'"(.*?)"', symptoms())
     assert quotes

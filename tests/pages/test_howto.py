@@ -72,7 +72,6 @@ def test_every_profile_that_is_named_is_there(page: str) -> None:
 # Commands.
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("page", "line"), [(page, line) for page in PAGES for line in typed(PAGES[page])])
 def test_every_command_is_understood(page: str, line: str) -> None:
     command, words = found(shlex.split(re.sub(r" > \S+( +#.*)?$", "", line), comments=True))

@@ -69,7 +69,6 @@ class WatchedPrograms(Programs):
     history_type = with_dashboards(ProgramHistory)
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 @pytest.mark.parametrize("machine", [WatchedOwners, WatchedPrograms])
 def test_the_kept_rows_equal_the_export_in_random_histories(tmp_path, monkeypatch, machine):

@@ -216,20 +216,17 @@ def search(setting: Setting, histories: int, machine: type[Machine] = Owners) ->
     return totals
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_the_invariants_hold(tmp_path, monkeypatch):
     assert EXPECTED - search(Setting(tmp_path, monkeypatch), HISTORIES).keys() == set()
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_the_invariants_hold_with_real_psbts_signatures_and_files(tmp_path, monkeypatch):
     totals = search(Setting(tmp_path, monkeypatch, is_real=True), max(5, HISTORIES // 100))
     assert totals["status: confirmed"]
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_the_invariants_hold_for_programs(tmp_path, monkeypatch):
     totals = search(Setting(tmp_path, monkeypatch), HISTORIES // 5, Programs)

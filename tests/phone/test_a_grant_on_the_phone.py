@@ -8,7 +8,7 @@ from e2e.joined import FRIEND
 from e2e.tour import free_port
 from handset.holding import Held
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 
 def test_a_subscription_is_granted_on_both_devices_and_paid_with_one_approval(

@@ -30,7 +30,6 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.members.copies import open_backup
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.patient,
     pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers"),
 ]

@@ -11,7 +11,7 @@ from handset.holding import STARTS_S, Held
 from pages.balance_rule import with_rule
 from worlds.phones import until
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 SHORT_COOLDOWN = """\
 from assent._device.policies import ready

@@ -12,8 +12,6 @@ from worlds.seated_phone import MemoryHost
 from cluster.errors import PeerError
 from cluster.features.phone.device.pairing import KEY_USED
 
-pytestmark = pytest.mark.slow
-
 RESTORE = f"#r=localhost:1/{'0' * 32}"
 
 GO = "dispatchEvent(new PopStateEvent('popstate', { state: { name: '%s', args: {} } }))"

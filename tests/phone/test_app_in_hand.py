@@ -25,7 +25,6 @@ from worlds.ports import free_port
 from worlds.waiting import eventually
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.patient,
     pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers"),
 ]

@@ -18,8 +18,6 @@ from cluster.features.phone.device.pairing import KEY_USED
 from cluster.features.phone.device.plan import plan_shown
 from cluster.protocol.keys.seed import Seed
 
-pytestmark = pytest.mark.slow
-
 INVITATION, RESTORE, MOVED = (
     f"assent:#j={ADDRESS}/abcd",
     f"assent:#r={ADDRESS}/{'0' * 32}",

@@ -11,7 +11,7 @@ from handset.holding import STARTS_S, Held, create_key, pass_paper_check, unlock
 from handset.standin import SHELL
 from worlds.waiting import eventually
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 
 def opened(browser, url):

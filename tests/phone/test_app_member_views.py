@@ -11,8 +11,6 @@ from worlds.waiting import eventually
 
 from cluster.errors import PeerError
 
-pytestmark = pytest.mark.slow
-
 PAYMENT = f"bitcoin:{MINER}?amount=0.00025&message=Tea"
 OTHER_LINKS = (
     f"assent:#j={ADDRESS}/abcd",

@@ -13,7 +13,6 @@ from decimal import Decimal
 from queue import SimpleQueue
 from random import Random
 
-import pytest
 from btclib.script import ScriptPubKey
 from btclib.tx import Tx
 from handset import reports
@@ -25,9 +24,6 @@ from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.notes import write_note
 from cluster.protocol.requests.subject import request_number
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
-
-pytestmark = pytest.mark.slow
-
 
 NUMBER = SOLO.replace("then: ask\n", "then: {ask: {match: true}}\n")
 WAITS = SOLO.replace("then: ask\n", "then: {ask: owner, wait: {delay: 20min, expires: 50min}}\n")

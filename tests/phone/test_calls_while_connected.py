@@ -8,8 +8,6 @@ from handset.standin import PAGE
 from cluster.features.phone.gateway.calls import AT_ONCE, CallEndpoint
 from cluster.features.phone.gateway.server import Answer, GatewayServer
 
-pytestmark = pytest.mark.slow
-
 CALLS = """import("./runtime/line.mjs").then(({ call }) => Promise.all([...Array(%d).keys()].map((number) =>
   call(location.host, "/wallet", Uint8Array.of(number)).then((reply) => reply.at(-1), () => "failed"))))"""
 

@@ -10,8 +10,6 @@ from worlds.spends import STRANGER, payment
 from cluster.errors import PeerError
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, build_psbt, script_to_address
 
-pytestmark = pytest.mark.slow
-
 RESCUE = f"{SOLO}\nrescue: {{to: {script_to_address(STRANGER, Network.REGTEST)}, fee: 200_000sat}}\n"
 
 

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 from handset.holding import STARTS_S
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 # Each start adds a cache, which outlives its worker.
 FAILING = """import { begin as real } from "./real.mjs";

@@ -1,6 +1,5 @@
 """A proposed payee and the addresses of a policy change on a phone, with a real node in a simulated world."""
 
-import pytest
 from handset.viewer import SOLO
 from worlds.suppliers import ACME, address
 
@@ -10,8 +9,6 @@ from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.node.owner_commands import PolicyProposed
 from taproot import Network
-
-pytestmark = pytest.mark.slow
 
 
 def listing(*entries):

@@ -6,8 +6,6 @@ from handset.viewer import MAKE_PASSKEY
 
 from cluster.errors import PeerError
 
-pytestmark = pytest.mark.slow
-
 WORDS = [f"word{number}" for number in range(1, 25)]
 PAIRING = {"network": "regtest", "names": ["home"], "wanted": 3, "host": "home"}
 OFFER = {"network": "regtest", "host": "home", "offer": {"name": "phone", "roles": [], "kind": "node"}}

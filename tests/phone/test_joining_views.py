@@ -31,8 +31,6 @@ from cluster.protocol.members.nodes import Exit
 from cluster.protocol.wallets.origin import origin_of
 from cluster.signer.judge.profiles import Texts
 
-pytestmark = pytest.mark.slow
-
 LINK = f"#j={fresh_invitation()}"
 RESCUE = "bcrt1qsf800p6p285u338hc0yzr589mftr5s9m9wknx2"
 CODES = {"common": ["opera", "lunar", "gift"], "own": ["velvet", "cabin"], "asked": ["spare"], "tries": 0}

@@ -8,8 +8,6 @@ from worlds.spends import STRANGER
 from cluster.protocol.wallets.leaf_warnings import LeafWarning
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize(
     ("reported", "by_clock", "text"),

@@ -24,8 +24,6 @@ from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import NO_EDITS
 from cluster.protocol.wallets.origin import origin_of
 
-pytestmark = pytest.mark.slow
-
 
 class ColdOffice(Office):
     """Starts real processes, since a warm one computes cheaper fingerprints than the page does."""

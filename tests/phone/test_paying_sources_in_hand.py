@@ -31,8 +31,6 @@ from lightning.onion.messages import INVOICE_ERROR
 from policy.judging.grants import ANY_COUNT, Grant
 from taproot import OFFER, offers
 
-pytestmark = pytest.mark.slow
-
 LONG = HOSTILE + "W" * 400
 DOUBLE_TAP = "void [0, 1].forEach(() => document.querySelector('main .key').click())"
 _TURN = threading.Lock()

@@ -12,8 +12,6 @@ from worlds.btcd import MINER
 from cluster.errors import PeerError, UsageError
 from cluster.protocol.requests.wallet_payloads import Funds
 
-pytestmark = pytest.mark.slow
-
 FEES = {2: 465, 6: 310, 144: 233}
 DRAFT = {
     "spend": "ef" * 32, "wallet": "savings", "payments": [{"to": MINER, "amount_sats": 600_000, "is_first": True}],

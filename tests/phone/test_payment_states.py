@@ -20,8 +20,6 @@ from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.payment_tails import with_condition
 from cluster.protocol.requests.wallet_payloads import OutputShown, Status, VerdictShown
 
-pytestmark = pytest.mark.slow
-
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}' + "x" * 150
 
 

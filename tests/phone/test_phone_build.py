@@ -7,7 +7,6 @@ import subprocess
 import zipfile
 from pathlib import Path
 
-import pytest
 from in_pyodide.__main__ import Pyodide
 from worlds.pairings import raises_code
 
@@ -38,7 +37,6 @@ def test_nothing_reads_the_annotations_of_functions_which_the_page_lacks() -> No
     assert used(r"get_type_hints\((\w+)") == {"request_type"}  # a class
 
 
-@pytest.mark.slow
 def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
     page = tmp_path / "page"
     page.mkdir()
@@ -53,7 +51,6 @@ def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
         wheel(page, tmp_path / "dist")
 
 
-@pytest.mark.slow
 def test_a_wheel_is_built_without_the_page_too(tmp_path: Path) -> None:
     with zipfile.ZipFile(_built("wheel", ROOT, tmp_path)) as made:
         assert not [name for name in made.namelist() if name.startswith("assent/shipped/phone")]
@@ -72,7 +69,6 @@ print(dataclasses.make_dataclass("Late", ["field"])(1), count())
 """
 
 
-@pytest.mark.slow
 def test_the_built_page_starts_without_compiling_or_keeping_what_it_need_not(host, tmp_path: Path) -> None:
     (tmp_path / "start.py").write_text(START)
     pyodide = Pyodide(fetched(), tmp_path, tmp_path)

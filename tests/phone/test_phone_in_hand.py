@@ -25,7 +25,7 @@ from worlds.swaps import invoice
 from assent.cli.known_wallet import known_wallet
 from cluster.process.control_socket import process_at
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 FOREIGN = """void ((get) => { navigator.credentials.get = async (asked) => {
   window.earlier = await get(asked);

@@ -9,7 +9,7 @@ from worlds.proof_texts import IMITATION
 
 from taproot.message_proofs import verify_message
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 
 def test_the_phone_signs_a_text_that_its_owner_has_approved(browser, host, tmp_path):

@@ -1,13 +1,10 @@
 """A request to sign a text on the phone. The worker is a stand-in, whose answers come from a real node."""
 
-import pytest
 from handset.viewer import SOLO
 from worlds.message_proofs import approve_proof, request_proof
 from worlds.proof_texts import PLAIN, WORST, part
 
 from cluster.protocol.requests.subject import request_number
-
-pytestmark = pytest.mark.slow
 
 IS_IN_ORDER = """(() => {
   const [lead, text, caution, yes] = ['.lead', 'blockquote', '.notice.warn', '.acts .yes']

@@ -12,8 +12,6 @@ from worlds.phone_app import PhoneApp
 from cluster.protocol.requests.subject import request_number
 from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def real(browser, tmp_path, monkeypatch, capsys):

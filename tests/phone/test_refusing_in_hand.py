@@ -7,7 +7,7 @@ from e2e.joined import FRIEND
 from e2e.tour import free_port
 from handset.holding import STARTS_S, Held
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 
 @pytest.fixture

@@ -5,8 +5,6 @@ from contextlib import closing
 
 import pytest
 
-pytestmark = pytest.mark.slow
-
 OFFERED = """import('./release.mjs').then(({ installed }) => new Promise((done) => {
   installed((newer) => { if (newer) done((window.newer = newer).hash); });
   navigator.serviceWorker.ready.then((registration) => {

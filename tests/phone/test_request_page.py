@@ -1,13 +1,10 @@
 """The phone's page of a request shows names with addresses, who has answered, and what a refusal does."""
 
-import pytest
 from worlds.spends import STRANGER
 
 from cluster.coordinator.presence import Presence
 from cluster.protocol.requests.notes import write_note
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
-
-pytestmark = pytest.mark.slow
 
 TOP = "document.querySelector('%s').getBoundingClientRect().top"
 OTHER = b"\x00\x14" + bytes(range(20))

@@ -1,13 +1,10 @@
 """A treasurer's view of the nodes' rules on a phone, with a fixed reply in place of the nodes."""
 
-import pytest
 from worlds.suppliers import COMPANY, address
 
 from cluster.admin.node_policies import NodePolicies, NodePolicy, NotShown
 from cluster.features.phone.device.policy_cost import MAX_TEXT_CHARS, explain_within_limits
 from cluster.features.phone.device.policy_facts import policy_facts
-
-pytestmark = pytest.mark.slow
 
 MARKUP = "<img src=x onerror=window.hit=1>"
 NOTICES_A_DAY_LATER = """import("./views/node-rules.mjs").then(({ gaps, nodePolicies }) => {

@@ -19,8 +19,6 @@ from cluster.features.phone.device.upgrading import offered_upgrades
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import Answer, PolicyProposed
 
-pytestmark = pytest.mark.slow
-
 SOON_LATER = "const now = Date.now; Date.now = () => now() + 31_000; 0"
 
 

@@ -2,15 +2,12 @@
 
 from contextlib import closing
 
-import pytest
 from handset.holding import STARTS_S, Held
 from handset.saving import saved_sheet
 
 from assent._client.backups.leaving_files import script_sha256
 from cluster.protocol.members.copies import open_backup
 from cluster.protocol.wallets.backup_paper import qr_parts
-
-pytestmark = pytest.mark.slow
 
 
 def test_set_up_ends_with_a_sheet_whose_scan_restores_the_phone(browser, host, tmp_path, looked):

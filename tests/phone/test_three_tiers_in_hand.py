@@ -13,7 +13,6 @@ from handset.tiers_reader import BTC, FEE, PAGE, Reader, approves
 from worlds.btcd import program
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.patient,
     pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers"),
 ]

@@ -20,8 +20,6 @@ from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.node.owner_commands import Answer
 
-pytestmark = pytest.mark.slow
-
 POLICY = texts("tiers").text.partition("\ntests:")[0].replace("[offline]", "[role2]")
 REQUIRED = "Your rules require “node2”"
 

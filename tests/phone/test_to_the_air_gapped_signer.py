@@ -85,7 +85,6 @@ def pocket():
     return Pocket()
 
 
-@pytest.mark.slow
 def test_a_scanned_answer_outlasts_a_lock_and_a_silent_line(pocket):
     shown = series(pocket.world.visit(pocket.export()), "ur", 11)
     for step in range(shown.count):
@@ -177,7 +176,6 @@ def test_an_answer_that_comes_too_late_has_ended(pocket):
     assert pocket.hand_in() == "ended"
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("zbarimg"), reason="zbarimg is not installed")
 def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_path, looked):
     acts = {name: partial(pocket.act, name) for name in round_trip_acts(None, {})}

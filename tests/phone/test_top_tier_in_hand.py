@@ -21,7 +21,7 @@ from handset.holding import (
 )
 from worlds.waiting import eventually
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 WATCH = """void new MutationObserver(() => { window.warned ||= document.body.innerText.includes("Cannot reach"); })
   .observe(document.body, { childList: true, subtree: true })"""

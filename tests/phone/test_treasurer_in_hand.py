@@ -14,7 +14,7 @@ from worlds.waiting import eventually
 from assent.cli.known_wallet import known_wallet
 from assent.node import Node
 
-pytestmark = [pytest.mark.slow, pytest.mark.patient]
+pytestmark = pytest.mark.patient
 
 
 def joined(devices, phone):

@@ -12,7 +12,6 @@ from worlds.ports import free_port
 from assent._device.phone.page_files import page_folder, publish_page
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.patient,
     pytest.mark.skipif(not RELEASE_2, reason="runs with ASSENT_RELEASE_2=PATH, the `assent` of release 2"),
 ]

@@ -9,8 +9,6 @@ from worlds.mempool_limits import chain_limits, cluster_limits
 from worlds.served import FRIEND
 from worlds.waiting import eventually
 
-pytestmark = pytest.mark.slow
-
 PAID_SATS, OWN_SATS = 20_000, 5_000_000
 
 

@@ -16,8 +16,6 @@ from assent.demo.local_cluster import COORDINATOR
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
 
-pytestmark = pytest.mark.slow
-
 ORACLES, ASKER = ("home", "phone"), "offline"
 
 

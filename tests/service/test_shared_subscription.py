@@ -18,7 +18,7 @@ from cluster.protocol.records.journal import AddressRecord
 from cluster.protocol.records.table import note
 from taproot import WalletPath
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not server().exists(), reason="needs btcd: make peers")]
+pytestmark = pytest.mark.skipif(not server().exists(), reason="needs btcd: make peers")
 
 ALL_ADDRESSES = 2_000
 

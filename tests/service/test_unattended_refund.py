@@ -10,8 +10,6 @@ from worlds.served import ServedWallet
 from worlds.swaps import invoice
 from worlds.waiting import eventually
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def policy() -> str:

@@ -139,7 +139,6 @@ def check_webhooks(exchange: Exchange, receiver: Receiver) -> None:
         )
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_each_key_is_paid_exactly_once(wallet: ServedWallet) -> None:
     cluster, node = wallet.cluster, wallet.node

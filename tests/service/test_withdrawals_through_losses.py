@@ -287,7 +287,6 @@ def pay_through_faults(day: Day) -> None:
     program.wait("the confirmations", lambda: program.reached["confirmed"] | {*program.final} == {*KEYS})
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_each_key_is_mined_once_although_the_writer_and_the_primary_are_lost(day: Day) -> None:
     program, node = day.program, day.node

@@ -139,7 +139,6 @@ def test_only_release_3_knows_that_a_signed_payment_was_never_sent(either):
     assert offered & set(UNSENT) == {"perhaps sent", "refund", *(["unsent"] if either.release == 2 else [])}
 
 
-@pytest.mark.slow
 def test_a_repeated_command_resumes_its_request(either):
     names = [*ASKED, "bump, wait", "cancel, wait", "asked without change"]
     for name in names:
@@ -258,9 +257,7 @@ DAMAGE = {
 }
 
 
-@pytest.mark.parametrize(
-    "damage", [pytest.param(d, marks=pytest.mark.slow) if i else d for i, d in enumerate(DAMAGE)]
-)
+@pytest.mark.parametrize("damage", DAMAGE)
 def test_an_unreadable_row_is_a_failed_payment_that_is_reported(old, damage):
     old.change_row("asked", DAMAGE[damage])
     listed = old("payments", "--most", "1000")["payments"]

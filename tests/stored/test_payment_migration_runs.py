@@ -77,7 +77,6 @@ def killed_at(write):
         yield committed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_lost", [False, True], ids=["rows", "lost database"])
 def test_an_interruption_at_any_write_changes_nothing(is_lost, tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(steps, "_BATCH_BYTES", 5_000 if is_lost else 25_000)
@@ -105,7 +104,6 @@ def test_an_interruption_at_any_write_changes_nothing(is_lost, tmp_path, monkeyp
                 return
 
 
-@pytest.mark.slow
 def test_several_processes_migrate_each_payment_once(old, tmp_path, monkeypatch, capsys):
     words = [*shifted_program(old.shift_s * 10**9), "labels", "--datadir", "client"]
     processes = [subprocess.Popen(words, stdout=subprocess.DEVNULL) for _ in range(3)]
@@ -117,7 +115,6 @@ def test_several_processes_migrate_each_payment_once(old, tmp_path, monkeypatch,
     assert together == result_of(alone)
 
 
-@pytest.mark.slow
 def test_a_migrated_wallet_does_not_load_the_migration(old):
     script = (
         "import sys; from assent.cli.commands import run; run(sys.argv[1:]); sys.exit(MODULE in sys.modules)"
@@ -184,7 +181,6 @@ def work_of(old, progress):
     return pstats.Stats(profile).total_calls, next(instructions)
 
 
-@pytest.mark.slow
 def test_the_work_is_linear_and_its_progress_is_reported(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(steps, "_REPORT_EVERY", 200)
     work, events = [], []

@@ -19,8 +19,6 @@ from lightning.values import encode
 from lightning.views import Ending
 from policy.budget.bookings import EVER_MS, WALLET
 
-pytestmark = pytest.mark.slow
-
 RELEASES = range(10, RELEASE + 1)
 
 

@@ -17,8 +17,6 @@ from assent.demo.local_cluster import CLIENT
 from cluster.admin.news_requests import GetNews
 from cluster.devices.asked import ClientRequest
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("archive", releases("release-{}.tar.gz"))
 def test_what_was_stored_opens(archive, tmp_path):

@@ -3,7 +3,6 @@
 import re
 from pathlib import Path
 
-import pytest
 from stored.archives import ROOT
 
 from tools.errors_doc import all_codes
@@ -11,14 +10,12 @@ from tools.errors_doc import all_codes
 RELEASED = Path(__file__).with_name("releases") / "error-codes.txt"
 
 
-@pytest.mark.slow
 def test_the_reference_finds_every_code_that_the_source_sets():
     files = [file for package in ("assent", "cluster") for file in (ROOT / package).rglob("*.py")]
     literals = {code for file in files for code in re.findall(r'(?<![\w-])code="([^"]+)"', file.read_text())}
     assert literals - all_codes() == set()
 
 
-@pytest.mark.slow
 def test_no_released_code_is_gone_and_every_new_one_is_listed():
     released, current = set(RELEASED.read_text().split()), all_codes()
     assert released - current == set(), "programs test for these codes: keep them"

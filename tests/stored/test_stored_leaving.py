@@ -24,7 +24,6 @@ def test_the_seed_phrases_of_stored_devices_give_their_key(archive, tmp_path):
     assert_spends(Kit.written(tmp_path).run(files["savings.json"], typed), files["savings.json"])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("archive", releases("release-{}.tar.gz"))
 def test_the_sealed_seeds_of_stored_clusters_give_the_key_of_each_backup(archive, tmp_path):
     root, kit = unpack(archive, tmp_path / "cluster"), Kit.written(tmp_path)

@@ -18,8 +18,6 @@ from cluster.protocol.records.log import Record
 from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
-pytestmark = pytest.mark.slow
-
 ARCHIVE = Path(__file__).with_name("phones") / "release-2.tar.gz"
 
 

@@ -28,8 +28,6 @@ from lightning.log.state import ForwardStage
 from lightning.values import encode
 from policy.budget.bookings import EVER_MS, WALLET
 
-pytestmark = pytest.mark.slow
-
 OWED_SATS = 29_390
 """The loop out's amount, less the provider's fees and that of the claim."""
 

@@ -9,7 +9,6 @@ from stored.archives import releases
 from stored.stored_devices import ONLINE, opened
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.skipif(not os.environ.get("ASSENT_UPGRADE"), reason="runs with ASSENT_UPGRADE=1"),
 ]
 

@@ -77,7 +77,6 @@ def checked(wallet: PublicWallet, draft: Draft, rate_kvb: int) -> None:
     assert spend.fee_sats <= asked + 1 + (0 if spend.change_sats else 43 * rate_kvb / 1000 + DUST_SATS)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("wallet", [SINGLE, TREE], ids=["one key", "a tree of quorums"])
 def test_random_wallets_pay_what_was_asked(wallet: PublicWallet) -> None:
     draw, paid = random.Random(7), 0

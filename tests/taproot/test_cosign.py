@@ -100,7 +100,6 @@ def given_by_all(leaf: Leaf | None, spend: Spend, *, signed: bool) -> list[Contr
     return found
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("version", [0, 2])
 @pytest.mark.parametrize("leaf", [None, PAIR], ids=["key path", "leaf"])
 @pytest.mark.parametrize("signed", [False, True])
@@ -236,7 +235,6 @@ def test_what_is_half_filled_is_refused_and_can_be_stripped(spoil: Spoil) -> Non
         assert read_spend(strip(spoiled), WALLET).unsigned_tx == spend.unsigned_tx
 
 
-@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(st.integers(0, 2**32))
 def test_random_bytes_in_the_wrong_place_never_crash(seed: int) -> None:

@@ -43,7 +43,6 @@ def test_a_public_key_may_hold_any_messages() -> None:
     assert [len(branch) for branch in found] == [2, 2]
 
 
-@pytest.mark.slow
 def test_every_wallet_expands_its_own_descriptor() -> None:
     random = Random(2)
     for i in range(300):

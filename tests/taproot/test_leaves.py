@@ -47,7 +47,6 @@ def leaf(random: Random, number: int) -> Leaf:
     return Leaf(f"leaf-{number}", keys, random.randint(1, count), older, after)
 
 
-@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(st.integers(0, 2**32), st.integers(0, 9), st.integers(0, 8))
 def test_any_wallet_expands_as_the_library_does(seed: int, quorum: int, recovery: int) -> None:
@@ -87,7 +86,6 @@ def test_a_key_in_two_places_has_no_wallet_policy() -> None:
             wallet_policy(wallet, "any")
 
 
-@pytest.mark.slow
 def test_a_large_tree_is_derived_once_for_an_address(monkeypatch: pytest.MonkeyPatch) -> None:
     """A spend of a hundred inputs asks for leaves thousands of times; that work must not be squared."""
     wallet = PublicWallet(

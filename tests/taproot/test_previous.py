@@ -64,7 +64,6 @@ def test_a_previous_transaction_alone_says_what_is_spent(version: int, segwit: b
     assert without_previous(both) == without_previous(lean) == lean
 
 
-@pytest.mark.slow
 def test_coins_of_large_payments_are_read() -> None:
     psbt = spending(*(made_by(WalletPath(0, i), others=1_900, segwit=True) for i in range(10)))
     with pytest.raises(PsbtRefused, match="too-large"):
@@ -97,7 +96,6 @@ def test_a_previous_transaction_that_lies_stays_and_is_refused() -> None:
         read_spend(altered.write(), WALLET)
 
 
-@pytest.mark.slow
 def test_what_is_no_previous_transaction_is_bounded_as_before() -> None:
     psbt = spending(made_by(WalletPath(0, 0), others=2, segwit=False))
     heavy, crowded = draft(psbt), draft(psbt)

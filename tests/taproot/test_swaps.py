@@ -160,7 +160,6 @@ def test_each_false_part_of_a_proof_has_its_code(code, key, value):
     assert (paid.swap, paid.unproven.code, paid.payee) == (None, code, paid.script_pubkey)
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_an_altered_proof_is_refused_or_is_the_same_swap():
     random, frames = Random(18), [read_frame(locking(WALLET, swap)) for swap in FORMS]

@@ -156,7 +156,6 @@ def test_bip328_vectors(run: Callable[[], None]) -> None:
     run()
 
 
-@pytest.mark.slow
 def test_without_the_c_back_end_nothing_starts() -> None:
     program = "import taproot; taproot.require_c_backend()"
     for name, expected in (("", 0), ("1", 1)):

@@ -23,8 +23,6 @@ from taproot import (
     signing_tasks,
 )
 
-pytestmark = pytest.mark.slow
-
 SIGNER = LoneSigner("mutations")
 WALLET = SIGNER.wallet
 TO_OTHERS = (Payment(bytes.fromhex("0014") + bytes(range(20)), 60_000), Payment(b"\x6a\x02hi", 0))

@@ -157,7 +157,6 @@ def test_the_size_is_that_of_the_signed_transaction() -> None:
         assert wallycore.tx_get_vsize(tx) == spend.signed_vsize
 
 
-@pytest.mark.slow
 def test_as_many_inputs_as_are_allowed_are_read_and_one_more_is_not() -> None:
     def psbt_with(inputs: int) -> bytes:
         return build_psbt(

@@ -36,7 +36,6 @@ WALLY = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("network", list(Network))
 @pytest.mark.parametrize("label", ["even", "odd one", "another"])
 def test_two_libraries_derive_our_addresses_from_our_descriptor(network: Network, label: str) -> None:
@@ -97,7 +96,6 @@ def test_the_search_ends_with_the_gap() -> None:
     assert wallet.find(b"\x00\x14" + bytes(20)) is None
 
 
-@pytest.mark.slow
 def test_whoever_moves_the_gap_ahead_costs_neither_memory_nor_time() -> None:
     """A client may ask for one spend to itself after another, each a whole gap further."""
     wallet = LoneSigner("ratchet", gap_limit=1_000).wallet
@@ -115,7 +113,6 @@ def test_whoever_moves_the_gap_ahead_costs_neither_memory_nor_time() -> None:
     assert wallet.find(wallet.script(old), next_change=50_000_000) is None
 
 
-@pytest.mark.slow
 def test_a_search_answers_alike_whatever_was_searched_before() -> None:
     """A restarted node parses its old requests again, and must get the same results."""
     used, fresh = LoneSigner("alike", gap_limit=1_000).wallet, LoneSigner("alike", gap_limit=1_000).wallet
@@ -235,7 +232,6 @@ def test_capitals_as_in_qr_codes_are_read() -> None:
             address_to_script(other, Network.MAINNET)
 
 
-@pytest.mark.slow
 def test_looking_ahead_changes_nothing_but_the_time() -> None:
     wallet = LoneSigner().wallet
     ahead, plain = (

@@ -20,7 +20,6 @@ from ui.test_bookkeeping import confirms, look
 from worlds.desks import Desk
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.patient,
     pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}"),
 ]

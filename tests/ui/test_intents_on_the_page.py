@@ -10,7 +10,6 @@ from worlds.desks import a_company
 from worlds.waiting import eventually
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.patient,
     pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers"),
     pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}"),

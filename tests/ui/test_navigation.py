@@ -11,7 +11,6 @@ from worlds.waiting import eventually
 from assent.ui.server import DashboardServer, page_files
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}"),
 ]
 

@@ -18,7 +18,6 @@ from cluster.protocol.wallets.leaf_locks import LeafOpening
 from cluster.protocol.wallets.leaf_warnings import LeafWarning
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}"),
 ]
 

@@ -18,7 +18,6 @@ from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests.wallet_payloads import PaymentShown
 
 
-@pytest.mark.slow
 def test_an_invoice_is_paid_once(home, pocket, provider):  # noqa: F811
     pocket("swap", "offer", fresh(), "--provider", provider.url)
     page, text = Page(DataDir(home.datadir.root.with_name("client"), "regtest")), fresh()

@@ -107,7 +107,6 @@ def test_a_node_follows_its_owner_and_a_coordinator_as_many_nodes_as_sign(
     assert world.run(lambda: world.coordinator.keygen.wallets[wallet_id].next_indexes == (1200, 0))
 
 
-@pytest.mark.slow
 def test_a_coin_far_ahead_that_names_no_place_is_signed(
     home: Home, capsys: pytest.CaptureFixture[str]
 ) -> None:

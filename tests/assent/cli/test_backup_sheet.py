@@ -20,8 +20,6 @@ from cluster.protocol.wallets.backup import write_backup
 from cluster.protocol.wallets.backup_paper import qr_parts
 from taproot import WalletPath
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def world(tmp_path_factory):

@@ -110,7 +110,6 @@ def test_a_malformed_peer_is_one_line(text):
     assert (caught.value.code, "\n" in str(caught.value)) == ("invalid-peer", False)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "exit_code", "expected"),
     [
@@ -134,14 +133,12 @@ def test_bad_input_contacts_nobody(at_home, words, exit_code, expected):
     assert len(at_home.said.splitlines()) == 1
 
 
-@pytest.mark.slow
 def test_without_a_channel_wallet_nothing_starts(tmp_path, command, monkeypatch):
     a_home(tmp_path)
     monkeypatch.chdir(tmp_path)
     assert command("channel", "list", fails=3) == "no-channel-wallet"
 
 
-@pytest.mark.slow
 def test_a_repeated_set_up_shows_the_wallet(home, at_home):
     shown = at_home("channel", "setup", *PASS)
     assert (shown["must_stay_on"], shown["threshold"], shown["host"]) == (3, 2, "coord")
@@ -149,7 +146,6 @@ def test_a_repeated_set_up_shows_the_wallet(home, at_home):
     assert "no outsider has reviewed" in at_home.said
 
 
-@pytest.mark.slow
 def test_a_signer_that_knows_only_the_key_deals_a_book(home, at_home):
     at_home("init", "--role", "node", "--name", "offline", "--kdf-memory", "19", *PASS, at="offline")
     words = (
@@ -171,14 +167,12 @@ def test_a_signer_that_knows_only_the_key_deals_a_book(home, at_home):
     assert at_home("channel", "upload", "one.book", *PASS, fails=2) == "invalid-book"
 
 
-@pytest.mark.slow
 def test_a_node_only_approves_forced_closes_of_its_own_channels(home, at_home):
     assert at_home("channel", "close", "abcd", *PASS, at="node0", fails=2) == "wrong-role"
     with home.running():
         assert at_home("channel", "close", "abcd", "--force", *PASS, at="node0", fails=2) == "unknown-channel"
 
 
-@pytest.mark.slow
 def test_commands_without_a_wallet_keep_the_ordinary_one(home, at_home):
     with home.running():
         for at in ("client", "node0"):
@@ -187,7 +181,6 @@ def test_commands_without_a_wallet_keep_the_ordinary_one(home, at_home):
     assert at_home("descriptor", "--wallet", "channels")["descriptor"] == home.channels.public.descriptor()
 
 
-@pytest.mark.slow
 def test_a_channel_wallet_is_neither_moved_nor_a_successor(home):
     board, book = home.world.client.board, home.world.client.book
     assert plan_move(board, book, "", Wishes()).old.charter.name == "vault"
@@ -200,7 +193,6 @@ def test_a_channel_wallet_is_neither_moved_nor_a_successor(home):
         assert caught.value.code == code
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("is_older", "expected"), [(True, "coordinator-too-old"), (False, "channel-host-unreachable")]
 )
@@ -215,7 +207,6 @@ def test_set_up_proposes_nothing_to_an_older_or_silent_host(at_home, monkeypatch
     assert at_home("channel", "setup", "--name", "second", *PASS, fails=7) == expected
 
 
-@pytest.mark.slow
 def test_a_member_recovers_its_share_from_the_seed_and_the_backup(home):
     exported = export_backup(DataDir(home.datadir.root.parent / "client", "regtest"), "channels")
     backup, wallet = open_backup(exported.content)
@@ -225,7 +216,6 @@ def test_a_member_recovers_its_share_from_the_seed_and_the_backup(home):
     assert [record.wallet_id for record in records if record.kind == "wallet"] == [wallet.wallet_id]
 
 
-@pytest.mark.slow
 def test_a_member_verifies_the_backup_that_it_writes(home, at_home, monkeypatch, tmp_path):
     def show(name, fails=0):
         at_home(

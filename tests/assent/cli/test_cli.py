@@ -298,7 +298,6 @@ def test_a_roster_is_built_shown_accepted_once_and_never_changed(
     assert "roster.json" in error_of(capsys)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "code"), [("yes", 0), ("y", 0), (" Y ", 0), ("", 3), ("no", 3), ("yeah", 3)]
 )

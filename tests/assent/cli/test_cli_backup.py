@@ -118,7 +118,6 @@ def test_a_copy_is_whole_only_with_all_that_is_kept(told: Any, tmp_path: Path, p
     assert "the backup was altered" in told(party, "check", str(copy), code=3)["error"]["text"]
 
 
-@pytest.mark.slow
 def test_a_node_comes_back_with_all_wallets_of_one_print(
     home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -137,7 +136,6 @@ def test_a_node_comes_back_with_all_wallets_of_one_print(
         assert len(used) == 2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("form", ["file", "codes"])
 def test_a_backup_stands_for_the_file_of_the_roster(
     home: Home, told: Any, capsys: pytest.CaptureFixture[str], form: str

@@ -17,8 +17,6 @@ from assent.cli.commands import run
 from cluster.protocol.messages.kinds import Final, Kind, OrderEntry, SignedMessage
 from cluster.protocol.roster.file import write_roster_file
 
-pytestmark = pytest.mark.slow
-
 Found = Mapping[str, object]
 
 

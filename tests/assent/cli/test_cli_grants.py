@@ -212,7 +212,6 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
     assert [one.grant.id.hex() for one in home.world.watch.judges["node0"].grants.all] == [made["id"]]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("option", "value", "why"),
     [
@@ -250,7 +249,6 @@ AT_CLIENT = ("--datadir", "client")
 INTEND = ("intent", "make", "--to", TO, "--amount", "40_000sat", "--max-fee", "500sat", "--out", "i.txt")
 
 
-@pytest.mark.slow
 def test_an_intent_is_made_shown_and_carried(
     home: Home, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
@@ -285,7 +283,6 @@ def test_an_intent_is_made_shown_and_carried(
     assert read_intent(body.intent, home.world.roster.cluster_id).id.hex() == made["id"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("more", "why"),
     [

@@ -9,8 +9,6 @@ from assent._client.signing.verdicts import Verdicts
 from cluster.devices.client_views import NodeView
 from cluster.protocol.messages.kinds import Decision, Verdict
 
-pytestmark = pytest.mark.slow
-
 ASKED = {
     ("policy-ask-people", "policy-ask-distinct"): "asks the approvers (policy-ask-people, ",
     ("policy-ask",): "asks its owner (policy-ask)",

@@ -251,7 +251,6 @@ def test_bad_input_is_one_line(
 # With a running node.
 
 
-@pytest.mark.slow
 def test_a_verdict_is_told_with_what_would_change_it(
     home: Home, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
@@ -282,7 +281,6 @@ def test_a_verdict_is_told_with_what_would_change_it(
         assert last_error() == "unknown-id"
 
 
-@pytest.mark.slow
 def test_an_ended_request_is_explained_from_the_log(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
     small = signed(home, "small")
     home.lay_down()
@@ -303,7 +301,6 @@ def test_an_ended_request_is_explained_from_the_log(home: Home, capsys: pytest.C
     assert "give the txid" in fault(capsys)
 
 
-@pytest.mark.slow
 def test_budgets_left_are_bars_with_numbers(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
     signed(home, "small")
     capsys.readouterr()
@@ -341,7 +338,6 @@ def test_a_bar_is_full_only_when_all_is_left_and_empty_only_when_nothing_is() ->
     assert bar(0, 100).count("#") == bar(0, 0).count("#") == 0
 
 
-@pytest.mark.slow
 def test_the_past_is_tried_on_a_draft_by_a_node_that_runs_and_by_one_that_rests(
     home: Home, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -371,7 +367,6 @@ def test_the_policy_in_force_is_told_in_prose(home: Home, capsys: pytest.Capture
     assert "1. `friends`: Pays up to 60_000sat" in capsys.readouterr().out
 
 
-@pytest.mark.slow
 def test_a_draft_goes_into_the_shadow_with_a_proof_and_its_report_is_read(
     home: Home, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -407,7 +402,6 @@ def test_what_needs_a_running_node_says_so(home: Home, capsys: pytest.CaptureFix
         fault(capsys)
 
 
-@pytest.mark.slow
 def test_who_can_takes_the_running_wallet_and_names_the_policies_that_it_cannot_know(
     here, capsys, monkeypatch
 ):

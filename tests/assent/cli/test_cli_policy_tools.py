@@ -38,7 +38,6 @@ def written(folder: Path, name: str, text: str = BROKEN) -> str:
     return str(path)
 
 
-@pytest.mark.slow
 def test_lint_of_the_shipped_sets(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["policy", "lint", *THREE, "--json"]) == 0
     found = json.loads(capsys.readouterr().out)
@@ -117,7 +116,6 @@ def test_one_file_of_a_known_wallet(capsys: pytest.CaptureFixture[str]) -> None:
     assert "no node has the role offline" in " ".join(capsys.readouterr().out.split())
 
 
-@pytest.mark.slow
 def test_who_can(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["policy", "who-can", *THREE]) == 0
     text = capsys.readouterr().out
@@ -128,7 +126,6 @@ def test_who_can(capsys: pytest.CaptureFixture[str]) -> None:
     assert "to an address of his own: nothing" in text
 
 
-@pytest.mark.slow
 def test_who_can_for_programs(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["policy", "who-can", *THREE, "--stolen", "phone", "--json"]) == 0
     found = json.loads(capsys.readouterr().out)
@@ -145,7 +142,6 @@ def test_who_can_for_programs(capsys: pytest.CaptureFixture[str]) -> None:
     assert all(band["above_sats"] < (band["up_to_sats"] or 2**60) for band in found["bands"])
 
 
-@pytest.mark.slow
 def test_who_can_of_five_with_two_stolen(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["policy", "who-can", *FIVE, "--threshold", "3", "--stolen", "audit,cold"]) == 0
     text = capsys.readouterr().out
@@ -162,7 +158,6 @@ def test_one_signature_is_enough(tmp_path: Path, capsys: pytest.CaptureFixture[s
     assert "Whoever steals one node can sign anything" in capsys.readouterr().out
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "code", "says"),
     [

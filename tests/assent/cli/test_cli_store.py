@@ -131,7 +131,6 @@ def recover(owner: Owner, *more: str, words: str = "words", to: str = "new") -> 
     return owner.do("recover", *source, "--kdf-memory", "19", "--datadir", to, *more)
 
 
-@pytest.mark.slow
 def test_a_store_is_written_checked_shown_and_brings_the_node_back(owner: Owner) -> None:
     empty = owner.do("store", "check", "--datadir", "node")
     assert (empty.code, empty.facts["good"], empty.facts["behind"]) == (0, True, MANY + 1)
@@ -164,7 +163,6 @@ def test_renewing_again_leaves_no_old_object_behind(owner: Owner) -> None:
     assert after["head_version"] > before["head_version"]  # type: ignore[operator]
 
 
-@pytest.mark.slow
 def test_a_check_names_what_is_wrong_and_renewing_mends_it(owner: Owner) -> None:
     owner.do("store", "renew", "--datadir", "node")
     store = owner.store()
@@ -264,7 +262,6 @@ def test_a_wallet_of_one_beside_others_is_told_of_its_peers_too(owner: Owner) ->
     assert "until its peers confirm" in done.talk
 
 
-@pytest.mark.slow
 def test_a_store_that_goes_away_while_it_is_read_leaves_nothing_half_made(
     owner: Owner, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -22,8 +22,6 @@ from assent.cli.output import words_table
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
 
-pytestmark = pytest.mark.slow
-
 INIT = ["init", "--role", "node", "--name", "home", "--datadir", "home", "--kdf-memory", "19"]
 POLICY = ["policy", "set", str(Path(__file__).parents[3] / "configs" / "home.yaml"), "--datadir", "home"]
 

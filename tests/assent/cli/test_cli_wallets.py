@@ -44,7 +44,6 @@ def seen(psbt: bytes, *known: Wallet) -> PsbtFacts:
     return inspect_with_wallets(psbt, Network.REGTEST, known)
 
 
-@pytest.mark.slow
 def test_a_psbt_is_shown_in_the_eyes_of_the_wallet_whose_coins_it_spends(wallet: Wallet) -> None:
     psbt = strip(payment(wallet))
     other = World(2, 3).make_wallet()

@@ -18,8 +18,6 @@ from assent.cli.commands import run
 from assent.cli.member.theft import _way_out
 from assent.node import Node
 
-pytestmark = pytest.mark.slow
-
 BOTH = {"vault", "channels"}
 
 

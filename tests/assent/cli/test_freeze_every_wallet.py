@@ -19,8 +19,6 @@ from assent.node import Node
 from cluster.admin.node_handler import NodeHandler
 from cluster.errors import StateError
 
-pytestmark = pytest.mark.slow
-
 ALL = {"vault", "successor", "channels", "shop"}
 DAY_MS = 86_400_000
 

@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.slow
-
 ASSENT = [sys.executable, "-c", "from assent.__main__ import main; main()"]
 INIT = ["init", "--role", "node", "--name", "home", "--datadir", "home", "--kdf-memory", "19"]
 

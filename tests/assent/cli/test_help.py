@@ -103,7 +103,6 @@ def test_a_synonym_names_a_command_and_hides_none():
     assert not set(SYNONYMS) & set(COMMANDS)
 
 
-@pytest.mark.slow
 def test_common_options_come_last(capsys):
     for command in (command for name in COMMANDS for command in commands_below(name)):
         options = printed(capsys, *command.name.split()[1:], "--help").partition("\nOptions:\n")[2]
@@ -117,7 +116,6 @@ def test_an_everyday_command_shows_an_example(name):
     assert any(line.startswith(f"assent {name}") for line in examples(command))
 
 
-@pytest.mark.slow
 def test_every_example_parses():
     lines = [line for name in COMMANDS for command in commands_below(name) for line in examples(command)]
     for line in filter(lambda line: line.startswith("assent "), lines):

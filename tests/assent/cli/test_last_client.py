@@ -11,8 +11,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.roster.public_part import read_public_part
 
-pytestmark = pytest.mark.slow
-
 PARTIES = {
     "home": ("node",),
     "phone": ("node",),

@@ -258,7 +258,6 @@ def test_a_long_log_shows_progress_on_stderr(log, monkeypatch):
     assert shown.err.startswith(f"read 10 of {json.loads(shown.out)['records']} records\n")
 
 
-@pytest.mark.slow
 def test_a_closed_pipe_ends_the_listing_quietly(datadir):
     repeat_last_request(datadir, 400)
     command = [sys.executable, "-m", "assent", "node", "log", "--datadir", datadir.root]

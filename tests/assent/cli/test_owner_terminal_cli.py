@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import sys
 
-import pytest
 from worlds.homely import AT_NODE, PASS, Home
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
 from taproot import Network, script_to_address
-
-pytestmark = pytest.mark.slow
 
 GREEN, YELLOW, RED = "\x1b[32m", "\x1b[33m", "\x1b[31m"
 AMOUNT = "0.0004 BTC (40,000 sat)"

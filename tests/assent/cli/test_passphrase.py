@@ -83,7 +83,6 @@ def test_a_wrong_old_one_or_the_same_again_changes_nothing(
     assert [one.seed_file.read_bytes() for one in parties(node)] == before
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("after", [0, 1, 2])
 def test_after_a_power_cut_in_the_middle_the_same_command_goes_on(
     node: DataDir, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], after: int

@@ -38,7 +38,6 @@ def test_a_plain_descriptor_has_no_musig_and_the_same_addresses(shape, tmp_path,
     assert "musig(" not in facts["descriptor"]
 
 
-@pytest.mark.slow
 def test_descriptors_come_with_the_first_day_and_the_gap_limit(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     home = Home.make(tmp_path, OPEN)
@@ -75,7 +74,6 @@ def test_the_gap_limit_covers_every_address_that_was_skipped_or_handed_out(tmp_p
         assert f"gap limit of at least {gap}," in capsys.readouterr().err
 
 
-@pytest.mark.slow
 def test_a_nodes_gap_limit_covers_the_addresses_of_the_client_on_its_device(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     home = Home.make(tmp_path, OPEN)

@@ -53,7 +53,6 @@ def allow(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, dict[st
     return code, json.loads(out), err
 
 
-@pytest.mark.slow
 def test_it_proposes_and_agrees_to_what_allows_the_same_payee_and_no_more(
     home: Home, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -85,7 +84,6 @@ def test_it_proposes_and_agrees_to_what_allows_the_same_payee_and_no_more(
     assert agreed == {"node1": 2, "node2": 1}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [

@@ -136,7 +136,6 @@ def signed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., int
     return lambda *more: run(["sign", "pay.psbt", "--datadir", "client", *PASS, *more])
 
 
-@pytest.mark.slow
 def test_what_was_signed_is_given_again_and_said_where(
     signed: Callable[..., int], capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
@@ -154,7 +153,6 @@ def test_what_was_signed_is_given_again_and_said_where(
     assert signed("--out", "other.psbt") == 0
 
 
-@pytest.mark.slow
 def test_a_descriptor_is_verified_as_another_program_saved_it(
     signed: Callable[..., int], capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -62,7 +62,6 @@ def test_what_cannot_go_stays_and_is_named(
     assert "and 11 more are left out" in said
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("coins", "more", "code", "named"),
     [

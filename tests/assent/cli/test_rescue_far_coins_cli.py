@@ -23,8 +23,6 @@ from cluster.protocol.records.journal import (
 from cluster.signer.node.owner_commands import Answer
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 POLICY = """\
 schema: 1
 name: granted

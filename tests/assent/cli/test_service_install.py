@@ -136,7 +136,6 @@ def check_starts_and_stops(words: list[str], datadir: DataDir, env: dict[str, st
 
 
 @needs_systemd
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "scope", "has_file", "command"),
     [
@@ -166,7 +165,6 @@ def test_the_command_that_systemd_reads_starts_and_stops(
 
 
 @needs_systemd
-@pytest.mark.slow
 def test_the_metrics_unit_has_no_passphrase_and_listens_on_loopback(install: Install, tmp_path: Path) -> None:
     port = free_port()
     _, file = install("node", "--system", "--out", tmp_path, "--metrics-port", port)["files"]
@@ -185,7 +183,6 @@ def test_the_metrics_unit_has_no_passphrase_and_listens_on_loopback(install: Ins
 
 
 @needs_systemd
-@pytest.mark.slow
 def test_the_sandbox_allows_what_the_settings_name(install: Install, tmp_path: Path, monkeypatch) -> None:
     device = make_device(tmp_path / ODD / "data", "home", port=7801)
     monkeypatch.setattr(sys, "prefix", f"/home/{ODD}/env")
@@ -335,7 +332,6 @@ def job(cluster, install: Install, monkeypatch: pytest.MonkeyPatch) -> dict:
     return plistlib.loads(path.read_bytes())
 
 
-@pytest.mark.slow
 def test_the_command_of_a_launchd_job_starts_and_stops(cluster, job: dict) -> None:
     assert Path(job["StandardErrorPath"]).stat().st_mode & 0o077 == 0
     check_starts_and_stops(job["ProgramArguments"], cluster.kinds["node"], {})
@@ -389,7 +385,6 @@ def simulated_tpm(folder: Path) -> Iterator[str]:
             process.terminate()
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(not (shutil.which("swtpm") and shutil.which("systemd-creds")), reason="needs swtpm")
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 def test_the_sealed_passphrase_starts_the_node_and_does_not_open_beside_another_tpm(
@@ -418,7 +413,6 @@ def test_the_sealed_passphrase_starts_the_node_and_does_not_open_beside_another_
         assert process.returncode == 0
 
 
-@pytest.mark.slow
 def test_a_decrypt_command_that_fails_starts_no_node(cluster) -> None:
     start = [cluster.folder / "assent", "node", "run", "--passphrase-fd", "0", "--datadir"]
     done = subprocess.run([*start, cluster.kinds["node"].root], input=b"", capture_output=True, check=False)

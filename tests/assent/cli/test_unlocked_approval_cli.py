@@ -10,8 +10,6 @@ from worlds.homely import Home
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
-pytestmark = pytest.mark.slow
-
 SMALL = FRIENDS.replace(
     "when: {pays_only: [friends, own]}\n    then: approve",
     "when: {pays_only: [friends, own], sent_up_to: 50_000sat}\n    then: ask\n    unlocked: true\n"

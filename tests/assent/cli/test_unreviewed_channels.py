@@ -19,8 +19,6 @@ from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.channel_shape import UNREVIEWED
 from cluster.signer.node.owner_commands import Answer
 
-pytestmark = pytest.mark.slow
-
 REFUSED, CODE = 4, "unreviewed-protocol"
 
 

@@ -28,7 +28,6 @@ tiers:
 """
 
 
-@pytest.mark.slow
 def test_a_replacement_and_a_lock_are_told_to_client_and_owner(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

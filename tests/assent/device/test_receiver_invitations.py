@@ -12,8 +12,6 @@ from cluster.admin.member_views import members_shown
 from cluster.errors import Refused, UsageError
 from cluster.protocol.members.board import Board
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def shop():

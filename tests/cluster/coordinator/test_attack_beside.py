@@ -113,7 +113,6 @@ def ends(world: World, view: SigningView) -> bool:
     return view.final is not None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("state", LIES)
 def test_no_state_of_which_there_is_no_proof_ends_a_request_or_keeps_it(state: str) -> None:
     world, wallet = made()
@@ -169,7 +168,6 @@ def test_a_coordinator_that_nobody_asked_ends_nothing() -> None:
         assert not view.hopeless
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("state", ["refused", "rejected", "expired"])
 def test_no_lie_repeated_ends_a_request_while_owners_think(state: str) -> None:
     """The owners take so long that the client repeatedly falls back to the malicious coordinator."""
@@ -239,7 +237,6 @@ def test_of_a_state_that_is_found_to_be_false_nothing_counts(state: str, reach: 
     assert ends(world, view), (view.state, view.hopeless)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("coordinators", [BOTH, ("coord", "other", "third")])
 def test_without_any_delay_a_client_says_nothing_without_end(coordinators: tuple[str, ...]) -> None:
     """Replies are immediate. One or two coordinators reject the request that the last one relays."""
@@ -342,7 +339,6 @@ def kept_everywhere(world: World, name: str, request_id: bytes, yes: bool) -> bo
     return world.run(lambda: len(mine.acknowledged_nodes()) == 3, ms=10_000)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("yes", [True, False])
 def test_a_word_that_the_evil_one_keeps_reaches_the_nodes(yes: bool) -> None:
     world = company()
@@ -359,7 +355,6 @@ def without(kind: Kind) -> Hook:
     return lambda envelope: [] if envelope.kind is kind else [envelope]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("lie", ["rejected", "final", "expired"])
 def test_no_lie_about_a_request_makes_a_word_of_it_be_said_no_more(lie: str) -> None:
     """The approver does not believe that the request is signed either."""
@@ -489,7 +484,6 @@ def silent(world: World) -> Callable[[Envelope], list[Envelope]]:
     return lambda e: [] if e.sender == "coord" and e.addressee in world.people and e.kind in shown else [e]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("hides", [empty, silent])
 def test_a_command_looks_at_every_coordinator(
     hides: Callable[[World], Hook], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
@@ -671,7 +665,6 @@ def steal(evil: EvilCoordinator, view: SigningView) -> None:
         evil.order(names[asked], order, wallet_id, view.subject.request_id)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 def test_an_evil_coordinator_uses_up_no_nonces_and_no_sessions_but_its_own(*, restarts: bool) -> None:
     """It learns of the request from the owners' approvals, which nodes send to every coordinator."""

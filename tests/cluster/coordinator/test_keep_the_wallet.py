@@ -81,7 +81,6 @@ def story(with_acks: bool, nodes: tuple[str, ...]) -> tuple[World, SigningView]:
     return world, view
 
 
-@pytest.mark.slow
 def test_with_the_acknowledgements_it_signs_as_before() -> None:
     _, view = story(True, ("node0", "node1"))
     assert view.final is not None

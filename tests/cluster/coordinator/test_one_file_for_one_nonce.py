@@ -13,7 +13,6 @@ def cosigned(request: pytest.FixtureRequest) -> CosignedWorld:
     return CosignedWorld(request.param)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("days", [0, 2, 400])
 def test_the_same_file_with_another_note_gives_the_same_parts(cosigned: CosignedWorld, days: int) -> None:
     """Also after the request has expired, and after a snapshot and a restart."""
@@ -45,7 +44,6 @@ def test_both_end_with_the_one_transaction(cosigned: CosignedWorld) -> None:
         assert tickets.ended[first.subject.request_id].state == "final"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scheme", SCHEMES)
 def test_of_two_coordinators_none_gives_a_file_to_a_client_that_lost_its_records(scheme: str) -> None:
     """Each may have run its own signing session, and only the lost client knew which PSBT was exported."""

@@ -16,7 +16,6 @@ from worlds.spends import payment
 from worlds.world import World
 
 
-@pytest.mark.slow
 @settings(max_examples=max(10, settings().max_examples // 4))
 @given(steps=st.lists(step(), min_size=5, max_size=25))
 def test_a_restart_changes_nothing_whatever_happens(steps: list[tuple[Any, ...]]) -> None:
@@ -27,7 +26,6 @@ def test_a_restart_changes_nothing_whatever_happens(steps: list[tuple[Any, ...]]
             getattr(chaos, name)(*arguments)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_a_restart_changes_nothing_in_a_simulated_run(seed: int) -> None:
     """The histories include malicious parties, lost disks, several coordinators and approvers."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
 from worlds.spends import STRANGER
 from worlds.world import World
 
@@ -10,8 +9,6 @@ from cluster.devices.client_views import ENDED
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
-
-pytestmark = pytest.mark.slow
 
 
 def paid(wallet: Wallet, label: str, change: int) -> bytes:

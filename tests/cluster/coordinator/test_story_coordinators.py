@@ -68,7 +68,6 @@ def test_two_coordinators_do_not_greet_each_other_for_ever() -> None:
     assert codes(world, "coord2") == {"letter-role"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("dies_after_ms", [0, 3, 8, 13, 18, 30, 2_000])
 def test_the_first_dies_at_any_moment_and_the_same_request_ends_with_the_second(dies_after_ms: int) -> None:
     world, wallet = started()
@@ -94,7 +93,6 @@ def test_a_request_that_no_client_asks_for_any_more_is_taken_over() -> None:
     assert world.run(lambda: is_final(world, view.subject.request_id, "coord2"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 def test_one_request_driven_by_two_coordinators_is_one_request(seed: int) -> None:
     """Both send orders at once, with arbitrary delays. No nonce is reused (the world checks this), and nothing
@@ -168,7 +166,6 @@ def test_a_coordinator_that_stalls_is_left_for_the_next() -> None:
     assert world.now.monotonic_ms - began < 60_000
 
 
-@pytest.mark.slow
 def test_a_persons_yes_goes_by_the_second_when_the_first_is_dead() -> None:
     world = PolicedWorld(TWO, people=PEOPLE, coordinators=BOTH)
     wallet = world.make_wallet()

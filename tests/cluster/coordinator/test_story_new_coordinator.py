@@ -103,7 +103,6 @@ def test_a_finished_request_gets_the_stored_answer_under_its_id() -> None:
     assert {name: len(signed_by(world, name)) for name in world.node_names} == signed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("lost", range(1, 6))
 def test_what_may_be_signed_is_finished_and_never_as_two(lost: int) -> None:
     """The state is lost after some partial signatures were sent. The request still ends with one transaction."""

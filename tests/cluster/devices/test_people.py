@@ -104,7 +104,6 @@ def test_a_yes_of_before_a_freeze_no_longer_counts(*, restarted: bool) -> None:
     assert company.signed()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("restarted", [False, True])
 def test_a_yes_of_before_a_freeze_that_was_held_back_until_after_it_does_not_count(
     *, restarted: bool
@@ -225,7 +224,6 @@ def test_an_expired_request_cannot_be_answered() -> None:
 # The network and restarts.
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_messages_may_be_lost_and_come_twice(seed: int) -> None:
     company = Company()
@@ -247,7 +245,6 @@ def test_a_node_that_was_away_is_told_when_it_is_back() -> None:
     assert company.signed(ms=60_000)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["coord", "node0", "ann"])
 @pytest.mark.parametrize("moment", ["before", "committed", "sent"])
 @pytest.mark.parametrize("step", [0, 1, 2])
@@ -378,7 +375,6 @@ def test_a_true_word_by_way_of_a_liar_counts() -> None:
 OTHER = b"\x07" * 32
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "code"),
     [

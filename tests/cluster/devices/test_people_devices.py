@@ -325,7 +325,6 @@ class Crowd:
         return sum(record.kind == "person-said" for record in self.world.seats["coord"].disk)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "code"),
     [

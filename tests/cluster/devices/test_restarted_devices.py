@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 from dataclasses import dataclass
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from worlds.changing import WITH_PEOPLE, ChangingWorld
@@ -15,8 +14,6 @@ from worlds.world import Crash
 
 from cluster.protocol.requests.drills import copy_digest
 from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Thaw
-
-pytestmark = pytest.mark.slow
 
 DEVICES = ("client", "ann", "bob")
 PEOPLE = DEVICES[1:]

@@ -118,7 +118,6 @@ def test_used_addresses_are_known_by_the_word_of_the_nodes() -> None:
     assert taken_.next_indexes == (43, 4)
 
 
-@pytest.mark.slow
 def test_an_old_word_of_nodes_counts_for_nothing() -> None:
     """The coordinator replays the nodes' reports from before forty addresses were used."""
     world = Clients()
@@ -163,7 +162,6 @@ def with_a_leaf_more(shown: WalletShown) -> WalletShown:
     return replace(shown, charter=encode(replace(charter, leaves=(mine,))))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "lie",
     [

@@ -7,8 +7,6 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.slow
-
 RUN = "assent.cli.run, cluster.main.serving"
 NODE = f"{RUN}_node, cluster.signer.node.node, cluster.admin.node_handler, cluster.signer.judge.policy_judge"
 COORDINATOR = f"{RUN}_coordinator, cluster.coordinator.coordinator, cluster.admin.coordinator_handler"

@@ -5,8 +5,6 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.slow
-
 SERVES = """
 import atexit, os, signal, sys
 from pathlib import Path

@@ -14,8 +14,6 @@ from worlds.lying_storm import LyingStorm
 
 from taproot.wallet import _Derived
 
-pytestmark = pytest.mark.slow
-
 MESSAGES = int(os.environ.get("ASSENT_STORM_LETTERS", "1000"))
 SCHEMES = ("frost", "musig2")
 LIARS = (("coord",), ("node2",), ("thief",), ("eva",), ("coord", "node2", "thief", "eva"))

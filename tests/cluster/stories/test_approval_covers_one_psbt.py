@@ -86,7 +86,6 @@ class Pair:
         self.world.run(ms=6_000)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("change", ["no proof", "other receipts", "another field"])
 @pytest.mark.parametrize(
     ("who", "then"), [("owner", "ask"), ("unlocked", "ask\n    unlocked: true"), ("person", BY_PERSON)]

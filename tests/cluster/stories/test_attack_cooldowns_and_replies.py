@@ -83,7 +83,6 @@ def told(company: Company, kind: Kind, body: Status | Hello) -> None:
     world.perform("ann", step)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("yes", [True, False])
 def test_that_it_is_signed_already_excuses_no_coordinator_that_held_a_rejection_back(yes: bool) -> None:
     """The approver must not be told of success when no node has the rejection."""

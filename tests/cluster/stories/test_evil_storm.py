@@ -18,8 +18,6 @@ from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import parse_request
 
-pytestmark = pytest.mark.slow
-
 MESSAGES = int(os.environ.get("ASSENT_STORM_LETTERS", "4000"))
 PER_REQUEST_BYTES = 4_096
 """What is left of a request in memory once it has ended: an id, a code, a few numbers."""

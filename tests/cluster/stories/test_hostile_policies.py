@@ -16,8 +16,6 @@ from worlds.siege import Siege
 
 from policy.judging.registry import TAGS
 
-pytestmark = pytest.mark.slow
-
 BOTH: dict[str, str] = {
     "destination swapped": "destination",
     "destination under another script type": "destination",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from worlds.chaos import EVERYBODY, NODES, Chaos, step
@@ -12,8 +11,6 @@ from worlds.evil import signed_by
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.world import ScriptedJudge, World
-
-pytestmark = pytest.mark.slow
 
 SENT_SATS, FEE_SATS = 15_000, 500
 PART_SATS = 50_000

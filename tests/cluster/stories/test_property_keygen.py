@@ -22,8 +22,6 @@ from cluster.protocol.roster.roster import digest
 from cluster.signer.node.node import Node
 from cluster.signer.node.owner_commands import Answer, BackupShown
 
-pytestmark = pytest.mark.slow
-
 FIELDS = {
     Kind.KEYGEN_MESSAGE1: ("message",),
     Kind.KEYGEN_COORDINATOR1: ("message",),

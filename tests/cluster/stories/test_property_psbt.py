@@ -43,8 +43,6 @@ from cluster.protocol.wallets.scheme import Signer
 from curve import Point
 from taproot import REFUSALS, Coin, OutPoint, Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 FRIEND = b"\x51\x20" + Point.GENERATOR.xonly()
 SENT_MOST, FEE_MOST, OUTPUTS_MOST, LOCKTIME_MOST = 70_000, 5_000, 4, 1_000_000
 POLICY = f"""\

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from worlds.chaos import EVERYBODY, NODES, Chaos, step
 from worlds.evil import signed_by
 from worlds.spends import payment
-
-pytestmark = pytest.mark.slow
 
 
 @settings(max_examples=max(40, settings().max_examples // 2))

@@ -16,8 +16,6 @@ from cluster.errors import ChainError
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def chain(tmp_path: Path) -> Iterator[RegtestChain]:

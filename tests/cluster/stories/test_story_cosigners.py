@@ -76,7 +76,6 @@ def complaints(world: World) -> list[str]:
     return [entry.code for entry in entries if isinstance(entry, ComplaintRecord)]
 
 
-@pytest.mark.slow
 def test_both_rounds_of_the_nodes_run_at_once(core: Outsiderly) -> None:
     """The co-signer's nonces come first, so ours exist only for milliseconds. The PSBT can then wait indefinitely."""
     world, wallet = shared(core)
@@ -112,7 +111,6 @@ def test_half_of_its_nonces_are_none(core: Outsiderly) -> None:
         assert refused.value.code in {"cosigner-nonces", "musig2-fields"}
 
 
-@pytest.mark.slow
 def test_one_psbt_offers_any_quorums_and_the_best_that_can_signs(core: Outsiderly) -> None:
     """Nonces for several quorums of a tree, or for all of them, as Bitcoin Core gives them."""
     world, wallet = shared(core, 3, 5)
@@ -394,7 +392,6 @@ def test_no_second_session_replaces_the_one_that_went_out(core: Outsiderly) -> N
     assert world.run(lambda: view.final is not None)
 
 
-@pytest.mark.slow
 def test_sessions_that_one_coordinator_ordered_without_end_are_no_complaint_at_another(
     core: Outsiderly,
 ) -> None:
@@ -454,7 +451,6 @@ def test_an_outsider_does_not_count_as_an_approval(core: Outsiderly) -> None:
         world.restart(name)
 
 
-@pytest.mark.slow
 def test_a_plain_leaf_takes_its_signature_before_or_after(core: Outsiderly) -> None:
     """A plain signature needs no nonces, so a co-signer with its own key in a leaf may sign first or last."""
     world = World(3, 2)

@@ -25,8 +25,6 @@ from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.node import Node
 from cluster.signer.node.owner_commands import Answer, BackupShown
 
-pytestmark = pytest.mark.slow
-
 MOMENTS = ("before", "committed", "sent")
 DOWN_MS = 700
 

@@ -59,7 +59,6 @@ def entries(
 # Every share signs.
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("t", "n"), [(2, 3), (3, 3), (3, 5)])
 def test_every_node_shows_that_it_signs(t: int, n: int) -> None:
     world, wallet = made(t=t, n=n)

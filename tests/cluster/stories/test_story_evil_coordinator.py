@@ -166,7 +166,6 @@ def test_different_orders_to_different_nodes_convict_nobody_and_spend_each_nonce
     assert world.run(lambda: view.final is not None)
 
 
-@pytest.mark.slow
 def test_the_same_order_again_gets_the_same_bytes_even_when_it_is_old() -> None:
     scene = plot()
     entries = [scene.evil.entry(name, scene.request) for name in ("node0", "node1")]

@@ -125,7 +125,6 @@ def complaints(world: World) -> list[ComplaintRecord]:
     return [entry for entry in entries if isinstance(entry, ComplaintRecord)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("trick", NAMED, ids=lambda trick: trick.__name__)
 @pytest.mark.parametrize(("t", "n", "liars"), [(2, 3, ("node1",)), (3, 5, ("node0", "node4"))])
 def test_who_signed_a_lie_is_named_and_the_others_sign(
@@ -146,7 +145,6 @@ def test_who_signed_a_lie_is_named_and_the_others_sign(
             assert len(entry.evidence) == 2 * t + 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("trick", UNNAMED, ids=lambda trick: trick.__name__)
 @pytest.mark.parametrize(("t", "n", "liars"), [(2, 3, ("node1",)), (3, 5, ("node0", "node4"))])
 def test_who_only_obstructs_is_not_convicted_and_the_others_sign(

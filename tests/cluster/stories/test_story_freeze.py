@@ -82,7 +82,6 @@ def relay(evil: EvilCoordinator, node: str, signed: SignedMessage) -> FreezeRece
 # It stops everything, at once.
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("who", ["a node", "a person"])
 def test_a_freeze_takes_every_standing_approval_back(who: str) -> None:
     world, wallet = made(ASKS)
@@ -438,7 +437,6 @@ def test_a_rescue_goes_through_with_the_owners_yes_while_everything_is_frozen() 
 # Approvals from before the freeze.
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("who", "restarted"), [("a node", False), ("a person", True), ("its owner", False), ("its owner", True)]
 )

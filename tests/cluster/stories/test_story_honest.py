@@ -56,7 +56,6 @@ def sign_with(world: World, wallet: Wallet, online: tuple[str, ...], label: str,
     return view
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("t", "n"), [(2, 3), (3, 5)])
 def test_every_subset_of_at_least_t_signs_and_no_smaller_one(t: int, n: int) -> None:
     world = World(t, n)
@@ -72,7 +71,6 @@ def test_every_subset_of_at_least_t_signs_and_no_smaller_one(t: int, n: int) -> 
                 world.restart("coord")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("first", [0, 1, 2, 3] if ALL else [3])
 def test_a_wide_wallet(first: int, scheme: str) -> None:
     """Seven of ten; five of eight in a tree, which has at most 64 quorums."""
@@ -124,7 +122,6 @@ def test_one_node_offline_and_back() -> None:
     assert world.run(lambda: bool(world.node("node1").signing.tickets.whole) or True)
 
 
-@pytest.mark.slow
 def test_the_owner_says_yes_after_the_nonces_died() -> None:
     world = World(3, 3, judges=judged_by(node2=ScriptedJudge("node2", asks)))
     wallet = world.make_wallet()
@@ -221,7 +218,6 @@ def test_a_required_role_that_is_away_means_no_signature() -> None:
     assert not any(signed_by(world, name) for name in world.node_names)
 
 
-@pytest.mark.slow
 def test_a_request_nobody_can_sign_expires_cleanly() -> None:
     world = World()
     wallet = world.make_wallet()

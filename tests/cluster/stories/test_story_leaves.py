@@ -20,8 +20,6 @@ from cluster.signer.node.owner_commands import Answer, BackupShown, Freeze
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, PublicWallet, WalletPath, build_psbt, check_own_descriptor
 
-pytestmark = pytest.mark.slow
-
 DAYS_30 = 4_320
 LEAVES = (
     LeafPlan("solo", "pk", (1,), 1, older=DAYS_30),

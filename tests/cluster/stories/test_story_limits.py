@@ -132,7 +132,6 @@ def test_open_requests_of_one_client_are_bounded() -> None:
     assert sum(view.state == "asking" for view in views) == few.open
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("who", ["node0", "coord"])
 def test_what_was_the_wallets_own_when_it_was_asked_for_is_so_after_a_restart(
     monkeypatch: pytest.MonkeyPatch, who: str
@@ -186,7 +185,6 @@ def test_a_busy_node_and_an_absent_one_are_not_shouted_at() -> None:
     assert world.run(lambda: view.final is not None, ms=70_000)
 
 
-@pytest.mark.slow
 def test_proposals_nobody_answers_do_not_pile_up(monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
     monkeypatch.setattr(wallet_proposals, "MAX_PROPOSED", 4)
@@ -249,7 +247,6 @@ def test_the_request_of_another_client_is_not_told() -> None:
     assert len(world.seats["coord"].said) == before
 
 
-@pytest.mark.slow
 def test_a_node_that_restarts_all_the_time_does_not_make_the_coordinator_shout() -> None:
     world = World(judges=all_ask)
     wallet = world.make_wallet()
@@ -268,7 +265,6 @@ def test_a_node_that_restarts_all_the_time_does_not_make_the_coordinator_shout()
     assert len(coord.said) - before <= 200 + 40
 
 
-@pytest.mark.slow
 @pytest.mark.frost_only(reason="a tree has at most 64 quorums")
 def test_a_wallet_too_wide_for_so_many_inputs_is_told_at_once() -> None:
     """A signing order with everyone's nonces must fit in one message, or the coordinator would exceed its own limit."""
@@ -279,7 +275,6 @@ def test_a_wallet_too_wide_for_so_many_inputs_is_told_at_once() -> None:
     assert view.codes == ("request-inputs",)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "kind", ["judged", "answer", "signed", "final", "closed", "copy-confirmed", "unheard-of"]
 )

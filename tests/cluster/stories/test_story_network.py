@@ -14,8 +14,6 @@ from cluster.protocol.records.journal import ComplaintRecord, FinalRecord
 from cluster.protocol.records.table import read
 from cluster.signer.node.node import HELLO_EVERY_MS
 
-pytestmark = pytest.mark.slow
-
 MINUTE = 60_000
 
 

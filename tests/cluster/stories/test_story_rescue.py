@@ -24,7 +24,6 @@ from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import QuarantineEnded
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("frozen", [False, True], ids=["open", "frozen"])
 @pytest.mark.parametrize("gatherer", ["node0", "client"])
 def test_t_nodes_and_whoever_gathers_send_everything_to_the_rescue(gatherer: str, frozen: bool) -> None:
@@ -79,7 +78,6 @@ def word(world: RescueWorld, wallet: Wallet, psbt: bytes, asker: str) -> SignedM
     )  # fmt: skip
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("asker", ["node0", "client"])
 def test_whoever_gathers_can_have_nothing_else_signed(asker: str) -> None:
     world, wallet = lost()

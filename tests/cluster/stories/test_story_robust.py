@@ -40,8 +40,6 @@ from cluster.protocol.records.table import read
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import Answer
 
-pytestmark = pytest.mark.slow
-
 
 @dataclass
 class Prepared:
@@ -144,7 +142,6 @@ def test_two_of_five_with_three_bad_nodes(prepared: Prepared) -> None:
 PAIRS = list(combinations(range(5), 2))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("bad", PAIRS, ids=lambda bad: "-".join(map(str, bad)))
 def test_three_of_five_with_every_mix_at_every_two_nodes(prepared: Prepared, bad: tuple[int, ...]) -> None:
     """Unless `ASSENT_STORIES=all` is set, the combinations are divided among the pairs of nodes."""

@@ -25,8 +25,6 @@ from cluster.signer.node.vault import nonces_of
 from curve import tagged_hash
 from policy.judging.tags import QUORUM_POLICY
 
-pytestmark = pytest.mark.slow
-
 LIFE_MS = 24 * 3_600_000
 
 

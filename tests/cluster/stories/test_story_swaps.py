@@ -22,8 +22,6 @@ from taproot.build import build_refund
 from taproot.framing import read_frame, write_frame
 from taproot.swaps import write_swap
 
-pytestmark = pytest.mark.slow
-
 POLICY = FRIENDS.replace("[friends, own]", f"[node:{SHOP.public_key.format().hex()}, own]").replace(
     "limits:\n", "limits:\n  swaps: {fee: 2_000sat, fee_share: 1%, timeout: 7d, open: 99}\n"
 )

@@ -17,8 +17,6 @@ from cluster.protocol.wallets.charter import LeafPlan
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import OLDER_IS_TIME, Coin, OutPoint, Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 SPACING_S = 600
 """The chain's blocks are ten minutes apart."""
 

@@ -18,8 +18,6 @@ from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
 from lightning.values import encode
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 MSAT = 5_000_321
 MESSAGES = {HOST: 170, "node0": 42, "peer": 12}
 """A little more than the messages that each party sends and gets for one payment."""

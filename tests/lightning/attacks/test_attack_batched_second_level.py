@@ -34,7 +34,6 @@ SILENT = {
 }
 
 
-@pytest.mark.slow
 def test_all_is_taken_although_only_one_honest_member_has_the_old_htlcs(parties, tmp_path):
     with RegtestChain(tmp_path / "kernel") as kernel:
         world = HtlcWatchers(parties, tmp_path, Blocks(kernel))

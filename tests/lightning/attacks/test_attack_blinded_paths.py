@@ -10,7 +10,6 @@ from lightning.values import Refusal
 from lightning.wire.messages import UpdateAddHtlc
 from policy.judging import channel_tags as tags
 
-pytestmark = pytest.mark.slow
 COSTLY, SLOW = {"base_msat": SMALL_MSAT}, {"delta": 52_560}
 
 

@@ -19,7 +19,6 @@ from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, derivations
 from taproot import wallet as wallets
 from taproot.keys import WalletKey
 
-pytestmark = pytest.mark.slow
 INDEX = 0
 
 

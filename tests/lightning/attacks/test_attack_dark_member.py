@@ -14,8 +14,6 @@ from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.steps import Accept, Take
 
-pytestmark = pytest.mark.slow
-
 HOSTILE, VICTIM = "node2", "node3"
 OTHERS = "node0", "node1", HOSTILE
 

@@ -14,8 +14,6 @@ from lightning.log.state import Stage
 from lightning.log.steps import Fact, FactKind, Seen
 from policy.judging import channel_tags as tags
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world():

@@ -3,7 +3,6 @@
 The members are real nodes. The hostile one signs anything, and every owner approves what a node asks about.
 """
 
-import pytest
 from msgspec.structs import replace
 from worlds.channel_gate import CLAIMS_SATS, EXIT_SATS, FEE_SATS, SATS, GateWorld
 
@@ -12,8 +11,6 @@ from cluster.features.channels.signer.membership import Membership
 from cluster.signer.judge.judgement import Gated
 from lightning.log.state import Accepted, InvoiceLock, Part
 from policy.judging.exit_coins import htlcs_cost_sats
-
-pytestmark = pytest.mark.slow
 
 
 def spend_all(monkeypatch, t, n, quorums):

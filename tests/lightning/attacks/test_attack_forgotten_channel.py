@@ -12,7 +12,6 @@ from lightning.sightings import Sight, Trace
 from lightning.views import ChannelView
 from policy.judging import channel_tags as tags
 
-pytestmark = pytest.mark.slow
 TWO = ("node0", "node1")
 
 

@@ -14,8 +14,6 @@ from lightning.log.steps import StartForward, Unforward
 from lightning.log.tags import Tag
 from policy.judging import channel_tags as tags
 
-pytestmark = pytest.mark.slow
-
 
 def refusals(world, order):
     return {member.refusal(order) for member in world.members}

@@ -226,24 +226,20 @@ EIGHT = [htlc(True, n, EXPIRY + MAX_FORWARDS - n, 60_000) for n in range(MAX_FOR
 SMALL_FIRST = [htlc(True, 0, EXPIRY, 3_000), htlc(True, 1, EXPIRY + 1, 400_000)]
 
 
-@pytest.mark.slow
 def test_one_coin_ends_eight_forwards_in_time_while_miners_ask_ten_times_the_recent_rate(world):
     assert late(world, EIGHT, 2_530) == set()
 
 
-@pytest.mark.slow
 def test_if_their_fees_grew_as_late_as_others_some_would_be_late(world, monkeypatch):
     monkeypatch.setattr(claim_fees, "DELTA_BLOCKS", URGENT_BLOCKS)
     assert late(world, EIGHT, 2_530)
 
 
-@pytest.mark.slow
 def test_a_forward_that_cannot_pay_its_fee_delays_no_larger_one(world):
     world.feerate = 5_000
     assert late(world, SMALL_FIRST, 5_000, stride=30) == {0}
 
 
-@pytest.mark.slow
 def test_if_the_earliest_went_first_the_larger_one_would_be_late_too(world, monkeypatch):
     for module in (outlook, htlc_duties):
         monkeypatch.setattr(module, "forward_rank", lambda duty, tip: duty.forwards and (duty.deadline,))

@@ -14,8 +14,6 @@ from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.steps import FactKind, Preimage, Rename, Unforward
 from lightning.log.tags import Tag
 
-pytestmark = pytest.mark.slow
-
 
 def claims_upstream(world, forward):
     return world.claims(world.up().exits_at(forward.incoming.expiry - EXIT_BLOCKS))

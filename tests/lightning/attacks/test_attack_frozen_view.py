@@ -26,8 +26,6 @@ from lightning.sightings import Sight, watch_of
 from lightning.values import encode
 from policy.profile.oracles import OracleRule
 
-pytestmark = pytest.mark.slow
-
 MSAT, LIFE_BLOCKS = 90_000_000, 147
 
 

@@ -25,8 +25,6 @@ from lightning.values import Refusal
 from lightning.views import Ending
 from tests.cluster.features.channels.signer.test_member_revocations import World, exit_order, proof_of
 
-pytestmark = pytest.mark.slow
-
 EXHAUSTED, FULL, LOW, ROOMY = Disk(511), Disk(1_023), Disk(2_047), Disk(2_048)
 
 

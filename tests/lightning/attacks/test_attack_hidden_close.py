@@ -17,8 +17,6 @@ from cluster.features.channels.signer import claiming, outlook
 from lightning import htlc_deadlines
 from lightning.log.steps import Fact, FactKind
 
-pytestmark = pytest.mark.slow
-
 with_and_without_the_rule = pytest.mark.parametrize("has_rule", [True, False])
 
 

@@ -18,8 +18,6 @@ from lightning.log.steps import Fact, FactKind
 from lightning.log.tags import Tag
 from lightning.views import Ending
 
-pytestmark = pytest.mark.slow
-
 
 class Hiding(hidden_close.Hiding):
     rules = 3

@@ -1,13 +1,10 @@
 """Take the openings of a preimage at the last block, and keep the preimage from the members."""
 
-import pytest
 from worlds.channel_fellows import MSAT, PUSH_SATS, Unhosted
 
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from lightning.log import receiving
 from lightning.preimages import unlock_preimage
-
-pytestmark = pytest.mark.slow
 
 
 def attack(t, n):

@@ -14,7 +14,6 @@ from lightning.bolt3.tx import Input, Output, Tx
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
 
 OTHER = b"\x00\x14" + bytes(20)
 

@@ -21,8 +21,6 @@ from lightning.log.receiving import EXIT_BLOCKS
 from lightning.onion.codes import Code
 from taproot import Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 LIFE_BLOCKS, COIN_SATS = 147, 10_000_000
 
 

@@ -161,20 +161,17 @@ def known(secret):
     return Scalar.from_bytes(secret.expose())
 
 
-@pytest.mark.slow
 def test_signers_are_named_before_the_nonce(monkeypatch):
     leave_signers_out_of_c(monkeypatch)
     with pytest.raises(ValueError, match="other signers"):
         forges(Funding())
 
 
-@pytest.mark.slow
 def test_c_alone_stops_the_forgery_by_late_signers(monkeypatch):
     allow_late_signers(monkeypatch)
     assert not forges(Funding())
 
 
-@pytest.mark.slow
 def test_without_both_rules_late_signers_forge_although_no_nonce_signs_twice(monkeypatch):
     leave_signers_out_of_c(monkeypatch)
     allow_late_signers(monkeypatch)

@@ -194,7 +194,6 @@ def test_the_cap_counts_until_the_end_and_then_the_real_fee_also_after_snapshots
     check_left(88)
 
 
-@pytest.mark.slow
 def test_200_payments_under_the_ready_policy_ask_nobody_and_stop_at_the_sum():
     world = paying_host.Payers()
     wallet_id, network = world.wallet.wallet_id, world.network

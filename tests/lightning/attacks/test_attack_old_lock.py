@@ -16,8 +16,6 @@ from lightning.log import promises, returning
 from lightning.log.certificates import certificate_of
 from lightning.log.steps import Rename
 
-pytestmark = pytest.mark.slow
-
 
 def revoked_without_member_3(world):
     """Revoke the first commitment while member 3 sleeps. Return it."""

@@ -17,7 +17,6 @@ from lightning.dealing import Book
 from lightning.log.state import Signers
 from lightning.values import Refusal
 
-pytestmark = pytest.mark.slow
 REVOKED = 3
 TARGETS = {
     "purpose": (0, Purpose.EXIT, REVOKED),

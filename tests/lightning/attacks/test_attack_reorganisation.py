@@ -2,14 +2,11 @@
 
 from copy import copy
 
-import pytest
 from worlds.channels import Cluster
 
 from cluster.features.channels.protocol.payments import PayInvoices
 from lightning import duties, htlc_deadlines
 from lightning.htlc_deadlines import live_htlcs
-
-pytestmark = pytest.mark.slow
 
 MSAT, DEPTH = 50_000_000, 5
 

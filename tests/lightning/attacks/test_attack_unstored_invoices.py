@@ -24,8 +24,6 @@ from lightning.preimages import hash_of, invoice_label
 
 # ruff: noqa: F811 -- fixtures
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def cluster():

@@ -13,8 +13,6 @@ from cluster.protocol.messages.kinds import KeygenCertificate, Kind
 from cluster.protocol.records.log import Anchored
 from cluster.signer.peers.heads import HeadHandler
 
-pytestmark = pytest.mark.slow
-
 MISSING = Anchored(fault="/anchor is missing")
 
 

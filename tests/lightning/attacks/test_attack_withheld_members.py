@@ -14,8 +14,6 @@ from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.members.share_chain import ShareChain
 from lightning.log import handover
 
-pytestmark = pytest.mark.slow
-
 HONEST = "node1", "node2", "node3", "new"
 
 

@@ -1,13 +1,10 @@
 """For each rule by which members judge a forward, a hostile host and peers that only this rule stops."""
 
-import pytest
 from worlds.forwarding_members import OFF, Forwarders
 from worlds.paying_log import FEE_MSAT
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
 from policy.judging import channel_tags as tags
-
-pytestmark = pytest.mark.slow
 
 
 def adding(world, forward):

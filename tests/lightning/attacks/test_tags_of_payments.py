@@ -1,6 +1,5 @@
 """For each rule by which members judge a payment, a hostile host with a stolen client that only this rule stops."""
 
-import pytest
 from worlds.channel_members import HOST, TIP
 from worlds.nested import fresh
 from worlds.paying_members import DAY_MS, PAYEE, Payers, node_key, policy
@@ -16,7 +15,6 @@ from policy.judging import channel_tags as tags
 from policy.judging.tags import QUORUM_NODES
 from taproot import OutPoint
 
-pytestmark = pytest.mark.slow
 ANYTHING = policy("{name: all, when: {pays_only: anyone}, then: approve}")
 
 

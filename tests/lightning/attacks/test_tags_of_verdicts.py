@@ -3,7 +3,6 @@
 The members are real nodes under the built-in policy. The host has also stolen a client's key, where it needs one.
 """
 
-import pytest
 from msgspec.structs import replace
 from worlds.channel_gate import EXIT_SATS, FEE_SATS, PEER_ID, SATS, GateWorld
 from worlds.channel_log import OUR_LIMITS
@@ -20,8 +19,6 @@ from lightning.values import Refusal
 from policy.judging import channel_tags as tags
 from policy.judging.tags import CHAIN_FRESH
 from taproot import OutPoint, Payment
-
-pytestmark = pytest.mark.slow
 
 
 def ask_all(world, order):

@@ -2,7 +2,6 @@
 
 from functools import partial
 
-import pytest
 from worlds.channel_members import OTHER
 from worlds.mainnet_channels import MainnetCluster
 from worlds.oracles import chain_section
@@ -10,8 +9,6 @@ from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
 from cluster.features.channels.signer.addresses import Listening
 from policy.judging import channel_tags as tags
-
-pytestmark = pytest.mark.slow
 
 
 def opening(world, *names, **terms):

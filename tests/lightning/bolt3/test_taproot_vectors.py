@@ -29,7 +29,6 @@ from lightning.keys import revealed_point
 from lightning.terms import Balances, Basepoints, Htlc, Limits, Side, Terms
 from taproot.leaves import leaf_hash
 
-pytestmark = pytest.mark.slow
 unhex = bytes.fromhex
 
 

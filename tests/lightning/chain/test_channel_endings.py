@@ -49,7 +49,6 @@ def returned_sats(world):
     return sum(output.sats for output in world.chain.unspent(world.parties.wallet_script).values())
 
 
-@pytest.mark.slow
 def test_our_forced_close_is_paid_for_by_its_anchor_and_swept_after_the_delay(validated):
     world = validated
     world.feerate = 5_000
@@ -77,7 +76,6 @@ def test_our_forced_close_is_paid_for_by_its_anchor_and_swept_after_the_delay(va
     assert (kinds(world), world.broadcast()) == ([], [])
 
 
-@pytest.mark.slow
 def test_a_revoked_commitment_loses_both_main_outputs(validated):
     world = validated
     older = Balances(100_000_000, 900_000_000, 253)

@@ -67,7 +67,6 @@ def test_other_signers_take_over_from_one_that_lies(world, lie):
     assert claim.outputs[0].script == world.parties.wallet_script
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fee_sats", [200, 10**6])
 def test_a_liars_claims_starve_nobody(world, fee_sats):
     [honest] = world.report().claims

@@ -51,7 +51,6 @@ def second_level(world, member=0):
     return [claim for claim in world.report(member).claims if claim.kind.is_second_level]
 
 
-@pytest.mark.slow
 def test_htlcs_on_our_commitment_reach_the_wallet_through_the_second_level(validated):
     world = validated
     world.give(30_000)
@@ -78,7 +77,6 @@ def test_htlcs_on_our_commitment_reach_the_wallet_through_the_second_level(valid
     assert (view.waiting_sats, view.returned_sats) == (0, sum(tx.outputs[0].sats for tx in sweeps))
 
 
-@pytest.mark.slow
 def test_htlcs_on_the_peers_commitment_are_claimed_and_timed_out(validated):
     world = validated
     expiry = world.chain.height + 4
@@ -95,7 +93,6 @@ def test_htlcs_on_the_peers_commitment_are_claimed_and_timed_out(validated):
     assert 138_000 < world.returned_sats() == world.report().views[0].returned_sats
 
 
-@pytest.mark.slow
 def test_the_coins_that_the_wallet_keeps_pay_for_the_most_htlcs_in_one_block(validated):
     world, world.feerate = validated, 2_500
     world.give(*[htlcs_cost_sats(MAX_HTLCS, 0, 10_000) // 3 + 1_000] * 3)

@@ -13,8 +13,6 @@ from lightning.fee_ladder import PATIENCE_BLOCKS
 from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
 from taproot import OutPoint
 
-pytestmark = pytest.mark.slow
-
 MSAT = 50_000_000
 
 

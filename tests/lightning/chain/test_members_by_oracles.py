@@ -11,8 +11,6 @@ from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.protocol.messages.blocks import BlockQuery, ProofsAnswer, ProofsQuery
 from lightning.views import Ending
 
-pytestmark = pytest.mark.slow
-
 only_with_all_stories = pytest.mark.skipif(
     os.environ.get("ASSENT_STORIES") != "all", reason="set ASSENT_STORIES=all"
 )

@@ -71,7 +71,6 @@ def test_headers_without_work_are_refused_at_any_fork_point(fork, parent, bits):
     assert _usable_tip(fork, OWN) == OWN
 
 
-@pytest.mark.slow
 def test_a_longer_fork_that_lowers_the_difficulty_needs_more_work_than_the_blocks_that_it_replaces(
     tmp_path, monkeypatch
 ):

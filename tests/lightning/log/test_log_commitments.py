@@ -49,7 +49,6 @@ def test_the_peers_htlcs_are_taken_and_then_failed(world):
     assert len(world.channel.ours) == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_commitments_may_cross_in_any_order(seed):
     """Messages wait in one queue for each direction. Both sides verify every signature against their own account."""

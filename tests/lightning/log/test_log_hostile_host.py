@@ -146,7 +146,6 @@ class HostileHost(RuleBasedStateMachine):
             assert self.commitments[lock].number not in self.revoked
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("shape", [(2, 3, 1), (3, 4, 1), (3, 5, 1), (3, 5, 2)], ids=str)
 def test_a_hostile_host_gets_no_revoked_commitment_and_blocks_no_exit(shape):
     examples = settings.default.max_examples // (2 if shape == (3, 4, 1) else 5)

@@ -89,7 +89,6 @@ def test_an_invoice_is_paid_in_parts_over_two_channels():
     assert not world.state.accepted
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("we_fund", [True, False])
 def test_updates_that_cross_in_any_order_leave_both_sides_agreed(we_fund):
     """The peer signs, and checks our signatures, by its own model of the balances."""

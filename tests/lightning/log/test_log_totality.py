@@ -78,7 +78,6 @@ def mutated(world, entry, pool, random):
     return replace(entry, steps=tuple(steps))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("we_fund", [False, True])
 def test_a_hostile_entry_raises_nothing_but_a_refusal(we_fund):
     world, random = World().open(we_fund=we_fund), Random(34)
@@ -90,7 +89,6 @@ def test_a_hostile_entry_raises_nothing_but_a_refusal(we_fund):
     assert len(refusals_of_mutations(world, random, 150)) >= 8
 
 
-@pytest.mark.slow
 def test_a_hostile_entry_about_payments_raises_nothing_but_a_refusal():
     world = paying_log.World(2, 3).open()
     payment, accept = world.pay(), world.be_offered(world.invoice(), 4_000_000, 1_000_000)
@@ -104,7 +102,6 @@ def test_a_hostile_entry_about_payments_raises_nothing_but_a_refusal():
     assert len(refusals_of_mutations(world, Random(35), 60)) >= 10
 
 
-@pytest.mark.slow
 def test_a_hostile_entry_about_forwards_raises_nothing_but_a_refusal():
     world = forwarding_log.World(2, 3).open_both()
     paid, failed, cut, refused = map(world.start, world.many_incoming(4))

@@ -212,7 +212,6 @@ def test_both_searches_agree_with_an_exhaustive_one(monkeypatch, is_priced):
     assert 10 < found < 40
 
 
-@pytest.mark.slow
 def test_a_single_edge_between_two_large_halves_is_found_and_the_work_is_bounded(monkeypatch):
     graph, ours = generated(2_000, 7_000)
     _, theirs = generated(2_000, 7_000, 2, graph=graph)

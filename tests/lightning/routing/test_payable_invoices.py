@@ -98,7 +98,6 @@ def by_us(text):
     return read.payee, read.payment_hash, read.words, read.expires_s
 
 
-@pytest.mark.slow
 def test_we_accept_exactly_the_fields_that_btclib_does():
     rng, hashed, accepted = random.Random(1), bolt11.bytes_words(b"h" * 32), 0
     values = [hashed, hashed[:-1] + "p", "", "q", "qp", "pq", "lu", "sgq", "yqqq", "pqqqqqqqqqqqqqqqqqqqq"]

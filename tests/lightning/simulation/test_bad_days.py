@@ -80,13 +80,11 @@ def _kind(seed):
     return plan[1:], plan.has_crowd or (misdeeds_of(seed) if plan.has_real_host else plots_of(plan))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_only_fees_and_capped_dust_are_lost(seed):
     assert with_all_rules(seed).fault == "", f"make simulate-channels SEEDS={seed}"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("rule", PINNED)
 def test_a_run_loses_money_without_a_rule(rule):
     seeds = islice(alike(PINNED[rule]), 20)
@@ -95,7 +93,6 @@ def test_a_run_loses_money_without_a_rule(rule):
     assert with_all_rules(seed).fault == ""
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("misdeed", NEIGHBOURS)
 def test_no_hostile_peer_stops_a_payment_in_another_channel(misdeed):
     outcome = with_all_rules(NEIGHBOURS[misdeed])
@@ -104,19 +101,16 @@ def test_no_hostile_peer_stops_a_payment_in_another_channel(misdeed):
     assert outcome.counts["real host: honest payments in and out"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("misdeed", ["time_failure", "fill_all_channels"])
 def test_under_version_3_it_does(misdeed):
     assert any(run_without("version-4", seed).is_stalled for seed in islice(alike(NEIGHBOURS[misdeed]), 10))
 
 
-@pytest.mark.slow
 def test_the_real_host_upgrades_during_payments():
     outcome = with_all_rules(80)
     assert outcome.fault == "" and outcome.counts["real host: upgrades"]
 
 
-@pytest.mark.slow
 def test_a_run_finds_duties_that_were_kept_too_long():
     assert "kept duties are outdated" in run_without("fresh-duties", 30).fault
 
@@ -126,7 +120,6 @@ def test_every_rule_and_misdeed_has_a_seed():
     assert NEIGHBOURS.keys() == {*(each.__name__ for each in MISDEEDS), "fill_all_channels"}
 
 
-@pytest.mark.slow
 def test_the_runs_are_not_idle():
     counts = sum((with_all_rules(seed).counts for seed in {*USUAL, *PINNED.values()}), Counter())
     expected = {
@@ -155,7 +148,6 @@ def test_the_runs_are_not_idle():
     assert expected - counts.keys() == set()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", [PINNED["justice"], NEIGHBOURS["reconnect"]])
 def test_a_seed_tells_the_same_story_every_time(capsys, seed):
     story = with_all_rules(seed).story

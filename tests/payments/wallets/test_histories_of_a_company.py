@@ -68,14 +68,12 @@ def start(tmp_path_factory):
     return CompanyStart(tmp_path_factory.mktemp("company"))
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_the_promises_hold(start, capsys):
     reached = start.run_many(capsys, range(FIRST, FIRST + HISTORIES))
     assert HISTORIES < 20 or EXPECTED - reached == set()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", [60, 84, 1673, 270104137])
 def test_the_histories_that_once_failed(start, capsys, seed):
     start.run(capsys, seed)
@@ -153,7 +151,6 @@ def test_a_rescue_outbids_another_clients_payment(start, capsys, own, rate):
         assert not history.oracle.coins(history.cluster.wallets[history.current])
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_search_finds_a_planted_fault(start, capsys, monkeypatch, fault):

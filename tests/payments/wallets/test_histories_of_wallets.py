@@ -68,20 +68,17 @@ def start(tmp_path_factory):
     return Start(tmp_path_factory.mktemp("wallets"))
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_the_promises_hold(start, capsys):
     reached = start.run_many(capsys, range(FIRST, FIRST + HISTORIES))
     assert HISTORIES < 20 or EXPECTED - reached == set()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", [235, 385, 1121, 1268, 1600, 1617])
 def test_the_histories_that_once_failed(start, capsys, seed):
     start.run(capsys, seed)
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_search_finds_a_planted_fault(start, capsys, monkeypatch, fault):

@@ -31,7 +31,6 @@ def start(tmp_path_factory):
     return StoredStart(tmp_path_factory.mktemp("stored"))
 
 
-@pytest.mark.slow
 @pytest.mark.patient
 def test_the_promises_hold_with_a_store(start, capsys):
     reached = start.run_many(capsys, range(FIRST, FIRST + HISTORIES))

@@ -478,7 +478,6 @@ def reads(size: int) -> list[int]:
     return counts
 
 
-@pytest.mark.slow
 def test_no_question_reads_more_in_a_longer_history() -> None:
     few, many = reads(1_000), reads(64_000)
     assert all(some > 0 for some in few[:12])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
 from hypothesis import event
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
@@ -15,8 +14,6 @@ from policy.budget.clock import NO_HOUR, ClockReading, PolicyClock
 from policy.judging import velocity
 from policy.judging.facts import Facts
 from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Velocity, Window
-
-pytestmark = pytest.mark.slow
 
 WINDOWS = st.one_of(
     st.integers(1, 40 * 24).map(lambda hours: Rolling(hours * HOUR)),

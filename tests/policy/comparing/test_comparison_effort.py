@@ -11,8 +11,6 @@ from policy.comparing.layers import layers_of
 from policy.comparing.strictness import at_least_as_strict
 from policy.profile.profile import Profile
 
-pytestmark = pytest.mark.slow
-
 HEAD = "schema: 1\nname: big\nnetwork: regtest\nzone: UTC\n"
 LIMITS = "limits:\n  amount: {sent: 50_000sat}\n  velocity: unlimited\n"
 ONE = "tiers:\n  - {name: t, when: {pays_only: anyone}, then: ask}\n"

@@ -507,7 +507,6 @@ def milder(new: Judgement, old: Judgement, known: set[str]) -> str:
     return ""
 
 
-@pytest.mark.slow
 @given(st.integers(0, 2**40), st.integers(1, 4))
 @example(241407538, 2)  # removing a base also removes its `leaves`
 def test_what_is_looser_is_never_called_tighter(seed: int, changes: int) -> None:

@@ -58,7 +58,6 @@ def words_of(band: Band) -> list[str]:
 # Bands.
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("names", "folder", "t"), SETS)
 def test_within_a_band_every_amount_gets_the_same_answers(
     names: tuple[str, ...], folder: str, t: int
@@ -79,7 +78,6 @@ def test_within_a_band_every_amount_gets_the_same_answers(
             )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("names", "folder", "t"), SETS)
 def test_quorums_are_the_smallest_that_sign(names: tuple[str, ...], folder: str, t: int) -> None:
     found = surveyed(names)
@@ -149,7 +147,6 @@ def test_circumstances_are_found() -> None:
     assert not cut
 
 
-@pytest.mark.slow
 def test_too_much_to_look_at_is_said() -> None:
     many = ", ".join(f"till-{number}" for number in range(MAX_CIRCUMSTANCES + 1))
     found = look(LIMITED.replace("{pays_only", f"{{asked_by: [{many}], pays_only"))

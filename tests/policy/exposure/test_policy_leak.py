@@ -136,7 +136,6 @@ def test_rotating_quorums_reach_the_bound_and_never_pass_it(n: int, t: int, f: i
     assert [(loss.sats, loss.exact) for loss in found.losses] == [(bound, True)] * 2
 
 
-@pytest.mark.slow
 @given(st.data())
 def test_no_attack_passes_the_bound(data: st.DataObject) -> None:
     n, t, f = data.draw(st.sampled_from(CLUSTERS))
@@ -231,7 +230,6 @@ def loaded(names: Sequence[str], folder: str) -> dict[str, Profile]:
     return dict(zip(names, read_profiles(files, None), strict=True))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("names", "folder", "t", "by"), [(*SHIPPED[0], 10), (*SHIPPED[1], 20)])
 def test_the_worst_case_is_what_a_search_finds(names: Sequence[str], folder: str, t: int, by: int) -> None:
     profiles = {role: shrunk(made, by) for role, made in loaded(names, folder).items()}
@@ -295,7 +293,6 @@ def _amounts(sats: int, payments: int) -> list[int]:
     return [each + (number < rest) for number in range(payments)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("names", "folder", "t"), SHIPPED if ALL else SHIPPED[:1])
 def test_a_thief_reaches_the_worst_case_of_a_day(names: Sequence[str], folder: str, t: int) -> None:
     """The enterprise set is too slow for this; the search above checks its worst case."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 
-import pytest
 from hypothesis import event, given
 from hypothesis import strategies as st
 from profiles.strategies import WILD_SPENDS, any_facts, profiles, sane_spends, stricter
@@ -17,8 +16,6 @@ from policy.judging.registry import RULES
 from policy.profile.profile import Profile, Written
 from policy.profile.setting import SETTINGS
 from policy.verdict import Judgement, Outcome, strictest
-
-pytestmark = pytest.mark.slow
 
 OUTCOMES = st.sampled_from(list(Outcome))
 

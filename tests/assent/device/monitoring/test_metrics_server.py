@@ -68,7 +68,6 @@ def fill_with_idle_connections(stack: ExitStack, port: int) -> list[socket.socke
     ]
 
 
-@pytest.mark.slow
 def test_it_answers_on_loopback_beside_idle_and_slow_connections(root: Path) -> None:
     with ExitStack() as stack, serving(root) as port:
         idle = fill_with_idle_connections(stack, port)
@@ -96,7 +95,6 @@ def test_it_answers_on_loopback_beside_idle_and_slow_connections(root: Path) -> 
         ]
 
 
-@pytest.mark.slow
 def test_with_tls_and_a_token_only_the_health_is_open(root: Path) -> None:
     pem, context = root / "tls.pem", ssl.create_default_context(cafile=root / "tls.pem")
     context.check_hostname = False

@@ -32,8 +32,6 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.oracles.attestations import Attestation, attest
 from cluster.protocol.records.oracles import OracleConflict
 
-pytestmark = pytest.mark.slow
-
 MINUTE_MS = 60_000
 CLAIM = Attestation(b"\x01" * 32, 7, b"\x02" * 32, bytes(32), 1_000)
 FALSE_CLAIM = replace(CLAIM, filter_hash=b"\x03" * 32)

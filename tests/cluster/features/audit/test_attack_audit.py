@@ -57,8 +57,6 @@ from cluster.protocol.wallets.scheme import Signer
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.policy_judge import PolicyJudge
 
-pytestmark = pytest.mark.slow
-
 COORD, EVIL = TestIdentity("coord"), TestIdentity("node0")
 HOUR_MS = 3_600_000
 POLICY = """\

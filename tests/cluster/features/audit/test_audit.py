@@ -44,7 +44,6 @@ def place(good: Path, tmp_path: Path) -> Path:
     return tmp_path / "run"
 
 
-@pytest.mark.slow
 def test_a_good_run_passes(good: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, outcomes, said = audited(files(good), capsys)
     assert (code, set(outcomes.values())) == (0, {"holds"}), said
@@ -54,7 +53,6 @@ def test_a_good_run_passes(good: Path, capsys: pytest.CaptureFixture[str]) -> No
     assert all(": holds (" in line for line in lines[:6])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("what", TAMPERED)
 def test_altered_and_hashed_anew_is_found(what: str, place: Path, capsys: pytest.CaptureFixture[str]) -> None:
     rule, name, edit = TAMPERED[what]

@@ -46,8 +46,6 @@ from lightning.log.steps import Drop, Upgrade
 from lightning.values import decode, encode
 from policy.judging import velocity
 
-pytestmark = pytest.mark.slow
-
 ALL_HOLD = dict.fromkeys(("N4", "N6", "N7"), "holds")
 
 

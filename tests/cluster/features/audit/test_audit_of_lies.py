@@ -40,8 +40,6 @@ from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import Direction, compare
 from taproot import Coin, build_psbt
 
-pytestmark = pytest.mark.slow
-
 WALLET = "wallet vault"
 ASK = "then: {ask: {people: {treasurer: 2}}}"
 

@@ -10,8 +10,6 @@ from worlds.audited_worlds import audit_of
 from worlds.audits import audited
 from worlds.bereft import BereftWorld
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("set_up", ["solo", "tiers", "couple", "shop", "company"])
 def test_a_ready_set_up_passes_after_a_payment_and_a_rescue(set_up: str) -> None:

@@ -25,8 +25,6 @@ from cluster.protocol.records.journal import FinalRecord, RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note, read
 
-pytestmark = pytest.mark.slow
-
 COORD = TestIdentity("coord")
 SEED, LOST_IN_TURN = 3, 11
 OPEN_WHEN_LOST = (12, 24)

@@ -10,8 +10,6 @@ from cluster.protocol.messages.offline import Outcome
 from cluster.protocol.records.table import note, read
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("locktime", [0, 999, 1_001])
 def test_the_audit_accepts_exactly_that_height(locktime):

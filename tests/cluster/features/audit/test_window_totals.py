@@ -64,7 +64,6 @@ def amounts(findings):
     return [int(finding.split()[1]) for finding in findings]
 
 
-@pytest.mark.slow
 @examples
 @given(histories(), st.lists(st.sampled_from([0, 0, 7 * HOUR_MS, 20 * HOUR_MS]), min_size=12, max_size=12))
 def test_the_findings_about_a_node_are_the_same_without_the_totals(spends, aheads_ms):
@@ -81,7 +80,6 @@ def test_the_findings_about_a_node_are_the_same_without_the_totals(spends, ahead
                     assert book.breaches(WALLET, rule, part) == list(by_model(part))
 
 
-@pytest.mark.slow
 @examples
 @given(histories(), st.lists(st.sampled_from([0, 1, -HOUR_MS, 3 * HOUR_MS]), min_size=12, max_size=12))
 def test_the_findings_about_a_wallet_are_the_same_without_the_totals(spends, lags_ms):

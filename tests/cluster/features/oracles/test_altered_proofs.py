@@ -119,7 +119,6 @@ def coins_after(case, proof):
     return {coin: held.amount_sats for coin, held in proven.coins.items()}
 
 
-@pytest.mark.slow
 def test_no_spent_coin_passes_as_unspent():
     draw, outcomes = Random(1), Counter()
     case = case_of(draw)

@@ -25,8 +25,6 @@ from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from taproot import OutPoint
 
-pytestmark = pytest.mark.slow
-
 KEEP = DEEP.replace("    limits: {{confirmations: 6}}\n", "")
 FREEZING = KEEP + "deny:\n  - {{name: half, when: {{balance_share_above: 50%}}, then: freeze}}\n"
 

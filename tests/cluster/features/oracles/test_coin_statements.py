@@ -256,7 +256,6 @@ def test_two_requests_judged_together_cannot_both_use_the_same_balance(world):
     assert sum(view.final is not None for view in views) == 1
 
 
-@pytest.mark.slow
 def test_a_frozen_feed_ends_in_its_tag_and_the_owner_is_told_once():
     world = OracleWorld(oracles=2)
     psbt = world.pay()
@@ -293,7 +292,6 @@ def test_statements_age_by_every_clock(world, jump):
     assert next(oracles_of(world.node(world.asker)).status(later)).fault is not None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("ahead", "tag"), [(["node2"], None), (["node2", "node3"], BEHIND)])
 def test_a_view_is_behind_once_more_than_f_members_stay_three_blocks_ahead(ahead, tag):
     world = OracleWorld(oracles=4, need=3)

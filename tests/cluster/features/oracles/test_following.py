@@ -17,8 +17,6 @@ from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import AddressesUsed
 from taproot import OutPoint
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world(tmp_path):

@@ -31,8 +31,6 @@ from cluster.protocol.oracles.attestations import conflicts, verify_attested
 from cluster.protocol.records.table import read
 from taproot import Network, OutPoint
 
-pytestmark = pytest.mark.slow
-
 QUORUM, FRESH = "policy-chain-quorum", "policy-chain-fresh"
 
 

@@ -9,8 +9,6 @@ from worlds.outside import outside_data
 
 from cluster.features.oracles.signer.proven_coins import ProvenCoin
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def proof(tmp_path):

@@ -20,7 +20,7 @@ from cluster.process import chain_watch
 from cluster.process.config import Config
 from taproot import WalletPath
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
+pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 
 
 def submit_empty_fork(btcd, height, count):

@@ -1,6 +1,5 @@
 """A member cannot make the coordinator use up another node's rate limit with messages for oracles."""
 
-import pytest
 from msgspec import msgpack
 from worlds.oracles import OracleWorld, oracle_key, oracle_secret
 
@@ -13,8 +12,6 @@ from cluster.protocol.messages.oracles import (
     CoinsQuery,
 )
 from cluster.protocol.oracles.attestations import Attestation, attest
-
-pytestmark = pytest.mark.slow
 
 KEY = oracle_key("node0")
 

@@ -19,8 +19,6 @@ from cluster.protocol.oracles.proofs import AttestedBlock
 from cluster.protocol.records.table import read
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 ANY_COIN = """\
 schema: 1
 name: any-coin

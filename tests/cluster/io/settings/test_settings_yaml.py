@@ -207,7 +207,6 @@ def test_two_parsers_read_a_damaged_profile_alike(data: st.DataObject) -> None:
     assert outcome(text, yaml.CSafeLoader) == outcome(text, yaml.SafeLoader)
 
 
-@pytest.mark.slow
 def test_two_parsers_give_the_same_marks() -> None:
     for path in sorted(CONFIGS.rglob("*.yaml")):
         text = read_settings_text(path)

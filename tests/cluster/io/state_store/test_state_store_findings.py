@@ -201,7 +201,6 @@ def test_empty_what_was_written_is_gone(store: StateStore) -> None:
     assert found(store, Disk(of), Mark()) is None
 
 
-@pytest.mark.slow
 def test_damaged_in_any_object_and_at_any_place(store: StateStore) -> None:
     of = records(20)
     mark = write(store, of)

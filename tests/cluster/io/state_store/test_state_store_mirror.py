@@ -162,7 +162,6 @@ def test_the_end_waits_a_moment_for_what_is_on_its_way(place: Place) -> None:
     assert stored(place) == records(20)
 
 
-@pytest.mark.slow
 def test_a_store_that_is_away_is_told_once_and_caught_up_with_in_bounded_memory(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -335,7 +334,6 @@ def test_another_writer_stops_this_node_however_far_back_its_chain_parts(place: 
     loop.close()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("theirs", "forked"),
     [
@@ -385,7 +383,6 @@ def test_a_batch_that_no_head_names_stops_the_mirror(place: Place) -> None:
     loop.close()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["store-stale", "store-empty", "store-damaged", "store-swapped"])
 def test_a_store_that_goes_bad_stops_the_mirror_and_not_the_node(place: Place, name: str) -> None:
     loop = Loop(place, records(5)).begin()

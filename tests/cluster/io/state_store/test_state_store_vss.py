@@ -179,7 +179,6 @@ def test_a_request_that_a_web_server_finds_too_large_is_called_so() -> None:
             vss_client(double.url).put_objects([KeyValue("k", 0, bytes(2_000_000))])
 
 
-@pytest.mark.slow
 def test_a_large_write_has_more_time_than_a_small_one(monkeypatch: pytest.MonkeyPatch) -> None:
     """The server replies after 1.5 s, which this many bytes may take on top of the usual 0.5 s timeout."""
     monkeypatch.setattr("cluster.io.state_store.http_connection.SLOWEST_BYTES_S", 1_000)
@@ -240,7 +239,6 @@ def flood(header: bytes) -> Callable[[socket.socket], None]:
     return answer
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("answer", "says"),
     [
@@ -304,7 +302,6 @@ _bytes = st.one_of(
 )  # fmt: skip
 
 
-@pytest.mark.slow
 @settings(max_examples=120, suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None)
 @given(answer=_bytes)
 def test_no_answer_of_a_server_crashes_the_client(answer: bytes, shared: Said) -> None:

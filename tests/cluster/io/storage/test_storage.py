@@ -441,7 +441,6 @@ with Store.open(Path(sys.argv[1])) as store:
 """
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("delay", [0.0, 0.02, 0.05])
 def test_kill_9_loses_nothing_committed(path: Path, delay: float) -> None:
     Store.create(path).close()
@@ -464,7 +463,6 @@ def test_kill_9_loses_nothing_committed(path: Path, delay: float) -> None:
         store.append(records(1))
 
 
-@pytest.mark.slow
 def test_many_records_open_in_reasonable_time(path: Path) -> None:
     with Store.create(path) as store:
         for start in range(0, 20_000, 5_000):

@@ -113,7 +113,6 @@ def test_a_listener_closes_a_connection_that_died_behind_a_proxy(stack: ExitStac
     until(lambda: not pair.listener.receive() and not pair.reply())
 
 
-@pytest.mark.slow
 def test_the_largest_message_crosses_the_slowest_link_on_the_first_connection(stack: ExitStack) -> None:
     pair = Pair(stack, 2.0, 50_000)
     largest = bytes(MAX_LETTER_BYTES)
@@ -153,7 +152,6 @@ end.close()
 """
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("role", ["node", "coordinator"])
 def test_a_busy_reader_survives_a_heartbeat_behind_a_backlog_on_a_broken_connection(
     stack: ExitStack, role: str

@@ -449,7 +449,6 @@ def test_a_flood_meets_the_bucket_and_others_are_heard(net: Net) -> None:
     assert [frame.letter for frame in taken].count(b"hello") == 1
 
 
-@pytest.mark.slow
 def test_a_flood_is_hung_up_on_and_must_wait(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listener, "FLOODER_WAITS_S", 0.4)
     coordinator = net.coordinator(allowance=Allowance(0.001, 10, 1e12, 1e12))

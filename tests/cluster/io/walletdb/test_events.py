@@ -84,7 +84,6 @@ def test_nothing_is_gathered_while_blocks_are_read_again(book: WalletDb) -> None
     assert look(book, chain) == first
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(30))
 def test_all_lines_together_are_the_balance(book: WalletDb, seed: int) -> None:
     """Random histories with reorganisations, read in pieces by a shop that restarts."""

@@ -103,7 +103,6 @@ def a_history(book: WalletDb, seed: int) -> int:
     return compared
 
 
-@pytest.mark.slow
 def test_random_histories_equal_a_recount(tmp_path: Path) -> None:
     compared = 0
     for seed in range(HISTORIES):

@@ -111,7 +111,6 @@ def test_wrong_counts_and_two_answers_convict() -> None:
         assert prove(evidence).name == "node1"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("deed", OBSTRUCTIVE, ids=lambda deed: deed.__name__)
 def test_silence_and_lateness_leave_nothing_to_export(deed: object) -> None:
     trial = Trial({"node1": deed})
@@ -148,7 +147,6 @@ def test_an_end_that_finishes_nothing_convicts_the_coordinator() -> None:
     assert (finding.name, evidence.kind) == ("coord", "final-false")
 
 
-@pytest.mark.slow
 def test_records_that_fork_convict_and_those_that_grow_do_not() -> None:
     """A node restored from an old disk signs two log heads for one height, and the two together are proof."""
     world = World()
@@ -219,7 +217,6 @@ def convicts(evidence: Evidence) -> str:
         return ""
 
 
-@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(data=st.data())
 def test_no_mixture_of_honest_messages_convicts_anybody(honest: Trial, data: st.DataObject) -> None:
@@ -239,7 +236,6 @@ def test_no_mixture_of_honest_messages_convicts_anybody(honest: Trial, data: st.
     assert convicts(replace(honest.evidence(kind), letters=tuple(chosen))) == ""
 
 
-@pytest.mark.slow
 def test_messages_of_two_requests_do_not_mix(honest: Trial) -> None:
     """Mixing the messages of two honest sessions under one request convicts nobody."""
     world = honest.world
@@ -289,7 +285,6 @@ def test_another_wallet_roster_or_charter_is_no_proof(other: Trial, honest: Tria
         assert convicts(replace(evidence, wallet=one)) == ""
 
 
-@pytest.mark.slow
 @settings(max_examples=400, deadline=None)
 @given(data=st.data())
 def test_no_file_crashes_the_reader(other: Trial, data: st.DataObject) -> None:

@@ -52,8 +52,6 @@ from cluster.protocol.wallets.backup import BackupError, read_backup, write_back
 from cluster.protocol.wallets.backup_channels import rules_in, settings_in
 from cluster.protocol.wallets.backup_paper import qr_parts
 
-pytestmark = pytest.mark.slow
-
 
 @dataclass
 class Story:

@@ -25,8 +25,6 @@ from cluster.protocol.wallets.backup import write_backup
 from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.signer.node.owner_commands import QuarantineEnded
 
-pytestmark = pytest.mark.slow
-
 NODES = ("node0", "node1", "node2")
 
 

@@ -27,8 +27,6 @@ from taproot import (
     signing_tasks,
 )
 
-pytestmark = pytest.mark.slow
-
 BLOCKS = 1_000
 POLICY = OPEN + "leaves: [alone, spare]\n"
 

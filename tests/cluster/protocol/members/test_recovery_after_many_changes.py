@@ -28,8 +28,6 @@ from cluster.protocol.wallets.origin import origin_of
 from cluster.protocol.wallets.scheme_table import secret_scheme_of
 from frost.reshare import ReshareLink, certify, deal, make_link, read_contribution, recover_share
 
-pytestmark = pytest.mark.slow
-
 LARGE = pytest.mark.skipif(not os.environ.get("ASSENT_LARGE_RECOVERY"), reason="set ASSENT_LARGE_RECOVERY=1")
 
 

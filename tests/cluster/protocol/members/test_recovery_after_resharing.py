@@ -29,8 +29,6 @@ from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import AddressesUsed, BackupShown, QuarantineEnded
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world(tmp_path):

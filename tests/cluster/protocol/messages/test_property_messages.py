@@ -335,7 +335,6 @@ def changed(data: st.DataObject, body: Any) -> Any:
     return msgspec.msgpack.decode(data.draw(mutated(msgspec.msgpack.encode(body)).filter(decodes)))
 
 
-@pytest.mark.slow
 def test_every_kind_of_message_is_on_the_stage(stage: Stage) -> None:
     assert set(stage.sent) >= set(KINDS) - RARE - BY_HAND - IN_DOSSIERS
 
@@ -370,7 +369,6 @@ def test_random_bytes(stage: Stage, data: st.DataObject) -> None:
     stage.hand(sender, addressee, data.draw(st.binary(max_size=600)))
 
 
-@pytest.mark.slow
 @given(data=st.data())
 def test_mutated_messages(stage: Stage, data: st.DataObject) -> None:
     """A real message is mutated, and signed again with its sender's key."""
@@ -378,7 +376,6 @@ def test_mutated_messages(stage: Stage, data: st.DataObject) -> None:
     stage.hand(envelope.sender, envelope.addressee, data.draw(mutated(envelope.letter)))
 
 
-@pytest.mark.slow
 @given(data=st.data())
 def test_mutated_bodies_under_a_good_header(stage: Stage, data: st.DataObject) -> None:
     """The messages are fresh, in sequence and about an existing subject, so they reach the state machines."""
@@ -396,7 +393,6 @@ def test_mutated_bodies_under_a_good_header(stage: Stage, data: st.DataObject) -
     stage.hand(envelope.sender, envelope.addressee, message)
 
 
-@pytest.mark.slow
 @given(data=st.data())
 def test_mutated_messages_inside_messages(stage: Stage, data: st.DataObject) -> None:
     """A malicious client or member signs the message, and a malicious coordinator relays it."""

@@ -96,7 +96,6 @@ def test_a_leaf_without_nodes_is_not_asked_for() -> None:
     assert refused.value.code == "request-leaf"
 
 
-@pytest.mark.slow
 def test_a_quorum_without_nodes_is_never_ordered() -> None:
     """Both heirs signed beforehand and need nobody; the request still waits for the node that it was made for."""
     world, wallet, psbt = heirs()
@@ -145,7 +144,6 @@ def test_a_liar_that_repeats_itself_is_proven_once(at_once: bool) -> None:
     assert len(proven) == at_once
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("who", ["node0", "coord"])
 @pytest.mark.parametrize("by_bytes", [True, False])
 def test_what_waits_for_the_last_signer_is_bounded(who: str, by_bytes: bool) -> None:

@@ -10,8 +10,6 @@ from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
-pytestmark = pytest.mark.slow
-
 WIDE = FRIENDS.replace("limits:", "baseline: {max_inputs: 1_700, max_outputs: 3_200}\nlimits:").replace(
     "max: 5_000sat", "max: 1btc"
 )
@@ -28,7 +26,6 @@ def spend(wallet: Wallet, inputs: int, outputs: int) -> bytes:
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("inputs", "outputs"), [(1_700, 1), (40, 2_200)])
 def test_a_standard_transaction_is_signed_whole(inputs: int, outputs: int) -> None:
     world = PolicedWorld(WIDE)

@@ -111,7 +111,6 @@ def fill(world: World, wallet: Wallet) -> None:
                 world.seats["coord"].disk.append(note(closed, wallet.wallet_id))
 
 
-@pytest.mark.slow
 def test_ended_requests_cost_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
     wallet = world.make_wallet()

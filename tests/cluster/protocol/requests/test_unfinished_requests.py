@@ -10,8 +10,6 @@ from cluster.coordinator.coordinator import Coordinator
 from cluster.protocol.requests.request_store import HALFWAY_WINDOW_MS, Quota
 from cluster.signer.node.node import Node
 
-pytestmark = pytest.mark.slow
-
 YEAR_MS = 365 * 86_400_000
 FEW = Quota(halfway=3)
 

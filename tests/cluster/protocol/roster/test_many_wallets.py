@@ -29,7 +29,6 @@ def test_the_roster_and_the_seed_lead_to_the_same_keys(index: int) -> None:
     assert wallet_keys(entry(), index) == expected
 
 
-@pytest.mark.slow
 def test_no_two_wallets_share_a_key_and_some_indexes_have_none() -> None:
     found = [key for index in range(300) for key in wallet_keys(entry(), index)]
     assert len(set(found)) == 600

@@ -149,7 +149,6 @@ def test_whose_device_it_is_is_a_name_or_nobody(name: str) -> None:
         decode(encode(replace(ROSTER, clients=(client,))), Roster)
 
 
-@pytest.mark.slow
 def test_the_twelve_words_are_those_of_the_first_release(real_words):
     words = "ladder guard tree mountain bomb autumn people cradle suspect gold cube melody"
     assert " ".join(match_words("roster", b"exact")) == words

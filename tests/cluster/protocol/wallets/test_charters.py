@@ -128,7 +128,6 @@ def test_a_senseless_charter_is_refused(
         check_charter(made, world.roster)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("origin", "fits"), [("", True), ("/48h/1h/0h/2h", False), ("/2147483647h" * 16, False)]
 )
@@ -225,7 +224,6 @@ def test_a_leaf_in_other_words(text: str, code: str, named: str) -> None:
         parts(text)
 
 
-@pytest.mark.slow
 @given(st.text(max_size=60))
 def test_any_text_is_a_leaf_or_a_usage_error(text: str) -> None:
     for leaf in (text, f"a={text}", f"a=and_v(v:pk(home),older({text}))", f"a=and_v(v:pk({text}),after(9))"):

@@ -89,7 +89,6 @@ def spend_of(wallet: Wallet, out: OutPoint, amount_sats: int, previous_tx: bytes
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("leaf", "heirs"), [("ann", ("ann",)), ("both", ("bob", "ann"))])
 def test_heirs_alone_spend_at_their_time_and_not_before(
     chain: RegtestChain, wallet: Wallet, leaf: str, heirs: tuple[str, ...]

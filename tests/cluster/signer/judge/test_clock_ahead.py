@@ -57,7 +57,6 @@ def judge(world: WrongClocks) -> PolicyJudge:
     return found
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ahead_ms", [YEAR_MS, 0, -YEAR_MS], ids=["ahead", "right", "behind"])
 def test_it_locks_nobody_out_of_a_daily_budget(ahead_ms: int) -> None:
     world, wallet = made(ahead_ms=ahead_ms)
@@ -86,7 +85,6 @@ def test_a_node_that_is_alone_has_its_owner() -> None:
         assert not pays(world, wallet, f"late on {day}")
 
 
-@pytest.mark.slow
 def test_a_freeze_by_another_ends_after_its_three_days() -> None:
     world, wallet = made(t=3)
     world.answer("node1", Freeze(wallet.wallet_id, everywhere_ms=3 * DAY_MS))

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -21,8 +20,6 @@ from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.policy_judge import PolicyJudge
 from policy.budget.clock import SLACK_MS, SPREAD_MS
 from policy.profile.windows import Rolling
-
-pytestmark = pytest.mark.slow
 
 MINUTE_MS, DAY_MS = 60_000, 86_400_000
 BEGIN_MS = 1_800_000_000_000

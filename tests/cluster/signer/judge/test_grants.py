@@ -199,14 +199,12 @@ class TestLeaks:
                 got += amount
         return got
 
-    @pytest.mark.slow
     @pytest.mark.parametrize("evil", [frozenset[str](), frozenset({"node0"}), frozenset({"node2"})])
     def test_each_node_counts_its_part(self, evil: frozenset[str]) -> None:
         got = self.drained("", evil, 3)
         assert got <= self.TOTAL
         assert got == (self.TOTAL if evil else 3 * self.TOTAL // 4)
 
-    @pytest.mark.slow
     @pytest.mark.parametrize("evil", [frozenset[str](), frozenset({"node1"}), frozenset({"node2"})])
     def test_or_one_named_node_counts_the_whole(self, evil: frozenset[str]) -> None:
         assert self.drained("role0", evil, 4) == self.TOTAL

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
 
@@ -34,7 +33,6 @@ def confirm(world: PolicedWorld, wall_ms: int) -> None:
     world.answer("node0", ClockConfirmed())
 
 
-@pytest.mark.slow
 def test_no_hour_that_an_owner_sets_back_makes_a_midnight_each_minute() -> None:
     world = PolicedWorld(POLICY, 1, 1)
     wallet = world.make_wallet()

@@ -56,7 +56,6 @@ def back_after(days: int) -> tuple[PolicedWorld, Wallet]:
     return world, wallet
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("snapshot", [False, True])
 @pytest.mark.parametrize("restarted", [False, True])
 @pytest.mark.parametrize("by_peers", [False, True])

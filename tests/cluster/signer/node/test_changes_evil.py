@@ -115,7 +115,6 @@ def test_announcements_that_are_dropped_block_a_change_that_needs_a_consent() ->
     assert world.limit() == "60_000sat"
 
 
-@pytest.mark.slow
 def test_messages_may_be_lost_repeated_and_altered() -> None:
     world = ChangingWorld(WITH_NODES, seed=7)
     world.hook = rough(world.random, lose=0.4, repeat=0.3, alter=0.1, late_ms=500)
@@ -232,7 +231,6 @@ def test_a_consent_given_is_repeated_and_kept_over_a_restart() -> None:
     assert len(pending.agreed) == 2
 
 
-@pytest.mark.slow
 def test_an_approval_may_become_a_rejection_and_never_the_other_way() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
@@ -261,7 +259,6 @@ def life(world: ChangingWorld) -> None:
     world.wait(48 * HOUR_MS)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("moment", ["before", "committed", "sent"])
 @pytest.mark.parametrize("kind", ["change-proposed", "consent", "change-ended"])
 def test_nothing_is_in_force_before_its_record_wherever_it_dies(kind: str, moment: str) -> None:

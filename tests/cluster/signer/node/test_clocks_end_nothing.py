@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from worlds.changing import HOUR_MS, OWNER_ALONE, looser
@@ -119,7 +118,6 @@ def test_what_began_by_the_hour_of_the_owner_alone_does_not_end_when_peers_speak
     )
 
 
-@pytest.mark.slow
 def test_many_words_of_the_owner_between_those_of_peers_end_nothing() -> None:
     """Peers tolerate two minutes of skew. Owner confirmations between theirs must not accumulate more."""
     one = ((Thief.sets, DAY_MS), (Thief.confirms, 0), (Thief.sets, -50_000), (Thief.sets, 50_000))
@@ -131,7 +129,6 @@ def test_many_words_of_the_owner_between_those_of_peers_end_nothing() -> None:
     assert left_ms >= FREEZE_MS - (thief.world.now.monotonic_ms - thief.frozen_ms)
 
 
-@pytest.mark.slow
 @settings(max_examples=40)
 @given(st.lists(st.tuples(st.sampled_from(ACTIONS), TIMES), min_size=3, max_size=12))
 def test_nothing_ends_before_its_time(deeds: list[tuple[Callable[[Thief, int], None], int]]) -> None:

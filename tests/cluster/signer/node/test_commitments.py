@@ -37,7 +37,6 @@ def refuses(evil: EvilCoordinator, node: str, request: SignedMessage) -> bool:
     return (answer.body.decision, answer.body.codes) == (Decision.REFUSE, (NONCES_USED,))
 
 
-@pytest.mark.slow
 def test_the_same_file_with_another_note_is_refused_whatever_the_coordinator_says(
     cosigned: CosignedWorld,
 ) -> None:

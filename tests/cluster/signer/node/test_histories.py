@@ -219,7 +219,6 @@ class History:
         self.world.run(ms=1_500)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(HISTORIES))
 def test_whatever_happened_the_records_say_what_the_node_knew(seed: int) -> None:
     history = History(seed)

@@ -120,7 +120,6 @@ def test_without_its_list_a_policy_is_not_put_in_force(world: ChangingWorld) -> 
     assert world.node("node0").policies.profiles.version_for(NO_WALLET) == 2
 
 
-@pytest.mark.slow
 def test_a_hundred_thousand_payees_fit_a_record_with_their_dates() -> None:
     many = [b"\x51\x20" + os.urandom(32) for _ in range(MOST_PAYEES)]
     profiles, new = Profiles(profile_of_texts, "regtest"), texts(*many)

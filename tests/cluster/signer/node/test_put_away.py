@@ -117,7 +117,6 @@ def later(world: Unvouched, *, snapshot: bool) -> None:
     world.run(ms=20_000)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("snapshot", [False, True])
 def test_an_owners_no_outlives_a_snapshot_though_the_request_was_never_judged(snapshot: bool) -> None:
     world, request_id, wallet = unjudged(HEAD + "    then: {ask: owner}\n")
@@ -142,7 +141,6 @@ def test_a_persons_no_outlives_a_snapshot_though_the_request_was_never_judged(sn
     assert world.node("node0").ticket(again).judgement.decision is Decision.REFUSE
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("who", ["owner", "bob"])
 @pytest.mark.parametrize("is_asked_again", [False, True])
 def test_an_approval_to_a_request_never_judged_goes_with_its_spend(who: str, is_asked_again: bool) -> None:

@@ -65,7 +65,6 @@ def silent_clocks(world: PolicedWorld) -> None:
 # Waits.
 
 
-@pytest.mark.slow
 def test_a_spend_waits_and_is_then_signed_by_itself() -> None:
     world, wallet = made(WAITS)
     view = ask(world, wallet)
@@ -78,7 +77,6 @@ def test_a_spend_waits_and_is_then_signed_by_itself() -> None:
     assert waits[0].spend_id == view.subject.spend_id
 
 
-@pytest.mark.slow
 def test_a_wait_goes_on_after_a_restart_and_no_clock_shortens_it() -> None:
     world, wallet = made(WAITS.replace(", expires: 50min", ""))
     view = ask(world, wallet)
@@ -94,7 +92,6 @@ def test_a_wait_goes_on_after_a_restart_and_no_clock_shortens_it() -> None:
     assert world.run(lambda: view.final is not None, ms=2 * UNIT_MS)
 
 
-@pytest.mark.slow
 def test_a_wait_with_an_end_goes_on_once_the_clock_is_confirmed() -> None:
     world, wallet = made(WAITS)
     view = ask(world, wallet)
@@ -108,7 +105,6 @@ def test_a_wait_with_an_end_goes_on_once_the_clock_is_confirmed() -> None:
     assert world.run(lambda: view.final is not None)
 
 
-@pytest.mark.slow
 def test_asking_again_for_the_same_spend_starts_no_new_wait() -> None:
     world, wallet = made(WAITS)
     first = ask(world, wallet)
@@ -120,7 +116,6 @@ def test_asking_again_for_the_same_spend_starts_no_new_wait() -> None:
     assert world.run(lambda: again.final is not None, ms=UNIT_MS + 3 * 60_000)
 
 
-@pytest.mark.slow
 def test_a_wait_that_is_over_is_refused() -> None:
     world, wallet = made(WAITS)
     view = ask(world, wallet)
@@ -140,7 +135,6 @@ def test_a_wait_that_is_over_is_refused() -> None:
     assert not any(signed_by(world, name) for name in world.node_names)
 
 
-@pytest.mark.slow
 def test_the_owner_s_no_ends_a_wait() -> None:
     world, wallet = made(WAITS)
     view = ask(world, wallet)
@@ -152,7 +146,6 @@ def test_the_owner_s_no_ends_a_wait() -> None:
     assert view.final is None
 
 
-@pytest.mark.slow
 def test_an_approval_and_a_delay_are_both_needed() -> None:
     world, wallet = made(ASKS_AND_WAITS)
     view = ask(world, wallet)
@@ -246,7 +239,6 @@ def test_a_notice_is_told_once() -> None:
 # Demands on the quorum.
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("policy", [NEEDS_ALL, NEEDS_ROLE2, NEVER_01])
 def test_a_quorum_that_lacks_what_a_policy_demands_never_signs(policy: str, scheme: str) -> None:
     world, wallet = made(policy)

@@ -100,7 +100,6 @@ def padded(evil: EvilCoordinator, height: int) -> SignedMessage:
     )
 
 
-@pytest.mark.slow
 def test_a_node_that_fills_up_its_heartbeats_fills_no_disk() -> None:
     world, _ = made()
     world.run(ms=20_000)

@@ -53,7 +53,6 @@ def copies_of(disk: Sequence[Record]) -> list[int]:
     return sorted({number * len(disk) // wanted for number in range(wanted)})
 
 
-@pytest.mark.slow
 def test_each_earlier_copy_is_noticed_by_peers_alone() -> None:
     """Peers detect it with no anchor, and with an anchor that was rolled back with the database."""
     world, _, disk = lived(30)
@@ -70,7 +69,6 @@ def test_each_earlier_copy_is_noticed_by_peers_alone() -> None:
             assert kept.seen_height == len(disk)
 
 
-@pytest.mark.slow
 def test_each_earlier_copy_is_noticed_by_the_anchor_alone() -> None:
     world, _, disk = lived(30)
     for name in ("node1", "node2", "coord"):
@@ -141,7 +139,6 @@ def test_an_anchor_one_commit_behind_is_a_crash_and_no_rollback() -> None:
     assert sign(world, wallet, "crashed")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scheme", "t", "n"), [("frost", 2, 2), ("frost", 3, 5), ("frost", 3, 3), ("musig2", 3, 3)]
 )
@@ -197,7 +194,6 @@ def test_in_the_step_of_a_partial_signature_the_cosigners_heads_are_kept() -> No
         assert {head.node for head in kept.heads} == others
 
 
-@pytest.mark.slow
 def test_nodes_that_rest_write_nothing_of_each_other() -> None:
     world, _, _ = lived(1)
     world.run(ms=MINUTE_MS)
@@ -412,7 +408,6 @@ class UnvouchedPolicy(PolicedWorld):
     vouched = False
 
 
-@pytest.mark.slow
 def test_no_quarantine_that_ends_refills_a_budget() -> None:
     world = UnvouchedPolicy(BUDGET)
     wallet = world.make_wallet()
@@ -470,7 +465,6 @@ def test_no_clock_set_ahead_ends_a_freeze_or_a_cooldown_by_the_end_of_a_quaranti
     assert world.watch.judges["node0"].frozen(wallet_id)
 
 
-@pytest.mark.slow
 def test_a_copy_of_a_recovered_nodes_first_seconds_refills_no_budget() -> None:
     """Its clock was confirmed and its policy active, but its lineage had not begun, so peers' messages do not count."""
     world = UnvouchedPolicy(BUDGET)
@@ -637,7 +631,6 @@ def test_two_nodes_that_beat_together_and_change_places_lose_no_heartbeat_by_it(
         assert not world.run(stale, ms=6 * HELLO_EVERY_MS)
 
 
-@pytest.mark.slow
 def test_restarts_and_an_own_line_that_is_down_are_no_alarm() -> None:
     world, _ = made()
     world.run(ms=30_000)

@@ -56,7 +56,6 @@ def test_every_rule_has_a_seed():
     assert RULES.keys() == {*PINNED, *FORBIDDEN}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("rule", PINNED)
 def test_a_run_loses_a_forward_without_a_rule(rule):
     seeds = islice(alike(PINNED[rule]), 20)
@@ -65,14 +64,12 @@ def test_a_run_loses_a_forward_without_a_rule(rule):
     assert run_without(None, seed).fault == ""
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("rule", "seed"), FORBIDDEN.items())
 def test_a_run_finds_a_forward_that_owners_forbid(rule, seed):
     assert run_without(rule, seed).fault.startswith("Forbidden")
     assert run_without(None, seed).fault == ""
 
 
-@pytest.mark.slow
 def test_no_opening_and_no_ending_loses_money():
     counts, plans = Counter(), map(plan_of, range(FIRST_WITH_FORWARDS + 1, FIRST_WITH_FORWARDS + 250))
     for plan in plans:
@@ -95,14 +92,12 @@ def test_no_opening_and_no_ending_loses_money():
     assert expected - counts.keys() == set()
 
 
-@pytest.mark.slow
 def test_two_forwards_of_one_hash_are_claimed_after_one_transaction_with_annexes():
     outcomes = (run_without(None, seed) for seed in islice(alike(102260), 30))
     outcome = next(each for each in outcomes if each.counts["claims with an annex, batched"])
     assert outcome.fault == "" and outcome.counts["forwards claimed on chain, upstream by members"] == 2
 
 
-@pytest.mark.slow
 def test_a_small_forward_is_claimed_after_a_large_one_although_every_meeting_is_late(monkeypatch):
     end = Forwarded._end
 

@@ -20,7 +20,6 @@ SMALL = FRIENDS.replace("sent: unlimited", "sent: 10_000sat") + "change: {nodes:
 LARGE = SMALL.replace("10_000sat", "50_000sat")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["frost", "musig2"])
 @pytest.mark.parametrize("writes", range(6))
 def test_a_key_by_files_interrupted_at_every_step(scheme, writes):
@@ -69,7 +68,6 @@ def test_a_tighter_policy_holds_at_once():
     assert not pays(world)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("lacks", ["", "time", "consent", "no veto"])
 def test_the_other_nodes_count_the_cooldown_of_a_looser_one(lacks):
     world = SafeWorld(safe=SMALL).with_wallet()
@@ -188,7 +186,6 @@ def test_a_cooldown_does_not_run_while_no_owner_could_cancel():
         world.later(2 * DAY_MS)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("restarts", ["never", "before the no", "after the no"])
 def test_a_person_s_no_to_a_looser_policy_waits_for_the_next_visit(restarts):
     small = SMALL.replace("nodes: [role0]", "cancel: [auditor]")

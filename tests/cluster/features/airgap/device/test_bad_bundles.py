@@ -94,7 +94,6 @@ def swapped(world, good):
         yield forged(world, good, by=name, letters=(forged(world, body(good).letters[-1], by=name),))
 
 
-@pytest.mark.slow
 def test_more_than_two_hundred_are_each_refused_with_a_sentence(world):
     random, keeper = Random(1), world.keepers["node2"]
     old = [world.export(world.asks(label=f"expired {i}")) for i in range(5)] + [world.export(None, "node2")]
@@ -128,7 +127,6 @@ def test_a_date_far_ahead_does_not_shut_the_device(world):
     assert world.round_trip(world.asks(label="next")).outcome is Outcome.FINAL
 
 
-@pytest.mark.slow
 def test_whatever_its_own_maker_alters_breaks_neither_end():
     world, random = SafeWorld(away=2).with_wallet(), Random(2)
     world.round_trip(None, "node1", pool=2)

@@ -58,7 +58,6 @@ def test_one_witness_shortens_no_cooldown():
     assert world.keepers["node2"].visit.node.policies.own.pending
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("since", ["another pool", "a lost anchor"])
 def test_a_pool_serves_no_more_after(since):
     world = SafeWorld(away=2).with_wallet()

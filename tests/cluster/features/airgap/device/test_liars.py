@@ -107,7 +107,6 @@ def test_nonces_that_are_copied_take_no_quorum_s_numbers():
     assert [one.online for one in quorums] == [(0,), (1,)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("lie", ["false part", "expires at once", "unwanted"])
 def test_a_node_that_plays_offline_uses_up_neither_nonces_nor_sessions(lie):
     world = SafeWorld(policy=needing("role2") if lie == "unwanted" else FRIENDS).with_wallet()
@@ -130,7 +129,6 @@ def test_a_node_that_plays_offline_uses_up_neither_nonces_nor_sessions(lie):
     assert world.hand_in(world.visit(bundle)).outcome is Outcome.FINAL
 
 
-@pytest.mark.slow
 def test_a_flood_of_answers_pushes_out_only_its_maker_s():
     world = SafeWorld(policy=needing("role2")).with_wallet()
     view, honest = world.asks(), world.hook
@@ -171,7 +169,6 @@ def test_pools_fill_no_coordinator_s_disk():
         assert sum(one.kind == "pool" for one in world.seats["coord"].disk) == kept
 
 
-@pytest.mark.slow
 def test_one_client_cannot_use_up_the_nonce_slots_of_another():
     class Two(SafeWorld):
         clients = ("client", "till")

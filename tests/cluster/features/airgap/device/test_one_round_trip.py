@@ -24,7 +24,6 @@ def world():
     return SafeWorld(policy=WITH_SAFE).with_wallet()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["frost", "musig2"])
 @pytest.mark.parametrize("inputs", [1, 100])
 @pytest.mark.parametrize("gone", [0, 1])
@@ -42,7 +41,6 @@ def test_one_visit_and_three_days_later_each_quorum_finishes(scheme, inputs, gon
     assert (view.subject.route.leaf_for(frozenset(view.signed.signers)) is not None) == (scheme == "musig2")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["musig", "multi"])
 def test_by_a_recovery_leaf(kind):
     leaves = (LeafPlan(name="late", kind=kind, keys=(0, 2), needed=2, older=10, after=0, wallet=bytes(32)),)
@@ -191,7 +189,6 @@ def test_blocks_are_counted_between_the_lock_times_that_it_signed():
     assert signed == [(1_000,), (1_144,)]
 
 
-@pytest.mark.slow
 def test_after_a_power_cut_at_any_write_the_same_bundle_goes_on(world):
     keeper = world.keepers["node2"]
     for writes in range(20):

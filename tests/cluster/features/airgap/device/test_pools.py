@@ -28,7 +28,6 @@ def pool_of(world, name="node3"):
     return decode(world.keepers[name].pools[world.wallet.wallet_id], StoredPool)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["frost", "musig2"])
 def test_three_of_five_with_one_visit_to_each(scheme):
     world = pooled(scheme=scheme)
@@ -46,7 +45,6 @@ def test_three_of_five_with_one_visit_to_each(scheme):
     assert (view.signed.signers, pool_of(world).left) == ((2, 3, 4), "26 of 32 left")
 
 
-@pytest.mark.slow
 def test_all_devices_offline_from_the_key_to_a_payment():
     world = SafeWorld(2, 3, away=3).with_wallet()
     for name in world.offline:
@@ -83,7 +81,6 @@ def test_a_number_serves_one_session_and_that_one_again():
     assert len(world.signed("node3")) == pool_of(world).used == 3
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("restored", ["pool", "records", "pool records"])
 def test_a_restored_backup_burns_the_pool(restored):
     """No other node knows of the first round trip, because its reply is never imported."""
@@ -157,7 +154,6 @@ def test_stuck_randomness_makes_no_pool_twice():
     assert len(digests) == 2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scheme", "t", "signs"), [("frost", 3, False), ("frost", 2, True), ("musig2", 3, True)]
 )

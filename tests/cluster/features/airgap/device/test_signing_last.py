@@ -11,8 +11,6 @@ from cluster.protocol.requests.subject import read_once
 from cluster.protocol.wallets.scheme import Signer
 from curve import SecretScalar
 
-pytestmark = pytest.mark.slow
-
 
 def nonce(number):
     return SecretScalar.from_bytes(number.to_bytes(32)).point().to_bytes() * 2

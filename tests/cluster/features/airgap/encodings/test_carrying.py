@@ -56,7 +56,6 @@ def test_several_ways_at_once_and_twice_give_one_json_object(capfd):
         }  # fmt: skip
 
 
-@pytest.mark.slow
 def test_the_largest_bundle_goes_as_text_through_a_pipe():
     largest = bundle_of(4 * 1024**2)
     said = subprocess.check_output(
@@ -196,7 +195,6 @@ def photographed(screen):
     return numpy.pad(picture(rows, 4, border=0), 20)  # on a black terminal
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("form", "size", "version", "size_bytes"),
     [((), (24, 80), 6, 200), (("ur",), (50, 90), 17, 600), (("bbqr",), (90, 300), 27, 2000)],
@@ -261,7 +259,6 @@ def test_frames_longer_than_a_terminal_line_are_pasted_one_by_one(gives_up):
     assert gives_up or ANSWER.read_bytes() == bundle_of(5300)
 
 
-@pytest.mark.slow
 def test_at_a_terminal_the_camera_has_a_mirror():
     film(pictures())
     with Terminal("--camera", "film.avi") as terminal:

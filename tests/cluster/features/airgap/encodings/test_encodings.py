@@ -152,7 +152,6 @@ def test_a_changed_character_is_refused_or_harmless_where_the_form_has_a_checksu
             assert data == BUNDLE or form == "bbqr"
 
 
-@pytest.mark.slow
 def test_a_zip_bomb_is_not_unpacked():
     assert len(collected(*bbqr.frames(MAGIC.ljust(MAX_BYTES)))) == MAX_BYTES
     bomb = bbqr.frames(MAGIC.ljust(6 * MAX_BYTES))

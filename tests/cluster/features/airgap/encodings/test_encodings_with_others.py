@@ -30,7 +30,6 @@ def node(script, *words, given=None):
     return json.loads(subprocess.check_output(command, input=json.dumps(given), text=True))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("version", [11, 18, 27])
 def test_zbar_reads_the_pixels_at_three_sizes(form, version, tmp_path):
@@ -66,7 +65,6 @@ def test_both_forms_agree_both_ways_with_independent_libraries():
     assert {frames[0][2] for frames in answers[-1]["bbqr"]} == set("H2Z")
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(bool(missing()), reason=missing())
 def test_zbar_reads_the_page_in_chromium(tmp_path):
     bundle, file = bundle_of(700), tmp_path / "page.html"

@@ -131,7 +131,6 @@ def pass_time(cluster, ms=MINUTES_3):
     cluster.run(ms=20_000)
 
 
-@pytest.mark.slow
 def test_a_member_counts_who_is_left_while_the_host_is_dead(datadirs, capsys, tmp_path, monkeypatch):
     cluster, node = Cluster(3, 4).accept(), datadirs["node"]
     assert found(health(cluster)) == {"needs-host": "warning"}
@@ -185,7 +184,6 @@ def test_a_member_counts_who_is_left_while_the_host_is_dead(datadirs, capsys, tm
     promtool("check", "metrics", given=metrics.decode())
 
 
-@pytest.mark.slow
 def test_an_open_htlc_counts_down_to_the_exit_and_one_that_nobody_leads_is_late():
     cluster = paying_host.Payers()
     cluster.network.is_holding = True
@@ -213,7 +211,6 @@ def test_an_open_htlc_counts_down_to_the_exit_and_one_that_nobody_leads_is_late(
     assert not {"duty-late", "exit-near"} & found(health(cluster)).keys()
 
 
-@pytest.mark.slow
 def test_a_revoked_commitment_shows_the_blocks_left_for_justice():
     cluster = Cluster().accept()
     revoked = cluster.peer.commitment_tx()
@@ -231,7 +228,6 @@ def test_a_revoked_commitment_shows_the_blocks_left_for_justice():
     assert found(health(cluster))["no-view"] == "critical"
 
 
-@pytest.mark.slow
 def test_the_missing_sats_are_exactly_what_mends_the_exit_coins():
     cluster = Cluster().accept()
     cluster.blocks.unspent = {
@@ -263,7 +259,6 @@ def test_the_missing_sats_are_exactly_what_mends_the_exit_coins():
     assert found(without_host(cluster.wallet, figures)) == {"host-away": "warning"}
 
 
-@pytest.mark.slow
 def test_a_restored_member_says_what_it_waits_for_and_its_fellows_do_not_count_it():
     cluster = Cluster(3, 4).accept()
     copy = list(cluster.seats["node0"].disk)
@@ -286,7 +281,6 @@ def test_a_restored_member_says_what_it_waits_for_and_its_fellows_do_not_count_i
     assert at_client(cluster).spare_for_updates == 0
 
 
-@pytest.mark.slow
 def test_a_member_without_the_wallets_policy_is_told_how_to_get_it(monkeypatch):
     cluster = Cluster(3, 4).accept()
     assert "member-unfit" not in found(health(cluster))
@@ -337,7 +331,6 @@ def test_every_finding_has_a_code_of_doctor_and_a_row_in_the_manual():
     assert codes == {code for code in ProblemCode if code.startswith("channel-")}
 
 
-@pytest.mark.slow
 def test_doctor_says_that_the_verified_copy_lacks_a_channel(tmp_path, monkeypatch):
     cluster, datadir, copy = Hosts(), DataDir(tmp_path, "regtest"), tmp_path / "copy.json"
     wallet_id, own = cluster.wallet.wallet_id.hex(), datadir.backup_file("channels")
@@ -361,7 +354,6 @@ def test_doctor_says_that_the_verified_copy_lacks_a_channel(tmp_path, monkeypatc
     assert codes() == []
 
 
-@pytest.mark.slow
 def test_a_member_that_does_not_listen_blames_no_other_when_the_coordinators_die():
     cluster = Cluster(3, 4)
     state_addresses(cluster, "node0", "node1")
@@ -373,7 +365,6 @@ def test_a_member_that_does_not_listen_blames_no_other_when_the_coordinators_die
         assert health(cluster, "node2").members[3].is_awake is not False
 
 
-@pytest.mark.slow
 def test_an_accepted_htlc_on_chain_has_a_deadline_and_a_close_without_coins_is_at_risk():
     cluster = Cluster().accept()
     invoice = cluster.invoice(50_000_000)
@@ -400,7 +391,6 @@ def test_an_accepted_htlc_on_chain_has_a_deadline_and_a_close_without_coins_is_a
     assert found(health(cluster))["claim-deadline"] == "critical"
 
 
-@pytest.mark.slow
 @MORE
 def test_a_hand_over_is_a_warning_until_the_new_members_have_resumed():
     cluster = dealt()
@@ -410,7 +400,6 @@ def test_a_hand_over_is_a_warning_until_the_new_members_have_resumed():
     assert "handover" not in found(health(cluster.resume()))
 
 
-@pytest.mark.slow
 @longer
 def test_a_member_that_watches_by_oracles_says_what_it_cannot_check_and_when_too_few_can_broadcast(tmp_path):
     cluster = OracleCluster(tmp_path)

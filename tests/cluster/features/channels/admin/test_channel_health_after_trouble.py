@@ -26,8 +26,6 @@ from curve import SecretScalar
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.preimages import make_invoice_lock
 
-pytestmark = pytest.mark.slow
-
 
 def judge_of(cluster, name="node0"):
     judge = cluster.watch.judges[name]

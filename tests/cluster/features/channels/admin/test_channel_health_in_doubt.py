@@ -50,7 +50,6 @@ def found(figures):
 # Members.
 
 
-@pytest.mark.slow
 def test_after_the_loss_of_all_records_an_open_channel_is_critical_until_its_coins_are_back():
     cluster = Hosts().open()
     cluster.run(ms=6_000)
@@ -71,7 +70,6 @@ def test_after_the_loss_of_all_records_an_open_channel_is_critical_until_its_coi
     assert [code for code, severity in found(health(cluster)).items() if severity != "info"] == ["unknown"]
 
 
-@pytest.mark.slow
 @MORE
 def test_a_member_that_loses_its_log_after_a_change_of_members_has_not_left():
     cluster = dealt().resume()
@@ -104,7 +102,6 @@ def closed_with_an_accepted_htlc(msat):
     return cluster, bytes(preimage)
 
 
-@pytest.mark.slow
 def test_a_payment_whose_preimage_is_withheld_keeps_its_deadline_in_a_channel_without_a_balance(monkeypatch):
     cluster, _ = closed_with_an_accepted_htlc(50_000_000)
     state, rule = cluster.member("node0").membership.state, Mock(wraps=channel_figures.overdue)
@@ -119,7 +116,6 @@ def test_a_payment_whose_preimage_is_withheld_keeps_its_deadline_in_a_channel_wi
     assert health(cluster).channels == 0
 
 
-@pytest.mark.slow
 def test_an_htlc_too_small_for_an_exit_raises_no_alert_while_its_claim_waits_for_low_fees():
     cluster, preimage = closed_with_an_accepted_htlc(2_500_000)
     claiming = cluster.member("node0").claiming
@@ -134,7 +130,6 @@ def test_an_htlc_too_small_for_an_exit_raises_no_alert_while_its_claim_waits_for
 # Clients.
 
 
-@pytest.mark.slow
 def test_a_client_counts_a_channel_whose_funding_is_not_yet_deep():
     cluster = Cluster().open()
     shown = cluster.status()

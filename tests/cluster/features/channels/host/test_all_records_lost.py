@@ -2,7 +2,6 @@
 
 import json
 
-import pytest
 from msgspec.structs import replace
 from worlds.channel_hosts import OWN_KEYS, Hosts
 from worlds.channel_members import HOST, OTHER
@@ -20,8 +19,6 @@ from cluster.protocol.wallets.backup_channels import channel_lines, channels_in
 from lightning.log.steps import Entry
 from lightning.values import MAX_CHANNELS, encode
 from lightning.wire import messages as wire
-
-pytestmark = pytest.mark.slow
 
 PUSHED_SATS = 300_000
 

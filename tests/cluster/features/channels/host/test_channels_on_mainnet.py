@@ -2,7 +2,6 @@
 
 from types import SimpleNamespace
 
-import pytest
 from worlds.channel_log import tag_of
 from worlds.channel_members import HOST
 from worlds.channels import COINS_SATS, SATS
@@ -19,8 +18,6 @@ from lightning.log.state import Stage
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 from policy.judging import channel_tags as tags
-
-pytestmark = pytest.mark.slow
 
 CHAIN_HASH = bytes.fromhex("6fe28c0ab6f1b372c1a6a246ae63f74f931e8365e15a089c68d6190000000000")
 """From BOLT 0."""

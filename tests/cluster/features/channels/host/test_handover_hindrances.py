@@ -12,7 +12,7 @@ from cluster.features.channels.protocol.host_requests import NameHost, SetAddres
 from cluster.protocol.members.nodes import Exit
 from lightning.views import Ending
 
-pytestmark = [pytest.mark.slow, MORE]
+pytestmark = MORE
 
 
 def test_an_old_member_that_drips_its_pages_does_not_delay_the_new_members():

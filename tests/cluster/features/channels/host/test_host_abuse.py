@@ -16,8 +16,6 @@ from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer import keygen as channel_keygen
 from cluster.protocol.wallets import channel_shape
 
-pytestmark = pytest.mark.slow
-
 
 class Lone(Nodes):
     """Proposes a channel wallet that has one node as its only member."""

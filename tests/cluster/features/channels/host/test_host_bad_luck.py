@@ -13,8 +13,6 @@ from lightning.log.state import Add
 from lightning.views import Ending
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 MSAT = 5_000_321
 _shared = []
 

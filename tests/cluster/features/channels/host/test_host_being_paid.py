@@ -17,8 +17,6 @@ from lightning.invoices import Hint, read_payable
 from lightning.onion.codes import Code
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 UNKNOWN = Code.INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS
 
 

@@ -21,8 +21,6 @@ from lightning.log.state import SetFee
 from lightning.views import Ending
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 SAT_VB, MSAT = 250, 5_000_000
 
 

@@ -9,8 +9,6 @@ from cluster.features.channels.protocol.payments import AskHint
 from cluster.signer.node.owner_commands import Freeze
 from lightning.values import Refusal
 
-pytestmark = pytest.mark.slow
-
 
 def warning(world):
     hosted = world.hosted()

@@ -8,8 +8,6 @@ from cluster.features.channels.host.forwarder import ENTER_MS
 from lightning.log.state import MAX_FORWARDS
 from lightning.onion.codes import Code
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def world():

@@ -26,8 +26,6 @@ from lightning.wire import messages as wire
 from lightning.wire.codec import write_records
 from policy.judging.channel_tags import NO_ROUTING, ROUTING_IN_TIME, ROUTING_RANGE
 
-pytestmark = pytest.mark.slow
-
 TEMPORARY = Code.TEMPORARY_CHANNEL_FAILURE
 
 

@@ -15,8 +15,6 @@ from lightning.onion.codes import Code
 from policy.judging.channel_tags import EXIT_COIN
 from taproot import Payment, build_psbt
 
-pytestmark = pytest.mark.slow
-
 LARGE_MSAT = 120_000_000
 
 

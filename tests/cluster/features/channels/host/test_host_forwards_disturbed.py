@@ -15,8 +15,6 @@ from lightning.log.tags import Tag
 from lightning.onion.codes import Code
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 
 class Redialling(Router):
     """Both peers connect again when the host hangs up, as it does to name new signers."""

@@ -14,8 +14,6 @@ from cluster.features.channels.protocol.forwards import AskForward
 from lightning.onion.codes import Code
 from policy.judging.channel_tags import NO_ROUTING
 
-pytestmark = pytest.mark.slow
-
 
 class WithSpare(Forwarding, Hosts):
     pass

@@ -27,8 +27,6 @@ from lightning.log.tags import Tag
 from policy.judging.channel_tags import EXIT_COIN, PAYMENT_LAPSED
 from taproot import Payment, build_psbt
 
-pytestmark = pytest.mark.slow
-
 
 def pays_both_ways(cluster):
     invoice, preimage = cluster.peer_invoice(5_000_000)

@@ -17,8 +17,6 @@ from lightning.log.steps import Entry
 from lightning.log.validator import apply
 from lightning.views import ChannelView, Ending
 
-pytestmark = pytest.mark.slow
-
 POINT = Point.GENERATOR.to_bytes()
 
 

@@ -17,8 +17,6 @@ from lightning.log.state import Stage
 from lightning.views import Ending
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 BEFORE_SATS, FUNDING_FEE_SATS, PUSH_SATS = sum(COINS_SATS), 500, 300_000
 
 

@@ -1,6 +1,5 @@
 """The host moves a log to version 4 of the rules by itself, and gets no channel before that."""
 
-import pytest
 from msgspec.structs import replace
 from worlds.channel_changes import Changing
 from worlds.channel_members import HOST, OTHER
@@ -18,8 +17,6 @@ from cluster.features.channels.protocol.reports import Report
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Phase, TryChannel
 from cluster.protocol.members.nodes import Exit
 from lightning.log.steps import Verdict
-
-pytestmark = pytest.mark.slow
 
 
 def awaited(world):

@@ -2,7 +2,6 @@
 
 import re
 
-import pytest
 from msgspec.structs import replace
 from worlds.channel_log import tag_of
 from worlds.channel_members import HOST, World
@@ -24,8 +23,6 @@ from lightning.log.steps import Rename, Upgrade
 from lightning.log.tags import Tag
 from lightning.views import Ending
 from policy.judging import channel_tags as tags
-
-pytestmark = pytest.mark.slow
 
 
 def use_locks_until(cluster, left):

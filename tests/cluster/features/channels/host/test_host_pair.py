@@ -13,8 +13,6 @@ from lightning.node_key import NodeKey
 from lightning.views import Ending
 from lightning.wire.features import OUR_FEATURES
 
-pytestmark = pytest.mark.slow
-
 
 class Pair(Cluster):
     """A 2-of-3 that dials `other`, a 3-of-4 on the same chain which keeps pace with it."""

@@ -13,8 +13,6 @@ from cluster.features.channels.protocol.signing_orders import SignClose
 from lightning.log.closing_duty import locks_left
 from policy.judging.channel_tags import FROZEN
 
-pytestmark = pytest.mark.slow
-
 MSAT, SOON_MS = 5_000_000, 4_000
 
 

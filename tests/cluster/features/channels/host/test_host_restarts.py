@@ -13,8 +13,6 @@ from cluster.features.channels.protocol.requests import Phase
 from lightning.views import Ending
 from lightning.wire import messages as wire
 
-pytestmark = pytest.mark.slow
-
 BEFORE_SATS, PUSH_SATS = sum(COINS_SATS), 300_000
 MESSAGES = {True: {HOST: 165, "node0": 55, "peer": 15}, False: {HOST: 430, "node0": 110, "peer": 30}}
 """By whether we fund, a little more than the messages that each party sends and gets in a channel's life."""

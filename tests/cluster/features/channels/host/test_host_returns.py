@@ -11,8 +11,6 @@ from cluster.features.channels.protocol.requests import Phase
 from lightning.log.steps import Back, Take
 from lightning.views import Ending
 
-pytestmark = pytest.mark.slow
-
 
 class Restoring(Cluster):
     @property

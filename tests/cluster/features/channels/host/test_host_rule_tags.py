@@ -1,6 +1,5 @@
 """A client is told by which rule a channel of another type, or with another coin, does not open."""
 
-import pytest
 from worlds import bolt_peer
 from worlds.channels import SATS, Cluster
 
@@ -8,8 +7,6 @@ from cluster.features.channels.protocol.requests import Phase
 from lightning.bolt3.tx import Output
 from lightning.log.tags import Tag
 from lightning.wire.features import feature_vector
-
-pytestmark = pytest.mark.slow
 
 
 def test_a_peer_that_answers_with_zero_conf_is_refused(monkeypatch):

@@ -30,8 +30,6 @@ from lightning.values import encode
 from lightning.wire import messages as wire
 from lightning.wire.features import OUR_FEATURES, feature_vector
 
-pytestmark = pytest.mark.slow
-
 
 def failure(cluster, sats=SATS):
     assert cluster.request_open(sats).refused is None

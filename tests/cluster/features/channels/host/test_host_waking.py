@@ -7,8 +7,6 @@ from cluster.features.channels.host.host import BUSY_POLL_MS
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.protocol.orders import Propose, Refused
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("fault", [None, "silence", "refusal"])
 def test_no_round_waits_for_a_timer_and_most_replies_cause_no_work(fault, monkeypatch):

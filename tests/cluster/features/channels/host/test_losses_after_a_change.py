@@ -40,7 +40,6 @@ def test_join_asks_only_a_member_of_channels_for_a_backend(
     assert (ADD_BACKEND in capsys.readouterr().err) is is_told
 
 
-@pytest.mark.slow
 def test_a_member_recovered_from_a_backup_says_that_it_lost_records():
     cluster = dealt().resume()
     backup = Hosts.backup(cluster)

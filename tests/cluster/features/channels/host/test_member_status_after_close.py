@@ -1,13 +1,10 @@
 """A member's owner learns that a closed channel still needs the node."""
 
-import pytest
 from worlds.channels import Cluster
 from worlds.controlled import call
 
 from assent.cli.member_status import channel_lines
 from cluster.admin.requests import GetStatus
-
-pytestmark = pytest.mark.slow
 
 
 def status(cluster):

@@ -44,8 +44,6 @@ from lightning.preimages import hash_of
 from lightning.values import encode
 from lightning.views import Ending
 
-pytestmark = pytest.mark.slow
-
 
 def noted(cluster):
     cluster.wait(lambda: all(cluster.member(name).hosts.kept.identity for name in cluster.node_names))

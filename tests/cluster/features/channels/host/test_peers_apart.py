@@ -15,8 +15,6 @@ from cluster.features.channels.protocol.payments import PayInvoices
 from lightning.log.steps import Accept, Handover, Sign, Take
 from lightning.values import Refusal
 
-pytestmark = pytest.mark.slow
-
 
 def refuse(world, *kinds):
     world.tamper = lambda i, order, reply: Refused(NOT_READY, "no") if isinstance(order, kinds) else reply

@@ -20,8 +20,6 @@ from cluster.signer.node.recovery.recovering import recovery_records
 from curve import tagged_hash
 from lightning.views import Ending
 
-pytestmark = pytest.mark.slow
-
 
 def backups(cluster, name="node0"):
     node, judge = cluster.node(name), cluster.watch.judges[name].inner

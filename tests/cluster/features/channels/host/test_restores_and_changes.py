@@ -8,7 +8,7 @@ from worlds.channel_returns import roll_back
 from cluster.features.channels.protocol.orders import CatchUp
 from lightning.views import Ending
 
-pytestmark = [pytest.mark.slow, MORE]
+pytestmark = MORE
 
 
 def is_paid_without(cluster, *names):

@@ -157,7 +157,6 @@ def test_the_commitment_whose_secret_waits_is_punished_or_else_pays_our_balance(
     assert cluster.balance_sats() - before > (950_000 if is_host_up else 290_000)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("work", [pay, receive])
 def test_a_new_host_takes_over_during_the_wait(work):
     cluster = Hosts().open()
@@ -170,7 +169,6 @@ def test_a_new_host_takes_over_during_the_wait(work):
     assert not pay(cluster).channel.must_close
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("work", [pay, receive])
 def test_the_members_change_during_the_wait(work, monkeypatch):
     for module in (log_leader, updates):

@@ -25,8 +25,6 @@ from cluster.protocol.records.table import read
 from lightning.log import deltas
 from lightning.log.steps import Rename
 
-pytestmark = pytest.mark.slow
-
 RULE = pytest.mark.parametrize("has_rule", [True, False], ids=["with-rule", "without"])
 
 

@@ -16,8 +16,6 @@ from cluster.io.transport.connector import LinkState
 from cluster.io.transport.members import Fellow, MemberLinks
 from cluster.process.config import Config
 
-pytestmark = pytest.mark.slow
-
 HOME, OFFICE, CLOUD = (bytes([n]) * 32 for n in (1, 2, 3))
 SIGNATURE = b"s" * 64
 

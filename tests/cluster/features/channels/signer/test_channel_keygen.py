@@ -109,7 +109,6 @@ def test_the_owner_is_told_what_a_channel_wallet_means(world):
         assert said in text
 
 
-@pytest.mark.slow
 def test_only_the_channel_wallet_gets_the_channel_policy(made):
     world, vault, channels = made
     profiles = world.node("node0").policies.profiles
@@ -118,7 +117,6 @@ def test_only_the_channel_wallet_gets_the_channel_policy(made):
     assert not profiles.profile_for(NO_WALLET).channel_rules
 
 
-@pytest.mark.slow
 def test_no_name_still_means_the_ordinary_wallet(made):
     world, vault, channels = made
     wallets = world.node("node0").keygen.wallets.values()
@@ -126,7 +124,6 @@ def test_no_name_still_means_the_ordinary_wallet(made):
     assert called("channels", wallets).wallet_id == channels.wallet_id
 
 
-@pytest.mark.slow
 def test_no_leaf_of_another_wallet_may_use_its_key(made):
     world, vault, channels = made
 
@@ -141,7 +138,6 @@ def test_no_leaf_of_another_wallet_may_use_its_key(made):
     assert caught.value.code == "keygen-leaf"
 
 
-@pytest.mark.slow
 def test_no_other_key_is_dealt_under_its_name(made):
     world, vault, channels = made
     disguised = replace(origin_of(vault), wallet_id=channels.wallet_id, name="channels", index=1)
@@ -150,7 +146,6 @@ def test_no_other_key_is_dealt_under_its_name(made):
         world.answer("node0", MembersProposed(edits))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("way", Exit)
 def test_only_a_working_member_is_kept_and_only_while_there_are_channels(made, way, monkeypatch):
     world, vault, _ = made
@@ -165,7 +160,6 @@ def test_only_a_working_member_is_kept_and_only_while_there_are_channels(made, w
         node.members.check(edits)
 
 
-@pytest.mark.slow
 def test_it_is_no_proof_in_a_roster_link_that_release_9_must_verify(made):
     world, vault, channels = made
     epoch = world.node("node0").members.board.history.current
@@ -173,7 +167,6 @@ def test_it_is_no_proof_in_a_roster_link_that_release_9_must_verify(made):
     assert quorum_with(channels.charter, epoch, NO_EDITS) is None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("way", "quorum", "is_refused"),
     [
@@ -197,7 +190,6 @@ def test_its_policy_does_not_keep_a_stolen_node_in_the_other_wallets(made, way, 
     assert "assent channel setup" in left_out.do
 
 
-@pytest.mark.slow
 def test_the_other_wallets_outlive_all_of_its_members():
     world = started()
     make_channel_wallet(world)

@@ -1,6 +1,5 @@
 """The inherited `change:` rule of a channel wallet can be met by parties that are no members of that wallet."""
 
-import pytest
 from worlds.changing import HEAD, HOUR_MS, ChangingWorld
 from worlds.channel_keys import channel_charter, equip, make_channel_wallet
 from worlds.nodes import OPEN, NodeWorld
@@ -8,8 +7,6 @@ from worlds.policed import PolicedWorld
 
 from cluster.protocol.members.nodes import Exit
 from cluster.signer.node.owner_commands import Answer
-
-pytestmark = pytest.mark.slow
 
 
 def with_channel_wallet(world, members=3):

@@ -1,6 +1,5 @@
 """Neither rival entries nor a wrong clock keeps t honest members from signing a claim."""
 
-import pytest
 from msgspec.structs import replace
 from worlds.channel_fellows import Unhosted
 from worlds.channel_members import HOST
@@ -17,8 +16,6 @@ from lightning.log import validator
 from lightning.log.sessions import our_commitment
 from lightning.log.steps import Take
 from lightning.views import ClaimKind
-
-pytestmark = pytest.mark.slow
 
 HONEST, HOSTILE = ("node0", "node1"), "node2"
 

@@ -26,8 +26,6 @@ from lightning.log.tags import Tag
 from lightning.values import encode
 from policy.judging.channel_tags import EXIT_COIN
 
-pytestmark = pytest.mark.slow
-
 HOSTILE, VICTIM = "node0", "node1"
 
 

@@ -18,8 +18,6 @@ from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import Kind
 from lightning.values import decode, encode
 
-pytestmark = pytest.mark.slow
-
 ELSEWHERE = "tcp://elsewhere.example:7715"
 
 

@@ -15,7 +15,6 @@ from taproot import OutPoint
 COIN = OutPoint(b"c" * 32, 0)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_theft", [False, True])
 @pytest.mark.parametrize("is_ours", [True, False])
 def test_only_a_child_that_returns_the_coin_raises_no_alarm(is_theft, is_ours):

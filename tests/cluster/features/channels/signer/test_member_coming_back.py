@@ -27,8 +27,6 @@ from lightning.log.tags import Tag
 from lightning.values import Refusal, encode
 from policy.judging import channel_tags as tags
 
-pytestmark = pytest.mark.slow
-
 
 def restored(t=3, n=4):
     """Return a world with an open channel, and its last member, whose disk is from before that channel."""

@@ -166,7 +166,6 @@ def mutated(value, random):
     return random.choice([None, not value])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("stage", ["proposed", "open"])
 def test_no_altered_order_raises(stage):
     world, random = World().open(), Random(34)
@@ -236,7 +235,6 @@ def test_a_node_without_a_channel_wallet_ignores_orders():
     assert channels_of(nodes.node("node0")) is None and not nodes.node("node0").complaints.counts
 
 
-@pytest.mark.slow
 def test_a_node_imports_no_channel_code_by_itself():
     code = (
         "import sys, cluster.signer.node.node, cluster.admin.node_handler,"

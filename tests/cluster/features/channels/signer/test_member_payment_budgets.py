@@ -38,7 +38,6 @@ def pay_all(world, orders, fee_msat=0):
     return sum(order.payment.msat for order in approved) // 1000
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("t", "n", "text", "sats"), [(2, 3, ASKS, 50), (3, 4, BY_GRANT, 200)], ids=["2-of-3", "3-of-4"]
 )
@@ -60,7 +59,6 @@ def test_a_grant_stops_exactly_at_its_sum_across_failures_snapshots_and_restarts
     assert world.tags(world.order(0.001, cap=0)) == {UNDECIDED if text == ASKS else "policy-grant-sum"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("t", "n"), [(2, 3), (3, 4)])
 def test_the_fees_of_tiny_invoices_cannot_exceed_the_grant(t, n):
     world = Payers(t, n, BY_GRANT.replace("channels: {", "channels: {payments: {fee: 100sat}, "))
@@ -223,7 +221,6 @@ def test_an_invoice_that_a_swap_pays_gets_no_verdict():
     assert world.tags(order, [0]) == {"policy-invoice-twice"}
 
 
-@pytest.mark.slow
 def test_a_member_keeps_and_replays_no_payment_that_has_ended():
     world = Payers(text=policy(APPROVE, "[{window: 24h, sum: 1btc}]"))
     member, kept = world.members[0], []

@@ -44,7 +44,6 @@ def rename(world):
     world.commit(Rename(world.proposal.channel, world.named()))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("we_fund", [True, False])
 @pytest.mark.parametrize("snapshots", [True, False])
 def test_a_node_built_from_the_disk_after_any_order_has_the_same_promises(we_fund, snapshots):
@@ -152,7 +151,6 @@ def test_a_snapshot_keeps_one_state_and_few_entries():
     assert (kinds.count("channel-state"), kinds.count("channel-entry")) == (1, 2)
 
 
-@pytest.mark.slow
 def test_a_sleeper_catches_up_and_vouches_again():
     world = World(3, 4).open()
     world.commit(by=(0, 1, 2))

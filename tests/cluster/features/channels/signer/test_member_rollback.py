@@ -164,7 +164,6 @@ def test_a_start_without_the_anchor_does_no_harm_if_the_anchor_returns_before_it
     world.commit(Rename(world.channel.id, world.named()))
 
 
-@pytest.mark.slow
 def test_a_wallet_that_is_made_after_a_loss_is_not_affected():
     nodes = Nodes()
     old = nodes.make_channel_wallet(0, "old")

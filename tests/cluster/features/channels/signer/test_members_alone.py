@@ -16,8 +16,6 @@ from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
 from lightning.log.promises import listed
 from lightning.log.steps import Revoked
 
-pytestmark = pytest.mark.slow
-
 FEES_SATS = 4_000
 
 

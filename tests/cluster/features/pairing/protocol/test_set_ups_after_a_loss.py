@@ -102,7 +102,6 @@ def test_the_losses_that_lock_a_ready_set_up(release, set_up, treasurers, lockin
     ] == locking
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "set_up", "treasurers", "lost"),
     [

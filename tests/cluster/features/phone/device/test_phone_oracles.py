@@ -17,8 +17,6 @@ from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.subject import request_number
 from policy.judging import tags
 
-pytestmark = pytest.mark.slow
-
 SOLO = (ROOT / "configs" / "solo.yaml").read_text()
 KEEPS = POLICY.replace("{sent: unlimited}", "{sent: unlimited, keep: 1_000sat}")
 FILTERS = KEEPS.replace("  need: 2", "  use: filters\n  need: 2")

@@ -205,7 +205,6 @@ def test_who_is_not_listened_to_waits_without_filling_memory(gateway: Open) -> N
         ]
 
 
-@pytest.mark.slow
 def test_a_thousand_that_only_stand_there_keep_nobody_out(patient_gateway: Open) -> None:
     """Half of the connections send nothing at all, and half go silent after the WebSocket handshake."""
     greeting = (

@@ -11,8 +11,6 @@ from cluster.features.channels.protocol.payments import AddInvoices, NewInvoice,
 from lightning.invoices import Hint, InvoiceTerms, write_invoice
 from lightning.preimages import make_invoice_lock
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def world():

@@ -7,8 +7,6 @@ from cluster.features.channels.host.pacing import BATCH, WAIT_MS, Pacing
 from cluster.features.channels.protocol.payments import Progress
 from lightning.wire.messages import CommitmentSigned
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def shared():

@@ -22,8 +22,6 @@ from lightning.values import encode
 from lightning.wire.messages import OnionMessage
 from lightning.wire.session import MAX_UNSENT_BYTES
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def shared():

@@ -14,8 +14,6 @@ from lightning.onion.codes import Code
 from lightning.wire.messages import ChannelUpdate, UpdateAddHtlc
 from taproot import bolt11
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def shared():

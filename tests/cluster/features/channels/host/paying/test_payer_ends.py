@@ -22,8 +22,6 @@ from cluster.protocol.requests.subject import parse_request
 from lightning.log.steps import PaymentVerdict
 from lightning.onion.codes import Code
 
-pytestmark = pytest.mark.slow
-
 IS_THOROUGH = bool(os.environ.get("ASSENT_PAYER_RESTARTS"))
 
 

@@ -9,8 +9,6 @@ from cluster.features.channels.protocol.payments import PayTrouble, Progress
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Freeze, Thaw
 
-pytestmark = pytest.mark.slow
-
 
 def freeze(world, *names):
     for name in names:

@@ -1,6 +1,5 @@
 """The host pays a loop out through the named channel, and carries its proof to members of every kind."""
 
-import pytest
 from msgspec.structs import replace
 from worlds.channel_changes import dealt
 from worlds.lending_members import debts_at, lending, terms_of, transactions
@@ -15,8 +14,6 @@ from cluster.features.channels.protocol.payments import PayTrouble
 from cluster.signer.judge.profiles import Texts
 from lightning.preimages import hash_of
 from policy.judging.channel_tags import LOOP_OPEN, LOOP_RETURNED
-
-pytestmark = pytest.mark.slow
 
 OWED = 50_000
 

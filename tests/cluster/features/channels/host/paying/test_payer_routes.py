@@ -11,8 +11,6 @@ from cluster.features.channels.protocol.payments import PayTrouble, Progress
 from lightning.log.state import Part, Paying
 from lightning.onion.codes import Code
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def shared():

@@ -17,8 +17,6 @@ from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.request_store import Purpose, Quota
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def shared():
