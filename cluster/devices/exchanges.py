@@ -11,7 +11,7 @@ from collections.abc import Container
 from cluster.devices.activity import ActivitySearch
 from cluster.devices.closing import Closing, ClosingWindows
 from cluster.devices.greetings import Greetings
-from cluster.devices.host_call import RECEIVABLE_REVISION, HostCall
+from cluster.devices.host_call import HostCall
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
@@ -92,11 +92,7 @@ class Exchanges:
     def _send_one(
         self, exchange: ActivitySearch | HostCall, coordinator: bytes, turn: Turn, *, again: bool
     ) -> None:
-        if isinstance(exchange, HostCall):
-            is_older = self._greetings.is_below(coordinator, RECEIVABLE_REVISION)
-            exchange.send(coordinator, turn, again=again, is_older=is_older)
-        else:
-            exchange.send(coordinator, turn, again=again)
+        exchange.send(coordinator, turn, again=again)
         self._note_first(exchange, coordinator, turn.now.monotonic_ms)
 
     def _note_first(self, exchange: Exchange, coordinator: bytes, now_ms: int) -> None:

@@ -8,10 +8,6 @@ from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic, Turn
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.tails import READS_RECEIVABLE, marked
-
-RECEIVABLE_REVISION = 10
-"""The first revision of a coordinator that always takes a request with `READS_RECEIVABLE`."""
 
 
 @dataclass(eq=False, slots=True)
@@ -40,11 +36,8 @@ class HostCall:
         """Stop waiting for a coordinator whose release is too old."""
         self.older.add(coordinator)
 
-    def send(self, coordinator: bytes, turn: Turn, *, again: bool, is_older: bool) -> None:
-        """Send the request to a coordinator that has greeted. With `again`, also a second time.
-
-        One that `is_older`, of release 14, refuses any tail while a member is off.
-        """
+    def send(self, coordinator: bytes, turn: Turn, *, again: bool) -> None:
+        """Send the request to a coordinator that has greeted. With `again`, also a second time."""
         if not self.payload:
             self.replies[coordinator] = b""
         elif again or coordinator not in self._sent:
@@ -53,7 +46,7 @@ class HostCall:
                 self.topic,
                 self.kind,
                 coordinator,
-                marked(ChannelPayload(self.payload), READS_RECEIVABLE, is_set=not is_older),
+                ChannelPayload(self.payload),
                 session_id=self.session_id,
                 life_ms=self.life_ms,
             )

@@ -19,11 +19,11 @@ from worlds.channel_client import lay_down
 from worlds.channel_members import HOST, OTHER
 from worlds.deleted_history import DAY_MS
 from worlds.kept_books import KeptBooks
-from worlds.older_release import run_older
 from worlds.paper_loops import Looper, _adopt
 from worlds.two_clients import Shop, exported, of_kind
 from worlds.unstored import MSAT, ROUTE, sell, sign
 
+from assent._client.channels.movements import MovementWatch
 from assent._client.payment_state.loop_outs import all_loops
 from assent._client.settings.service_config import service_file
 from cluster.features.channels.protocol.payment_orders import AskPreimage
@@ -125,9 +125,9 @@ def test_a_push_and_a_close_that_returns_nothing_have_the_times_of_their_blocks(
 
 
 @pytest.mark.parametrize("reader", ["command", "service"])
-def test_each_unexplained_amount_keeps_the_date_at_which_it_was_found(purse, reader):
+def test_each_unexplained_amount_keeps_the_date_at_which_it_was_found(purse, reader, monkeypatch):
     cluster, found = purse.cluster, []
-    run_older(cluster, HOST, revision=9)
+    monkeypatch.setattr(MovementWatch, "_record", lambda *_, **__: None)  # the host's list explains nothing
 
     def caught_up():
         if reader == "service":

@@ -4,16 +4,12 @@ import pytest
 from money.test_renewing_channels import WAITS, empty, theirs  # noqa: F401
 from money.test_stuck_channels import findings, host_status
 from msgspec.structs import replace
-from worlds.channel_members import HOST
 from worlds.channels import ADDRESS
 from worlds.forwarding_host import OURS_MSAT, Forwarding, Router
 from worlds.homely import PASS
 
 from assent._client.channels.host_link import HostLink
 from cluster.features.channels.protocol.forwards import ForwardTerms
-from cluster.features.channels.protocol.requests import Query, Request
-from cluster.protocol.messages.kinds import Kind
-from lightning.values import encode
 
 CODE, OTHER_ID = "channel-forwarding", b"o" * 32
 
@@ -125,20 +121,6 @@ def test_a_host_of_release_14_cannot_say_what_is_listed_so_the_renewal_warns(use
     monkeypatch.setattr(HostLink, "ask", lambda *given: replace(ask(*given), forward_list=None))
     user.renew(fails=WAITS)
     assert "the host is too old to say" in user.said
-
-
-def test_only_a_process_that_can_read_the_list_gets_it_whichever_has_greeted_last(user, monkeypatch):
-    cluster = user.cluster
-    older = cluster._ask(Kind.CHANNEL_REQUEST, Request(Query()), None, HOST, is_older=True)
-    assert b"forward_list" not in encode(older)
-
-    user.renew(fails=WAITS)
-    user.peer_opens()
-    new = user.confirm()
-    client, presence = cluster.seats["client"].identity.public, type(cluster.coordinator.presence)
-    revision = presence.revision
-    monkeypatch.setattr(presence, "revision", lambda it, who: 9 if who == client else revision(it, who))
-    assert f"add {new} beside it" in user.renew(fails=WAITS)["text"]
 
 
 def test_one_member_lists_no_channel_and_an_absent_one_removes_none():

@@ -5,10 +5,8 @@ import dataclasses
 import pytest
 from money.test_stuck_channels import gone, health, host_status
 from money.test_unstored_receipts import serve
-from msgspec import to_builtins
 from msgspec.structs import replace
 from worlds.channel_client import Purse, lay_down
-from worlds.channel_members import HOST
 from worlds.forwarding import send_terms
 from worlds.paywall import paywall
 from worlds.unstored import MSAT, ROUTE, pay, sign
@@ -31,9 +29,7 @@ from cluster.features.channels.host import demand
 from cluster.features.channels.protocol.ability import BRIEF_S, Limit
 from cluster.features.channels.protocol.payments import SignInvoices
 from cluster.features.channels.protocol.receivable import MAX_SALES
-from cluster.features.channels.protocol.requests import Query, Request
 from cluster.io.storage.files import write_private
-from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.invoice_payloads import MakeInvoice
 
 STOPPED, LOW = "channel-sales-stopped", "channel-sales-low"
@@ -261,12 +257,6 @@ def test_a_client_that_invents_routes_and_amounts_leaves_the_status_readable(pur
 def with_largest_amount(asks):
     [asked] = asks.invoices
     return replace(asks, invoices=(replace(asked, metadata=b"\xff" * len(asked.metadata)),))
-
-
-def test_a_client_of_release_14_gets_no_field_that_it_cannot_read(purse):
-    sign(purse.cluster)
-    older = purse.cluster._ask(Kind.CHANNEL_REQUEST, Request(Query()), None, HOST, is_older=True)
-    assert set(to_builtins(purse.cluster.status())) - set(to_builtins(older)) >= {"receivable", "sales"}
 
 
 def test_a_host_that_ignores_a_request_for_invoices_is_reported_at_once(purse):

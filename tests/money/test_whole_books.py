@@ -12,7 +12,6 @@ from worlds.channel_client import Purse, lay_down
 from worlds.channel_members import HOST, OTHER
 from worlds.deleted_history import delete_history
 from worlds.kept_books import KeptBooks
-from worlds.older_release import run_older
 from worlds.two_clients import Shop, exported, of_kind
 from worlds.unstored import MSAT, ROUTE, sell
 
@@ -21,11 +20,9 @@ from assent._client.channels.news_line import news_line
 from assent._client.payment_state.channel_history import lightning_history, moved_amounts
 from cluster.features.channels.host import movements as listing
 from cluster.features.channels.protocol.movements import AskMovements, ListedMovement, MovementCursor
-from cluster.features.channels.protocol.payments import AskPayments, ConfirmBooked, PaymentRequest
-from cluster.features.channels.protocol.requests import Query, Request
+from cluster.features.channels.protocol.payments import AskPayments, ConfirmBooked
 from cluster.io.storage.archive import Archive
 from cluster.io.storage.store import Store
-from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.listed import MemoryLog
 from lightning.log.steps import MAX_STEPS
 
@@ -184,27 +181,6 @@ def test_a_former_host_gives_the_receipts_of_its_time(purse):
     hand_over(cluster, OTHER)
     sold += sell_on_web(cluster)
     assert received(purse) == sold
-
-
-def test_a_host_of_release_14_is_not_asked_and_lists_its_past_once_upgraded(purse):
-    cluster = purse.cluster
-    run_older(cluster, HOST, revision=9)
-    sold = sell_on_web(cluster, 2)
-    assert [row["channel_msat"] for row in of_kind(exported(purse), "unexplained")] == [str(2 * MSAT)]
-    assert not any(news.movements for news in cluster.news)
-    run_older(cluster)
-    assert received(purse) == sold
-
-
-def test_a_client_of_release_14_gets_no_new_field(purse):
-    cluster = purse.cluster
-    payment = cluster.pay_invoice(cluster.peer_invoice(7_000_000)[0]).payment
-
-    for is_older in (False, True):
-        status = cluster._ask(Kind.CHANNEL_REQUEST, Request(Query()), None, HOST, is_older=is_older)
-        asks = PaymentRequest(AskPayments((payment.id,)))
-        news = cluster._ask(Kind.CHANNEL_PAYMENTS, asks, None, HOST, is_older=is_older)
-        assert (not status.dates, not news.payments[0].ended_ms) == (is_older, is_older)
 
 
 def test_the_host_deletes_a_receipt_or_a_payment_only_when_every_reader_has_it(purse, monkeypatch):

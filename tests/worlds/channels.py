@@ -50,7 +50,6 @@ from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import open_message, seal_message
 from cluster.protocol.messages.kinds import NO_ID, Kind
 from cluster.protocol.messages.kinds import Request as Spending
-from cluster.protocol.messages.tails import READS_RECEIVABLE, marked
 from cluster.protocol.records.channels import ChannelHostRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
@@ -480,14 +479,14 @@ class Cluster(Nodes):
         """Send a request about payments or invoices until it is answered, and return the first news."""
         return self._ask(Kind.CHANNEL_PAYMENTS, PaymentRequest(asks), None, to)
 
-    def _ask(self, kind, asks, request_id, to, *, is_older=False):
+    def _ask(self, kind, asks, request_id, to):
         session_id, key = fresh(), self.seats["client"].identity.public
         ids = {
             "wallet_id": self.wallet.wallet_id,
             "request_id": request_id or fresh(),
             "session_id": session_id,
         }
-        body = marked(ChannelPayload(encode(asks)), READS_RECEIVABLE, is_set=not is_older)
+        body = ChannelPayload(encode(asks))
         for _ in range(30):
             signed = self.signed("client", kind, to, body, DAY_MS, **ids)
             if (machine := self.seats[to].machine) is not None:

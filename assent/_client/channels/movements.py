@@ -16,7 +16,6 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.reporting import Reporter
 from cluster.devices.host_call import HostCall
 from cluster.features.channels.protocol.movements import (
-    MOVEMENTS_REVISION,
     AskMovements,
     ListedMovement,
     MovementCursor,
@@ -77,10 +76,8 @@ class MovementWatch:
             self._ask(host)
 
     def has_read(self, status: Status) -> bool:
-        """Return True if the host's list is booked up to a status, or if its release has no list."""
-        host = self._line.host.identity
-        is_older = self._line.has_greeted and not self._lists(host)
-        return is_older or self._place(host).height == status.state.height
+        """Return True if the host's list is booked up to a status."""
+        return self._place(self._line.host.identity).height == status.state.height
 
     def catch_up(self, status: Status, timeout_s: float) -> bool:
         """Book the lists, until they end or nothing new has come for `timeout_s`. Return what `step` does."""
@@ -170,11 +167,8 @@ class MovementWatch:
             now_ms, moved_ms, key, payment_hash, preimage, movement.msat, total_msat, *texts
         )
 
-    def _lists(self, host: bytes) -> bool:
-        return self._line.connection.client.has_revision(host, MOVEMENTS_REVISION)
-
     def _ask(self, host: bytes) -> None:
-        if self._lists(host) and (host not in self._questions or self._questions[host].call.older):
+        if self._line.connection.client.has_greeted(host) and host not in self._questions:
             call = self._line.send(AskMovements(self._place(host).cursor), host)
             self._questions[host] = _Question(call, self._ledger.now_ms(), self._state.height)
 

@@ -20,14 +20,11 @@ SETTLE_MS = 15_000
 """How long after its start the host expects that members have yet to report."""
 
 
-class Versions(Protocol):
-    """What the other machines have said that they read."""
+class Greetings(Protocol):
+    """Which machines have greeted the coordinator."""
 
     def has_greeted(self, who: bytes) -> bool:
-        """Return True if the machine has greeted, and its release is not too old."""
-
-    def revision(self, who: bytes) -> int:
-        """Return the revision of the machine's latest greeting, or 0."""
+        """Return True if the machine has greeted, and runs this release."""
 
 
 @dataclass(slots=True)
@@ -38,7 +35,7 @@ class Context:
     identity: bytes
     can_reach: Callable[[bytes, int], bool]
     desk: Desk
-    versions: Versions
+    greetings: Greetings
     past: RecordLog
     node_id: bytes = bytes(33)
     listens: str = ""

@@ -15,7 +15,7 @@ from lightning.values import encode
 def blank_news(wallet: WalletParts) -> News:
     """Return news with only what a client needs to make requests."""
     # Clients make no request without a tip. Until w members have greeted, too few may be able to end one.
-    greeted = sum(wallet.context.versions.has_greeted(member) for member in wallet.group.members)
+    greeted = sum(wallet.context.greetings.has_greeted(member) for member in wallet.group.members)
     tip = wallet.members.tip() if greeted >= wallet.group.w else 0
     return News(wallet.records.state.height, tip)
 

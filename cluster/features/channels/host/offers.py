@@ -13,7 +13,6 @@ from cluster.features.channels.host.troubles import Trouble, Violation, shown
 from cluster.features.channels.protocol.accepting import MAX_DECLINED, Declined, OfferRule
 from cluster.features.channels.protocol.lost_books import BOOK_LOST
 from cluster.protocol.machine.step import Notice
-from lightning.log.state import Proposal
 from lightning.values import MAX_CHANNELS, Refusal
 from lightning.wire import messages as wire
 from policy.judging.channel_tags import ACCEPT
@@ -36,18 +35,6 @@ def offer_rule(wallet: WalletParts) -> OfferRule | None:
     peers = tuple(sorted(peer for peer, count in named.items() if anyone + count >= w))[:MAX_CHANNELS]
     least, most = sorted(rule.min_sats for rule in rules), sorted(rule.max_sats for rule in rules)
     return OfferRule(least[w - 1], most[-w], None if anyone >= w else peers)
-
-
-def check_offer_rule(wallet: WalletParts, proposal: Proposal) -> None:
-    """Raise Refusal if the members' reports rule out a peer's channel."""
-    if (rule := offer_rule(wallet)) is None:
-        return
-    if rule.peers is not None and proposal.peer not in rule.peers:
-        raise Refusal(ACCEPT, "this peer may not open channels; name it in channels.accept.from")
-    if not rule.min_sats <= proposal.sats <= rule.max_sats:
-        raise Refusal(
-            ACCEPT, f"the members accept channels of {sats(rule.min_sats)} to {sats(rule.max_sats)}"
-        )
 
 
 def members_obstacle(wallet: WalletParts) -> Refusal | None:

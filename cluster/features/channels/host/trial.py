@@ -8,11 +8,10 @@ from functools import partial
 from cluster.features.channels.host import opening, proposals, requests
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
-from cluster.features.channels.host.offers import check_offer_rule
 from cluster.features.channels.host.peers import Connection
 from cluster.features.channels.host.records import Note, Opening
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.orders import PEER_TRIAL_REVISION, Done, TryProposal
+from cluster.features.channels.protocol.orders import Done, TryProposal
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
 from cluster.protocol.messages.codec import Message
 from curve import SecretScalar
@@ -129,14 +128,8 @@ def discarded_keys(random: Callable[[], bytes]) -> tuple[Basepoints, bytes, byte
 
 
 def judge_offer(wallet: WalletParts, proposal: Proposal) -> Job[None]:
-    """Raise what the members would refuse a peer's offer with. Those that cannot be asked count by their reports."""
-    group, versions = wallet.group, wallet.context.versions
-    revisions = [versions.revision(key) for key in group.members]
-    readers = [member for member, revision in enumerate(revisions) if revision >= PEER_TRIAL_REVISION]
-    older = set(wallet.members.reports()).difference(readers)
-    if older:
-        check_offer_rule(wallet, proposal)
-    if (need := group.w - len(older)) > 0:
-        answers = yield from wallet.rounds.ask(TryProposal(proposal, None), Done, need=need, members=readers)
-        if len(answers.good) < need:
-            raise proposals.naming_awaited(wallet, wallet.rounds.failure(answers, need))
+    """Raise what the members would refuse a peer's offer with."""
+    need = wallet.group.w
+    answers = yield from wallet.rounds.ask(TryProposal(proposal, None), Done, need=need)
+    if len(answers.good) < need:
+        raise proposals.naming_awaited(wallet, wallet.rounds.failure(answers, need))

@@ -11,8 +11,8 @@ def check_upgradable(wallet: WalletParts, rules: int = PAYMENT_RULES, need: int 
     """Raise Refusal unless the log has these rules, or `need` or w members have greeted."""
     if wallet.records.coming_rules >= rules:
         return
-    versions, members, group = wallet.context.versions, wallet.members, wallet.group
-    known = [i for i, key in enumerate(group.members) if versions.has_greeted(key)]
+    greetings, members, group = wallet.context.greetings, wallet.members, wallet.group
+    known = [i for i, key in enumerate(group.members) if greetings.has_greeted(key)]
     if len(known) < (need := need or group.w):
         raise members.too_few(need, known)
 

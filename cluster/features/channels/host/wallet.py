@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
-from typing import cast
 
 from msgspec.structs import replace
 
@@ -63,9 +62,7 @@ from cluster.features.channels.protocol.requests import (
     Status,
     TryChannel,
 )
-from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.tails import READS_RECEIVABLE
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.group import Group
@@ -223,8 +220,6 @@ class HostedWallet:
             refused = shown(refusal)
         self.run()
         status = self._status_for(message.header.sender)
-        if READS_RECEIVABLE.get(cast(ChannelPayload, message.body)):
-            status = self._with_newer_fields(status)
         return replace(status, book_bytes=book_bytes, refused=refused)
 
     def receivable(self) -> Receivable:
@@ -244,10 +239,7 @@ class HostedWallet:
             refused_forwards=self.money.refused_forwards(),
         )
         end = self.money.invoices.receipts.end(client)
-        return replace(status, addresses=addresses, receipts_end=end)
-
-    def _with_newer_fields(self, status: Status) -> Status:
-        """Add what release 14 cannot read. Only the request says who can, since processes share a client's key."""
+        status = replace(status, addresses=addresses, receipts_end=end)
         if status.forwards is not None:
             status = replace(status, forward_list=forward_list(self.parts))
         if not self.parts.log.leads:

@@ -9,9 +9,6 @@ from msgspec import Meta
 from lightning.log.steps import MAX_STEPS
 from lightning.values import U63, Bytes32, Msat, Value
 
-MOVEMENTS_REVISION = 10
-"""The first revision of a host that reads `AskMovements`."""
-
 PAGE = 128
 """A page ends with the record that fills it. One record can end `MAX_STEPS` payments."""
 

@@ -92,7 +92,7 @@ class AskVerdict(Value, frozen=True, tag="ask-verdict"):
 class TryProposal(Value, frozen=True, tag="try-proposal"):
     """Asks whether the policy allows the client's `TryChannel`. Answered by `Done`, which approves nothing.
 
-    A peer's trial offer has no `request`, and goes only to members of `PEER_TRIAL_REVISION` or later.
+    A peer's trial offer has no `request`.
     """
 
     proposal: Proposal
@@ -195,8 +195,6 @@ class Refused(Value, frozen=True, tag="refused"):
     tag: Annotated[str, Meta(max_length=64, pattern=r"^[a-z0-9-]+\Z")]
     reason: Text
 
-
-PEER_TRIAL_REVISION = 10
 
 BEHIND = "log-behind"
 """The member needs `CatchUp` first."""

@@ -241,7 +241,7 @@ class PaymentNews(Value, frozen=True):
     is_held: bool = False
     """True if a peer has its HTLC or it waits for a slow channel, so the host has space for another."""
     ended_ms: U63 = 0
-    """When it ended, if it has moved money. Only the answer to a request with `READS_RECEIVABLE` has this."""
+    """When it ended, if it has moved money."""
 
 
 class InvoiceNews(Value, frozen=True):
@@ -293,8 +293,6 @@ class News(Value, frozen=True):
     """Beside `payments` and in the answer to `AskNeeds`, the channels for which the client should request no more."""
     needs: Annotated[tuple[Annotated[bytes, Meta(max_length=32)], ...], Meta(max_length=MAX_SCREENED)] = ()
     """For the first invoices of `AskNeeds`, the jammed channel that each needs, or empty bytes."""
-    refuses_blinded: Refused | None = None
-    """Not used. A host of release 14 sets it while members of earlier releases are connected."""
     offer_reply: Annotated[bytes, Meta(max_length=65_535)] = b""
     """The payee's invoice, in answer to `FetchInvoice`."""
     cursors: tuple[Cursor, Cursor] | None = None

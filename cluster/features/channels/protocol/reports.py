@@ -26,9 +26,6 @@ MAX_RIVALS, MAX_REFUSAL_CHARS = 8, 200
 
 MAX_SUSPENDED = 256
 
-HOLDS_REVISION = 10
-"""The first revision of a coordinator that reads `held_exits` and `suspended`."""
-
 
 class Wishes(Value, frozen=True):
     """What a member's policy wants of a new channel, so that the host can propose terms that it will approve."""
@@ -94,8 +91,6 @@ class Report(Value, frozen=True):
     is_low_on_disk: bool = False
     knows_rules: Verdict | None = None
     """Its statement that it knows the newest rules, while the log has older ones."""
-    coordinators: Annotated[tuple[tuple[Bytes32, bool], ...], Meta(max_length=8)] = ()
-    """Meanwhile, each coordinator that has greeted it, with True. Only a host of release 14 reads this."""
     held_exits: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
     """The channels that it does not close for a payment that expired while it was off."""
     suspended: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_SUSPENDED)] = ()

@@ -224,7 +224,7 @@ class Status(Value, frozen=True):
     graph_loading: Loading | None = None
     settlements: Annotated[tuple[Settlement, ...], Meta(max_length=MAX_SHOWN)] = ()
     exit_rate: U63 = 0
-    """The members' fee rate for exits, in sat per 1,000 vB. A host that sends it also takes `TryChannel`."""
+    """The members' fee rate for exits, in sat per 1,000 vB."""
     missing_sats: U63 = 0
     """The coin that the wallet lacks for being paid in all its funded channels, if that is known."""
     dealers: Dealers | None = None
@@ -237,7 +237,6 @@ class Status(Value, frozen=True):
     upgrade_awaits: Annotated[tuple[Text, ...], Meta(max_length=MAX_AWAITED)] = ()
     """The names of the machines that hold back the newest rules or, if the log has those, cannot follow them."""
     acceptance: Acceptance | None = None
-    """A host that sends it also takes `AcceptChannels`, `CheckSpace`, `ReserveBook` and a brief `BookPiece`."""
     receipts_end: Annotated[bytes, Meta(max_length=40)] = b""
     """The cursor after the asking client's last paid unstored invoice, if it has one."""
     forwards: ForwardAccount | None = None
@@ -246,9 +245,9 @@ class Status(Value, frozen=True):
     in_pieces: bool = False
     """True if `state` only stands for one that `AskPieces` fetches."""
     forward_list: ForwardList | None = None
-    """The members' `channels.forward`, for a request with `READS_RECEIVABLE`, if `forwards` is set."""
+    """The members' `channels.forward`, if `forwards` is set."""
     receivable: Receivable | None = None
-    """Only the wallet's host sends this, `sales` and `dates`, and only for a request with `READS_RECEIVABLE`."""
+    """Only the wallet's host sends this, `sales` and `dates`."""
     sales: Sales = ()
     """What any client's public routes have lately asked for."""
     dates: Annotated[tuple[ChannelDates, ...], Meta(max_length=MAX_SHOWN)] = ()

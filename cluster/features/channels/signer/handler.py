@@ -8,7 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from cluster.features.channels.protocol.orders import Order, Reply
-from cluster.features.channels.protocol.reports import HOLDS_REVISION, MAX_SUSPENDED, Replies, Report
+from cluster.features.channels.protocol.reports import MAX_SUSPENDED, Replies, Report
 from cluster.features.channels.protocol.signing_orders import AskNonces, Draft, SignCommitment
 from cluster.features.channels.signer.addresses import AddressHandler
 from cluster.features.channels.signer.backups import backup_items
@@ -77,7 +77,6 @@ class ChannelHandler:
         self.exchanges: dict[bytes, Exchange] = {}
         Exchange.register(self.fellows, self.exchanges)
         self._boots: dict[bytes, bytes] = {}
-        self._revisions: dict[bytes, int] = {}
         self._told_frozen: set[bytes] = set()
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
@@ -168,9 +167,8 @@ class ChannelHandler:
         turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
         return not kinds <= _ONLY_SIGNING
 
-    def greeted(self, coordinator: bytes, boot_id: bytes, revision: bytes) -> None:
+    def greeted(self, coordinator: bytes, boot_id: bytes) -> None:
         """Make the addresses and reports due for a coordinator that has restarted."""
-        self._revisions[coordinator] = int.from_bytes(revision)
         if self._boots.get(coordinator) != boot_id:
             self._boots[coordinator] = boot_id
             self.addresses.greeted(coordinator)
@@ -218,9 +216,7 @@ class ChannelHandler:
         """Add what the host must know before it moves the log to the newest rules."""
         if member.membership.state.rules >= RULES:
             return report
-        greeted = (each.identity for each in self._roster.coordinators if each.identity in self._readers)
-        coordinators = tuple((key, True) for key in greeted)  # a host of release 14 waits for these
-        return replace(report, knows_rules=member.knows_rules, coordinators=coordinators)
+        return replace(report, knows_rules=member.knows_rules)
 
     def is_heartbeat_due(self) -> bool:
         """Return True once after each freeze or thaw, of which the host must hear before it adds an HTLC."""
@@ -239,8 +235,6 @@ class ChannelHandler:
             last, due_ms = self._reported.get((coordinator, wallet_id), (None, now_ms))
             # The host knows the height that it has certified, and a report for each entry would only cost time.
             if last is None or report != replace(last, height=report.height) or due_ms <= now_ms:
-                is_older = self._revisions.get(coordinator, 0) < HOLDS_REVISION
-                readable = replace(report, held_exits=(), suspended=()) if is_older else report
-                body = ChannelPayload(encode(Replies(report=readable)))
+                body = ChannelPayload(encode(Replies(report=report)))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
                 self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import cast
 
 from msgspec.structs import replace
 
@@ -11,9 +10,7 @@ from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.paying.pending import Pending
 from cluster.features.channels.protocol.payments import MAX_BATCH, PaymentNews
-from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.tails import READS_RECEIVABLE
 from lightning.log.steps import CertifiedEntry
 from lightning.values import encode
 
@@ -70,8 +67,6 @@ class Teller:
 
     def _send(self, to: Message | bytes, payments: list[PaymentNews], proofs: list[CertifiedEntry]) -> None:
         jammed = self._jammed(to if isinstance(to, bytes) else to.header.sender)
-        if isinstance(to, bytes) or not READS_RECEIVABLE.get(cast(ChannelPayload, to.body)):
-            payments = [replace(news, ended_ms=0) for news in payments]
         news = replace(
             blank_news(self._wallet), payments=tuple(payments), proofs=tuple(proofs), jammed=jammed
         )

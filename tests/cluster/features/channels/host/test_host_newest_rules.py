@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 from worlds.channel_changes import Changing
-from worlds.channel_members import HOST, OTHER
+from worlds.channel_members import HOST
 from worlds.channels import ADDRESS, SATS, Cluster
 from worlds.older_release import run_older
 from worlds.paying_host import Payers
@@ -53,13 +53,6 @@ def test_the_upgrade_waits_for_no_client_or_coordinator_that_is_off():
     world.approve(world.edits(world.newcomer("till", "client")))
     world.upgrade()
     world.exchange()
-
-
-def test_members_name_the_coordinators_for_which_a_host_of_release_14_waits():
-    world = Cluster(rules=3, spare=True)
-    world.run(ms=20_000)
-    named = [dict(report.coordinators) for report in world.hosted().parts.members.reports().values()]
-    assert named == [{world.seats[name].identity.public: True for name in (HOST, OTHER)}] * world.group.n
 
 
 def test_the_greetings_that_release_14_stored_stop_no_start():

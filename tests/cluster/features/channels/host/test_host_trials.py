@@ -89,20 +89,6 @@ def test_a_peers_trial_is_declined_as_its_real_offer_is(fault):
     assert len(world.status().acceptance.declined) == 2
 
 
-@pytest.mark.parametrize("older", [1, 3])
-def test_members_of_release_14_are_not_asked_about_a_peers_trial(older, monkeypatch):
-    world, asked = Cluster(), set()
-    keys = world.group.members[:older]
-    monkeypatch.setattr(type(world.coordinator.presence), "revision", lambda _, who: 9 if who in keys else 10)
-    world.tamper = lambda member, order, reply: (
-        (isinstance(order, TryProposal) and asked.add(member)) or reply
-    )
-    world.connect()
-    assert [type(message) for message in answer_to(world, trial=b"")] == [wire.AcceptChannel]
-    assert b"below the minimum" in answer_to(world, 50_000, trial=b"")[0].text
-    assert asked == set(range(older, 3)) and world.status().books
-
-
 def test_no_member_tries_a_channel_of_ours_without_a_clients_request(monkeypatch):
     monkeypatch.setattr(trial, "TryProposal", lambda proposal, request: TryProposal(proposal, None))
     assert tried(Cluster()) == REQUEST

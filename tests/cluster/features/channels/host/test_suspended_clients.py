@@ -3,7 +3,6 @@
 from msgspec.structs import replace
 from worlds.channel_members import HOST
 from worlds.channels import ADDRESS, SATS, Cluster
-from worlds.older_release import run_older
 
 from cluster.features.channels.protocol import payments, requests
 from cluster.features.channels.protocol.accepting import AcceptChannels
@@ -114,12 +113,3 @@ def test_it_starts_no_payment_but_gets_results_cancels_proves_and_closes_by_forc
     assert len(world.ask_news(ShowReturn(bytes(32), b"", b"")).returned) == world.group.n
     assert refusal(world, AskHost()) is world.close(force=True).refused is None
     world.wait(lambda: world.blocks.mempool)
-
-
-def test_a_host_of_release_14_gets_no_field_that_it_cannot_read():
-    world = Cluster(books=0)
-    run_older(world, HOST, revision=9)
-    world.restart(HOST)
-    world.run(ms=10_000)
-    reports = suspend(world).hosted().parts.members.reports().values()
-    assert [report.suspended for report in reports] == [()] * world.group.n
