@@ -6,7 +6,7 @@ fields. Every failure raises `BadMessage` with a code. No input raises any other
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import Any, Protocol
@@ -89,7 +89,18 @@ def _body_decoder(kind: Kind) -> msgspec.msgpack.Decoder[Body]:
 
 
 def decode[S](data: bytes, kind: type[S], table: Sequence[Field[Any]] = FIELDS) -> S:
-    """Decode a struct, raising ValueError unless `data` is its canonical encoding and has no unknown even field."""
+    """Decode a struct, raising ValueError unless `data` is its canonical encoding, in today's or a stored layout."""
+    try:
+        return _decode_exactly(data, kind, table)
+    except ValueError:
+        from assent_migrations.layouts import upgraded
+
+        if (current := upgraded(data, kind)) == data:
+            raise
+    return _decode_exactly(current, kind, table)
+
+
+def _decode_exactly[S](data: bytes, kind: type[S], table: Sequence[Field[Any]]) -> S:
     try:
         value = msgspec.msgpack.decode(data, type=kind)
     except _MALFORMED as error:
@@ -149,7 +160,7 @@ def open_message(message: bytes, signature: bytes, sender: bytes) -> Message:
         )
     if not verify_signature(sender, message, signature):
         raise BadMessage("letter-signature", "the signature does not match the sender's key")
-    opened = _decode(message, signature)
+    opened = _decode(message, signature, _body)
     if opened.header.sender != sender:
         raise BadMessage("letter-sender", "the sender in the header is not the signer")
     return opened
@@ -174,7 +185,7 @@ def open_inner(inner: SignedMessage, *kinds: Kind) -> Message:
             "letter-oversize",
             f"an inner {_kind_names(kinds)} message of {len(inner.letter)} bytes exceeds its size limit",
         )
-    opened = _decode(inner.letter, inner.signature)
+    opened = stored_message(inner)
     if opened.header.kind not in kinds:
         raise BadMessage("letter-kind", f"expected an inner {_kind_names(kinds)}")
     if not verify_signature(opened.header.sender, inner.letter, inner.signature):
@@ -189,10 +200,10 @@ def _kind_names(kinds: Sequence[Kind]) -> str:
 
 def stored_message(stored: SignedMessage) -> Message:
     """Decode a message from the local record log, skipping the signature check that it passed when received."""
-    return _decode(stored.letter, stored.signature)
+    return _decode(stored.letter, stored.signature, _stored_body)
 
 
-def _decode(message: bytes, signature: bytes) -> Message:
+def _decode(message: bytes, signature: bytes, read_body: Callable[[Kind, bytes], Body]) -> Message:
     try:
         frame = _frames.decode(message)
     except _MALFORMED:
@@ -207,17 +218,35 @@ def _decode(message: bytes, signature: bytes) -> Message:
         raise BadMessage(
             "letter-oversize", f"a {header.kind.name} message of {len(message)} bytes exceeds its size limit"
         )
-    bodies = _body_decoder(header.kind)
+    body = bytes(frame.body)
+    if _PAIR + _encode_header(header) + body != message:
+        raise BadMessage("letter-form", "the message is not canonically encoded")
+    return Message(header, read_body(header.kind, body), SignedMessage(message, signature))
+
+
+def _body(kind: Kind, data: bytes) -> Body:
     try:
-        body = bodies.decode(frame.body)
-        canonical = _PAIR + _encode_header(header) + encode_checked(body)
+        body = _body_decoder(kind).decode(data)
+        canonical = encode_checked(body)
     except UnknownField as unknown:
         raise BadMessage("letter-version", str(unknown)) from None
     except _MALFORMED:
-        raise BadMessage("letter-form", f"malformed {header.kind.name} body") from None
-    if canonical != message:
+        raise BadMessage("letter-form", f"malformed {kind.name} body") from None
+    if canonical != data:
         raise BadMessage("letter-form", "the message is not canonically encoded")
-    return Message(header, body, SignedMessage(message, signature))
+    return body
+
+
+def _stored_body(kind: Kind, data: bytes) -> Body:
+    """Decode a body that may be in a stored layout. An embedded message may come from its relay's record log."""
+    try:
+        return _body(kind, data)
+    except BadMessage:
+        from assent_migrations.layouts import upgraded_body
+
+        if (current := upgraded_body(data, KINDS[kind].body)) == data:
+            raise
+    return _body(kind, current)
 
 
 class MessageSigner:

@@ -284,5 +284,13 @@ def read(record: Record) -> Body:
     """Decode a record's body. Raises ValueError if its kind is unknown or its encoding is not canonical."""
     body = KINDS.get(record.kind) or all_kinds().get(record.kind)
     if body is None:
-        raise ValueError(f"unknown kind of record {record.kind!r}; was it written by a newer version?")
+        return _read_old_kind(record)
     return decode(data, body) if (data := record.content) or not record.body else Deleted(0)
+
+
+def _read_old_kind(record: Record) -> Body:
+    from assent_migrations.record_kinds import OLD_KINDS
+
+    if record.kind not in OLD_KINDS:
+        raise ValueError(f"unknown kind of record {record.kind!r}; was it written by a newer version?")
+    return OLD_KINDS[record.kind](record.content)

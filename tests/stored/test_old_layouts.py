@@ -1,0 +1,55 @@
+"""A struct that was stored with fewer fields, or with a tail, reads as today's. Nothing else is let through."""
+
+import pytest
+from msgspec import Struct, msgpack
+
+from assent_migrations.layouts import LAYOUTS, Layout
+from cluster.protocol.messages.codec import decode
+
+
+class Grown(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    name: str
+    limit: int | None = None
+    is_marked: bool = False
+
+
+class GrownList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=1):
+    items: tuple[Grown | None, ...]
+
+
+@pytest.fixture(autouse=True)
+def layout(monkeypatch):
+    monkeypatch.setitem(LAYOUTS, "Grown", Layout(1, {2: "limit", 3: "is_marked"}))
+
+
+@pytest.mark.parametrize(
+    ("stored", "value"),
+    [
+        (["a"], Grown("a")),
+        (["a", [[2, b"\x07"], [3, b"\xc3"]]], Grown("a", 7, is_marked=True)),
+        (["a", [[3, b"malformed"], [5, b"unknown"]]], Grown("a")),
+    ],
+)
+def test_an_old_layout_reads_as_todays_also_inside_another_struct(stored, value):
+    assert decode(msgpack.encode(stored), Grown) == value
+    assert decode(msgpack.encode([1, [None, stored]]), GrownList) == GrownList((None, value))
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        msgpack.encode(["a", 7]),
+        msgpack.encode(["a", []]),
+        msgpack.encode(["a", [[4, b"\x07"]]]),
+        msgpack.encode(["a", [[2, b"\xc0"]]]),
+        msgpack.encode(["a", [[2, b"\xcc\x07"]]]),
+        msgpack.encode(["a", [[3, b"\xc3"], [2, b"\x07"]]]),
+        msgpack.encode(["a", [[5, bytes(256)]]]),
+        b"\xdc\x00\x01\xa1a",
+        b"\x91\xd9\x01a",
+        b"\x91\xa1a\x00",
+    ],
+)
+def test_an_old_layout_must_be_canonical_and_have_no_unknown_even_field(data):
+    with pytest.raises(ValueError, match="Grown"):
+        decode(data, Grown)
