@@ -31,7 +31,9 @@ class Layout:
     convert: Callable[[list[Any]], list[Any]] | None = None
 
 
-LAYOUTS: dict[str, Layout] = {}
+LAYOUTS: dict[str, Layout] = {
+    "DeviceNote": Layout(6),
+}
 """The stored layouts by class name, since this module may not import the classes. A record's count includes `at_ms`."""
 
 _MAX_TAIL_BYTES = 256

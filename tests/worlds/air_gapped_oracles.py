@@ -5,25 +5,13 @@ from worlds.oracles import DEEP, OracleWorld, chain_section, oracle_secret
 
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.oracles.signer.coin_oracle import CoinOracle
-from cluster.protocol.messages.codec import open_inner, stored_message
-from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.policies import PolicyRelay
 from cluster.protocol.oracles.bundled import answers_in, grouped
 
 SIGNER = "node3"
 
 
-def is_statements(signed):
-    relay = body(signed)
-    return isinstance(relay, PolicyRelay) and relay.kind == Kind.BUNDLED_STATEMENTS
-
-
-def wrappers(bundle):
-    return [stored_message(signed) for signed in body(unwrap(bundle).bundle).letters if is_statements(signed)]
-
-
 def answers(bundle):
-    return list(answers_in(wrappers(bundle)))
+    return list(answers_in(body(unwrap(bundle).bundle).coin_statements))
 
 
 class SafeOracleWorld(SafeWorld):
@@ -57,10 +45,5 @@ class SafeOracleWorld(SafeWorld):
 
     def repacked(self, bundle, new_answers):
         """Return the bundle as a coordinator would sign it with other statements."""
-        signed, [wrapper, *_] = unwrap(bundle).bundle, wrappers(bundle)
-        inner = open_inner(wrapper.body.letter, Kind.BUNDLED_STATEMENTS).signed
-        letters = [letter for letter in body(signed).letters if not is_statements(letter)] + [
-            forged(self, wrapper.signed, letter=forged(self, inner, coins=new.coins, answers=new.answers))
-            for new in grouped(new_answers)
-        ]
-        return wrap(BundleEnvelope(forged(self, signed, letters=tuple(letters))))
+        signed = forged(self, unwrap(bundle).bundle, coin_statements=tuple(grouped(new_answers)))
+        return wrap(BundleEnvelope(signed))

@@ -24,7 +24,6 @@ from cluster.features.airgap.device.errors import bundle_error, names, signer_na
 from cluster.features.airgap.device.members import follow_links
 from cluster.features.airgap.device.round_trip import rejecting_bad_messages
 from cluster.features.airgap.device.waiting import awaited_acknowledgements, awaited_dealings, needs_approval
-from cluster.features.airgap.protocol.bundled_members import BundledMembers
 from cluster.features.airgap.protocol.bundles import answered_date_ms, read_answer, read_bundle
 from cluster.features.airgap.protocol.refusals import refusal_warnings
 from cluster.io.presence import exists
@@ -35,8 +34,7 @@ from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.messages.codec import Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage, Verdict
-from cluster.protocol.messages.members import Members
-from cluster.protocol.messages.offline import BundleAsk, BundleReply, Drilled, Outcome, Reserved
+from cluster.protocol.messages.offline import BundleAnswer, BundleAsk, BundleReply, Drilled, Outcome, Reserved
 from cluster.protocol.requests.drills import proves_alone
 from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.votes import is_owners_refusal
@@ -188,7 +186,7 @@ def import_answer(
             code="signer-removed",
         )
     drill = _check_drill(relay, header.sender, answer.drilled, progress) if answer.drilled else {}
-    has_members = any(inner.header.kind is Kind.MEMBERS for inner in messages)
+    has_members = bool(answer.links or answer.statements)
     reply = _deliver(relay, message, may_change_roster=has_members)
     for event in policy_news(messages, relay):
         progress(event)
@@ -204,7 +202,7 @@ def import_answer(
     if reply.outcome is not Outcome.TAKEN:
         raise _import_error(reply, relay, header.request_id, answer.verdict)
     if not any(inner.header.kind in _KEYGEN_KINDS for inner in messages):
-        return ImportedAnswer(signer, drill, None, has_members and _is_changing_nodes(relay.board, messages))
+        return ImportedAnswer(signer, drill, None, has_members and _is_changing_nodes(relay.board, answer))
     faults = [inner.body.code for inner in messages if isinstance(inner.body, KeygenFault)]
     if faults and not reply.nodes:
         raise Refused(
@@ -267,10 +265,12 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
         follow_links(reply.bundle, board, board.apply)  # they may add the signer
         roster = board.roster
         header, bundle, messages = read_bundle(reply.bundle, roster, next(iter(request.nodes), None))
-        accept(board, BundledMembers.of(messages).offer, bundle.made_at_ms, board.apply)
+        accept(board, Offer(bundle.links, bundle.statements), bundle.made_at_ms, board.apply)
         reports = [open_inner(signed, Kind.RESERVED) for signed in bundle.reserved]
         were_sought = request.request and reply.nodes
-        statements = carried_statements(messages, reply.nodes[1:], roster) if were_sought else None
+        statements = (
+            carried_statements(bundle.coin_statements, reply.nodes[1:], roster) if were_sought else None
+        )
         cooldowns = carried_cooldowns(header, bundle, messages, relay)
     if (
         not header.request_id.hex().startswith(request.request or NO_ID.hex())
@@ -331,10 +331,9 @@ def _unsigned_changes(board: Board, signer: bytes) -> list[Change]:
     return [c for c in board.open.values() if not has_signed(c) and needs_approval(board, c, signer)]
 
 
-def _is_changing_nodes(board: Board, answer: Sequence[Message]) -> bool:
-    links = tuple(link for inner in answer if isinstance(inner.body, Members) for link in inner.body.links)
-    accept(board, Offer(links), 0, board.apply)
-    return bool(board.dealings.attempts) or any(map(is_share_link, links))
+def _is_changing_nodes(board: Board, answer: BundleAnswer) -> bool:
+    accept(board, Offer(answer.links), 0, board.apply)
+    return bool(board.dealings.attempts) or any(map(is_share_link, answer.links))
 
 
 def _deliver(relay: Relay, answer: SignedMessage, *, may_change_roster: bool) -> BundleReply:

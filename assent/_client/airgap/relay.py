@@ -111,7 +111,6 @@ def _wallets_of_node(node: Node) -> list[Wallet]:
 
 def _no_reply() -> PeerError:
     return PeerError(
-        "no coordinator replied; check that one is running (`assent run`) "
-        "and that its release supports air-gapped signers",
+        "no coordinator replied; check that one is running (`assent run`)",
         code="coordinator-unreachable",
     )

@@ -8,10 +8,7 @@ from itertools import islice
 from msgspec import Struct
 
 from cluster.features.airgap.device.errors import signer_names
-from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.oracles import MAX_ORACLES
-from cluster.protocol.messages.policies import PolicyRelay
+from cluster.protocol.messages.oracles import MAX_ORACLES, BundledStatements
 from cluster.protocol.oracles.bundled import answers_in
 from cluster.protocol.oracles.statements import agreement
 from cluster.protocol.roster.roster import Roster
@@ -31,15 +28,10 @@ class CarriedStatements(Struct, frozen=True):
 
 
 def carried_statements(
-    messages: Iterable[Message], oracles: Sequence[bytes], roster: Roster
+    groups: Iterable[BundledStatements], oracles: Sequence[bytes], roster: Roster
 ) -> CarriedStatements:
-    """Summarise a bundle's messages. `oracles` is ordered as in `BundleReply`. Raise BadMessage if one is malformed."""
-    wrappers = (
-        message
-        for message in messages
-        if isinstance(message.body, PolicyRelay) and message.body.kind == Kind.BUNDLED_STATEMENTS
-    )
-    answers, known = list(islice(answers_in(wrappers), MAX_ORACLES)), signer_names(roster)
+    """Summarise a bundle's coin statements. `oracles` is ordered as in `BundleReply`."""
+    answers, known = list(islice(answers_in(groups), MAX_ORACLES)), signer_names(roster)
     names = tuple(known.get(node, node.hex()[:8]) for node in oracles)
     agreeing = next((need for need in range(len(answers), 0, -1) if agreement(answers, need)), 0)
     return CarriedStatements(names[: len(answers)], names[len(answers) :], agreeing)

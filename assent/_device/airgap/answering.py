@@ -169,7 +169,8 @@ def answer_bundle(
 def _without_newest(complete: Mapping[bytes, Wallet], run: OfflineRun) -> dict[bytes, Wallet]:
     """Leave out the newest wallet if the bundle ends its set-up, so that reading it again shows the address again."""
     kinds = {message.header.kind for message in run.brought.letters}
-    is_end = Kind.KEYGEN_FINAL in kinds and kinds.isdisjoint({Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START})
+    has_acks = Kind.KEYGEN_FINAL in kinds or bool(run.brought.bundle.others_acks)
+    is_end = has_acks and kinds.isdisjoint({Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START})
     return dict(list(complete.items())[: -1 if is_end else None])
 
 

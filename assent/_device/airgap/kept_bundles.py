@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.features.airgap.device.envelope import BundleEnvelope, wrap
+from cluster.errors import UsageError
+from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.round_trip import OfflineRun
 from cluster.io.presence import exists, paths_in
 from cluster.io.storage.datadir import DataDir
-from cluster.io.storage.files import write_private
+from cluster.io.storage.files import read_private, write_private
 from cluster.protocol.messages.kinds import NO_ID, SignedMessage
 
 __all__ = ["keep_bundle", "kept_bundle"]
@@ -31,6 +32,9 @@ def keep_bundle(datadir: DataDir, run: OfflineRun, bundle: SignedMessage) -> Non
 
 
 def kept_bundle(datadir: DataDir, request_id: str) -> Path | None:
-    """Return the file with the last bundle that brought a request, or None."""
+    """Return the file with the last bundle that brought a request, or None if there is none that can be answered."""
     file = datadir.path / _NAME.format(request_id)
-    return file if exists(file) else None
+    try:
+        return file if exists(file) and unwrap(read_private(file)) else None
+    except UsageError as error:
+        return None if error.code == "other-release" else file

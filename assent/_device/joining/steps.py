@@ -18,7 +18,6 @@ from cluster.features.airgap.device.envelope import (
     ParticipantEnvelope,
     ServerEnvelope,
 )
-from cluster.features.airgap.protocol.last_ack import HAS_ALL_ACKS
 from cluster.features.pairing.protocol.admission.messages import (
     NodeNewcomerMessage,
     read_inviter_message,
@@ -88,7 +87,8 @@ def step_of(content: Content) -> Step | None:
 
 def is_last_answer(answer: SignedMessage) -> bool:
     """Return True if the signer of this verified answer has shown the first address."""
-    return any(header.session_id == HAS_ALL_ACKS for header in _headers(answer))
+    body = open_inner(answer, Kind.BUNDLE_ANSWER).body
+    return isinstance(body, BundleAnswer) and body.has_all_acks
 
 
 def _headers(signed: SignedMessage) -> list[Header]:

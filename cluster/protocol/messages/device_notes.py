@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.release import UNNUMBERED
 from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes64, Count, Millis
 
@@ -80,7 +81,8 @@ class DeviceNote(Extensible, frozen=True):
     """A node's kind of device and default policy since `changed_ms`, which rises with every change.
 
     `own_policies` has the id and policy digest of each wallet that does not use the default policy. `settings` are
-    the node's sealed settings, which only its own seed opens.
+    the node's sealed settings, which only its own seed opens. An air-gapped signer, which sends no greeting, states its
+    `release` here.
     """
 
     changed_ms: NoteDate
@@ -89,6 +91,7 @@ class DeviceNote(Extensible, frozen=True):
     policy: NotedPolicy | None
     own_policies: tuple[tuple[Bytes32, Bytes32], ...]
     settings: bytes
+    release: Count = UNNUMBERED
 
     @classmethod
     def of(cls, name: str, policy: NotedPolicy) -> DeviceNote:

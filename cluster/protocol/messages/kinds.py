@@ -75,7 +75,6 @@ from cluster.protocol.messages.offline import (
 from cluster.protocol.messages.oracles import (
     AttestationsAnswer,
     AttestationsQuery,
-    BundledStatements,
     CoinsAnswer,
     CoinsQuery,
     OracleOffer,
@@ -262,7 +261,6 @@ class Kind(IntEnum):
     BUNDLE = 114
     BUNDLE_ANSWER = 115
     POOL = 116
-    BUNDLED_STATEMENTS = 117
     INSTRUCTION = 120
     CLOSE_REQUEST = 121
     CLOSE_RELAY = 122
@@ -337,7 +335,7 @@ Body = (
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
     | DryRunRelay | DryRunReply | WalletRelay | WalletRelayReply | ServiceOffer | ServiceRelay
     | SwapsAsk | SwapsRelay | SwapsReply | Members
-    | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool | BundledStatements
+    | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool
     | OracleOffer | CoinsQuery | CoinsAnswer | AttestationsQuery | AttestationsAnswer
     | HeadersQuery | HeadersAnswer | ProofsQuery | ProofsAnswer | BlockQuery | BlockPiece | ChainUnavailable
 )  # fmt: skip
@@ -514,9 +512,6 @@ KINDS: dict[Kind, KindRule] = {
     Kind.BUNDLE_TOLD: _rule(BundleReply, _LARGE, "coordinator", "the nonces drawn from pools", "is ignored"),
     Kind.BUNDLE: _rule(
         Bundle, 990 * 1024, "", "the nonces drawn from pools", "the stored partial signatures"
-    ),
-    Kind.BUNDLED_STATEMENTS: _rule(
-        BundledStatements, 512 * 1024, "", "nothing", "is rejected: valid only inside a bundle"
     ),
     Kind.BUNDLE_ANSWER: _rule(
         BundleAnswer, 990 * 1024, "", "verdict, psigs and budget", "the state of the request"

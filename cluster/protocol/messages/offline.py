@@ -7,9 +7,13 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.device_notes import SignedNote
+from cluster.protocol.messages.freezes import MAX_PASSED
+from cluster.protocol.messages.members import MAX_INVENTORY, Held, Link, Statement
+from cluster.protocol.messages.oracles import MAX_ORACLES, BundledStatements
 from cluster.protocol.messages.signing import MAX_FINAL_BYTES, OrderEntry
 from cluster.protocol.messages.tails import Extensible
-from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes66, Count, Millis, SignedMessage
+from cluster.protocol.messages.types import MAX_NODES, Ack, Bytes32, Bytes66, Count, Millis, SignedMessage
 
 ROUND_TRIP_MS = 7 * 24 * 3_600_000
 """The longest time for which a bundle for an air-gapped signer stays valid."""
@@ -29,9 +33,13 @@ MAX_BUNDLED = 512
 LATEST_MS = 2**43
 """The latest valid date of a bundle (the year 2248), so that the date fits the record fields that store it."""
 
-NAMES_ORACLES = b"oracles".ljust(32, b"\0")
-"""The session id of the heartbeat in an answer, if the signer wants coin statements in its bundles."""
+MAX_ITEMS = 2048
+"""The most links, or statements, in a bundle or its answer."""
 
+Links = Annotated[tuple[Link, ...], Meta(max_length=MAX_ITEMS)]
+Statements = Annotated[tuple[Statement, ...], Meta(max_length=MAX_ITEMS)]
+Passed = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_PASSED)]
+Acks = Annotated[tuple[Ack, ...], Meta(max_length=MAX_NODES)]
 Messages = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_BUNDLED)]
 Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
 Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
@@ -93,8 +101,16 @@ class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 class Bundle(Extensible, frozen=True):
     """The file carried to an air-gapped signer, with messages from the coordinator and the online nodes.
 
-    `pools` holds the pre-generated nonces of air-gapped co-signers. `pool` is the hash of the recipient's own
-    pre-generated nonces. Setting `drill` asks the recipient for a test signature with each share.
+    Attributes:
+        pools: the pre-generated nonces of air-gapped co-signers.
+        pool: the hash of the recipient's own pre-generated nonces.
+        drill: asks the recipient for a test signature with each share.
+        statements: the proposals, votes and dealings of changes of members.
+        omitted: the links and statements that the coordinator has but left out.
+        freezes: the running freezes, of which the recipient only warns.
+        rejections: the approvers' rejections that cover the bundle's payment.
+        wants_note: the coordinator lacks a note that the recipient signed under this release.
+        others_acks: for each new wallet that waits only for the recipient, the other members' acknowledgements.
     """
 
     made_at_ms: Annotated[int, Meta(ge=0, le=LATEST_MS)]
@@ -104,6 +120,15 @@ class Bundle(Extensible, frozen=True):
     pools: Messages = ()
     pool: Bytes32 | None = None
     drill: Bytes32 | None = None
+    links: Links = ()
+    statements: Statements = ()
+    omitted: Annotated[tuple[Held, ...], Meta(max_length=MAX_INVENTORY)] = ()
+    freezes: Passed = ()
+    rejections: Passed = ()
+    notes: Annotated[tuple[SignedNote, ...], Meta(max_length=MAX_NODES)] = ()
+    wants_note: bool = False
+    coin_statements: Annotated[tuple[BundledStatements, ...], Meta(max_length=MAX_ORACLES)] = ()
+    others_acks: Annotated[tuple[Acks, ...], Meta(max_length=MAX_LISTED)] = ()
 
 
 class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -123,12 +148,23 @@ class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class BundleAnswer(Extensible, frozen=True):
-    """The file carried back from an air-gapped signer, with its verdict and signatures for the header's request."""
+    """The file carried back from an air-gapped signer, with its verdict and signatures for the header's request.
+
+    Attributes:
+        note: the signer's note, if it is new or the coordinator lacks it.
+        names_oracles: the signer wants coin statements in its bundles.
+        has_all_acks: the signer has completed a new wallet, and needs no further bundle for it.
+    """
 
     letters: Messages
     verdict: SignedMessage | None = None
     signed: Annotated[tuple[SignedOffline, ...], Meta(max_length=MAX_QUORUMS)] = ()
     drilled: Annotated[tuple[Drilled, ...], Meta(max_length=1024)] = ()
+    links: Links = ()
+    statements: Statements = ()
+    note: SignedNote | None = None
+    names_oracles: bool = False
+    has_all_acks: bool = False
 
 
 class BundleAsk(Extensible, frozen=True):

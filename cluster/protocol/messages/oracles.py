@@ -94,7 +94,7 @@ class CoinsAnswer(Extensible, frozen=True):
     backends: _Backends
 
 
-class BundledStatements(Extensible, frozen=True):
+class BundledStatements(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Answers for an air-gapped signer that agree on `coins`. Their statements' own lists of coins are left empty."""
 
     coins: Annotated[tuple[StatedCoin, ...], Meta(max_length=MAX_STATED_COINS)]

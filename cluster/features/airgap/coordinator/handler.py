@@ -5,7 +5,6 @@ For each export or import it asks the online nodes for nonces, waits briefly for
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -17,7 +16,6 @@ from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.packing import BundleJob, Packer
 from cluster.features.airgap.coordinator.round_trip import RoundTrip
 from cluster.features.airgap.coordinator.statements import StatementPoll
-from cluster.features.airgap.protocol.bundled_members import notes_among
 from cluster.features.airgap.protocol.bundles import read_answer, read_reserved, share_epoch
 from cluster.features.oracles.coordinator import router_of
 from cluster.protocol.machine.parts import Pace, Part
@@ -25,10 +23,8 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Decision, Final, Header, Kind, SignedMessage
-from cluster.protocol.messages.members import Members
 from cluster.protocol.messages.offline import (
     MAX_LISTED,
-    NAMES_ORACLES,
     BundleAnswer,
     BundleAsk,
     BundleReply,
@@ -205,24 +201,28 @@ class OfflineHandler(Part):
     def _import(self, message: Message, ask: BundleAsk, turn: Turn) -> BundleReply | None:
         assert ask.answer is not None
         header, answer, messages = read_answer(ask.answer, self._roster)
-        node, changes = header.sender, [item for item in messages if isinstance(item.body, Members)]
+        node, changes = header.sender, Offer(answer.links, answer.statements)
         if self._roster.node(node) is None:  # it has been removed
-            self._pass_on(changes, turn)
+            self._accept(changes, turn)
             return BundleReply(Outcome.TAKEN if answer.verdict is None else Outcome.NONCES_LOST)
         self._packer.known.heard(node, turn)
-        is_wanted = any(item.header.session_id == NAMES_ORACLES for item in messages)
-        if is_wanted or self._oracles.offered:
-            self._packer.known.note_wish(node, is_wanted, turn)
+        if answer.names_oracles or self._oracles.offered:
+            self._packer.known.note_wish(node, answer.names_oracles, turn)
+        for inner in messages:
+            self._take(inner, turn)
+        if answer.note is not None:
+            self._packer.notes.keep(answer.note, turn)
         # The last acknowledgement drops the leaving nodes, which rebuilds every machine and wipes its nonces.
-        deferred = changes if answer.signed and self._roster.leaving else []
-        self._pass_on((item for item in messages if item not in deferred), turn)
+        deferred = changes if answer.signed and self._roster.leaving else Offer()
+        if changes != deferred:
+            self._accept(changes, turn)
         if answer.verdict is None:
             return BundleReply(Outcome.TAKEN, self._packer.awaited(node))
         result = self._import_payment(message, ask, header, answer, turn)
         if isinstance(result, BundleJob):
             result.deferred = deferred
             return None
-        self._pass_on(deferred, turn)
+        self._accept(deferred, turn)
         return result
 
     def _import_payment(
@@ -252,17 +252,11 @@ class OfflineHandler(Part):
         self._advance(round_trip, turn)
         return bundle_job
 
-    def _pass_on(self, messages: Iterable[Message], turn: Turn) -> None:
-        for message in messages:
-            self._take(message, turn)
+    def _accept(self, changes: Offer, turn: Turn) -> None:
+        accept(self._packer.members.board, changes, turn.now.wall_ms, turn.store)
 
     def _take(self, message: Message, turn: Turn) -> None:
-        if isinstance(message.body, Members):
-            offer = Offer(message.body.links, message.body.statements)
-            accept(self._packer.members.board, offer, turn.now.wall_ms, turn.store)
-            for note in notes_among(offer.statements):
-                self._packer.notes.keep(note, turn)
-        elif not isinstance(message.body, Pool):
+        if not isinstance(message.body, Pool):
             with suppress(
                 BadMessage
             ):  # a message about an ended or unknown request must not block the others
@@ -295,7 +289,7 @@ class OfflineHandler(Part):
                 turn.reply(bundle_job.letter, Kind.BUNDLE_TOLD, reply)
                 del self._bundle_jobs[asker]
                 if reply.outcome is not Outcome.AWAITED:  # else the signer's next answer repeats them
-                    self._pass_on(bundle_job.deferred, turn)
+                    self._accept(bundle_job.deferred, turn)
         self._round_trips = {
             name: round_trip
             for name, round_trip in self._round_trips.items()

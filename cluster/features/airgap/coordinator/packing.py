@@ -20,25 +20,29 @@ from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.quorums import from_pools, possible
 from cluster.features.airgap.coordinator.round_trip import RoundTrip
 from cluster.features.airgap.coordinator.statements import StatementPoll
-from cluster.features.airgap.protocol import bundled_members
+from cluster.features.airgap.protocol.bundled_members import with_members, within_limit
 from cluster.features.airgap.protocol.bundles import pool_digest, share_epoch
-from cluster.features.airgap.protocol.last_ack import OTHERS_ACKS
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.note_sync import NoteSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Topic, Turn
-from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.kinds import NO_ID, KeygenFinal, Kind, SignedMessage
-from cluster.protocol.messages.members import Statement
+from cluster.protocol.members.exchange import Offer
+from cluster.protocol.messages.codec import BadMessage, Message, encode
+from cluster.protocol.messages.freezes import MAX_PASSED
+from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage
 from cluster.protocol.messages.offline import (
     MAX_BUNDLED,
+    MAX_LISTED,
     ROUND_TRIP_MS,
+    Acks,
     Bundle,
     BundleAsk,
     BundleReply,
     Outcome,
     Reserved,
 )
+from cluster.protocol.messages.release import RELEASE
+from cluster.protocol.messages.types import MAX_NODES
 from cluster.protocol.roster.roster import Roster
 
 _MAX_MESSAGES_BYTES = 800 * 1024
@@ -46,9 +50,6 @@ _MAX_MESSAGES_BYTES = 800 * 1024
 
 _MAX_CHANGES_BYTES = 64 * 1024
 """The space for policy changes beside a payment, so that a stolen node cannot make a rescue too large to carry."""
-
-_MAX_MEMBER_MESSAGES = 64
-"""The space for roster changes, freezes and rejections, which are never dropped for other messages."""
 
 
 @dataclass(slots=True)
@@ -62,8 +63,8 @@ class BundleJob:
     until_ms: int
     asked: frozenset[bytes] = frozenset()
     reserved: dict[bytes, Message] = field(default_factory=dict)
-    deferred: Sequence[Message] = ()
-    """The answer's messages that are passed on only when its payment no longer needs the reserved nonces."""
+    deferred: Offer = field(default_factory=Offer)
+    """The answer's links and statements that are accepted only when its payment no longer needs the reserved nonces."""
     poll: StatementPoll | None = None
 
     def oracles_due_ms(self, now: Now) -> int | None:
@@ -89,26 +90,25 @@ class Packer:
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
         """Build the bundle (file for an air-gapped signer). Return a reply that holds it or says why that failed."""
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
-        # Write the messages in the bundle's order: a signer takes a lower sequence number for a replay.
-        members = turn.packed(lambda: self._brief_members(bundle_job, turn))
+        bundle = self._common_part(bundle_job, turn.now.wall_ms)
         if self.roster.node(node) is None:  # it is leaving, and only deals and acknowledges
-            return _signed_bundle(Bundle(turn.now.wall_ms, members, ()), node, None, (), turn)
-        messages = _fitting(turn.packed(lambda: self._brief(bundle_job, turn)))
-        oracles: tuple[bytes, ...] = ()
-        if bundle_job.poll is not None:
-            room = _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in messages)
-            statements, oracles = bundle_job.poll.packed(node, room, turn)
-            messages += tuple(statements)
-        if round_trip is not None:
-            messages += self._changes_beside(bundle_job, (*members, *messages), turn)
-        bundle = Bundle(
-            turn.now.wall_ms,
-            (*members, *messages)[:MAX_BUNDLED],
-            _valid_reservations(bundle_job, turn.now),
+            return _signed_bundle(bundle, node, None, (), turn)
+        bundle = replace(
+            bundle,
+            letters=_fitting(turn.packed(lambda: self._brief(bundle_job, turn))),
+            reserved=_valid_reservations(bundle_job, turn.now),
             drill=bundle_job.ask.drill,
         )
         if round_trip is None:
+            bundle = replace(bundle, others_acks=self._others_acks(node))
             return _signed_bundle(bundle, node, None, self.awaited(node), turn)
+        oracles: tuple[bytes, ...] = ()
+        if bundle_job.poll is not None:
+            room = _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in bundle.letters)
+            groups, oracles = bundle_job.poll.packed(node, room)
+            bundle = replace(bundle, coin_statements=groups)
+        letters = bundle.letters + self._changes_beside(bundle, node, turn)
+        bundle = replace(bundle, letters=letters[:MAX_BUNDLED])
         job, quorums = round_trip.job, possible(round_trip, bundle_job.nodes, self.roster)
         if not quorums:
             willing = {item.approval.identity for item in round_trip.reserved.values()}.union(
@@ -138,45 +138,41 @@ class Packer:
         )
         return tuple(dict.fromkeys(member for keygen in keygens for member in keygen.awaited))
 
-    def _changes_beside(
-        self, bundle_job: BundleJob, payment: Sequence[SignedMessage], turn: Turn
-    ) -> tuple[SignedMessage, ...]:
+    def _changes_beside(self, payment: Bundle, node: bytes, turn: Turn) -> tuple[SignedMessage, ...]:
         """Return the messages about policy changes that fit in the space that a payment leaves."""
-        used = (*payment, *(message.signed for message in bundle_job.reserved.values()))
-        room = max(0, _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in used))
-        changes = turn.packed(lambda: self.policies.brief(bundle_job.nodes[0], turn, ROUND_TRIP_MS))
+        room = max(0, _MAX_MESSAGES_BYTES - len(encode(payment)))
+        changes = turn.packed(lambda: self.policies.brief(node, turn, ROUND_TRIP_MS))
         return _fitting(changes, min(room, _MAX_CHANGES_BYTES))
 
-    def _brief_others_acks(self, node: bytes, turn: Turn) -> None:
-        for keygen in self.keygen.makings.values():
-            if keygen.stage == Stage.MADE and keygen.acks and keygen.awaited == (node,):
-                body = KeygenFinal(keygen.recovery_data, tuple(ack for _, ack in sorted(keygen.acks.items())))
-                topic = Topic(keygen.charter.wallet_id, keygen.digest)
-                turn.send_about(topic, Kind.KEYGEN_FINAL, node, body, session_id=OTHERS_ACKS)
+    def _others_acks(self, node: bytes) -> tuple[Acks, ...]:
+        return tuple(
+            tuple(ack for _, ack in sorted(keygen.acks.items()))
+            for keygen in self.keygen.makings.values()
+            if keygen.stage == Stage.MADE and keygen.acks and keygen.awaited == (node,)
+        )[:MAX_LISTED]
 
-    def _brief_members(self, bundle_job: BundleJob, turn: Turn) -> None:
-        node = bundle_job.nodes[0]
-        round_trip = bundle_job.round_trip
-        bundled_members.brief(self.members.board, node, turn, with_statements=round_trip is None)
-        freezes = self.freezes.running(turn.now.wall_ms)
-        bundled_members.brief_signed(bundled_members.FREEZE, freezes, node, turn)
-        if round_trip is not None:
-            rejections = self.rejections.covering(round_trip.job.subject, node, turn.now.wall_ms)
-            bundled_members.brief_signed(bundled_members.REJECTION, rejections, node, turn)
-        bundled_members.brief_statements(self._notes(node, is_payment=round_trip is not None), node, turn)
-
-    def _notes(self, node: bytes, *, is_payment: bool) -> list[Statement]:
-        """Return the notes for a bundle. A payment's has at most an empty one, which asks for the signer's."""
-        if not is_payment:
-            return [bundled_members.note_statement(note) for note in self.notes.signed]
-        is_missing = self.notes.by_node and node not in self.notes.by_node
-        return [Statement(bundled_members.NOTE, b"", bytes(64))] if is_missing else []
+    def _common_part(self, bundle_job: BundleJob, wall_ms: int) -> Bundle:
+        """Return a bundle with what even a leaving signer gets: members, freezes, and rejections or notes."""
+        node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
+        noted = self.notes.by_node.get(node)
+        bundle = Bundle(
+            wall_ms,
+            (),
+            (),
+            freezes=within_limit(self.freezes.running(wall_ms), MAX_PASSED),
+            wants_note=noted is None or noted.note.release != RELEASE,
+        )
+        if round_trip is None:
+            bundle = replace(bundle, notes=within_limit(self.notes.signed, MAX_NODES))
+        else:
+            rejections = self.rejections.covering(round_trip.job.subject, node, wall_ms)
+            bundle = replace(bundle, rejections=within_limit(rejections, MAX_PASSED))
+        return with_members(bundle, self.members.board, node, with_statements=round_trip is None)
 
     def _brief(self, bundle_job: BundleJob, turn: Turn) -> None:
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
         if round_trip is None:
-            self._brief_others_acks(node, turn)
             self.policies.brief(node, turn)
             self.payees.brief(node, bundle_job.letter.header.sender, turn)
         else:
@@ -205,7 +201,7 @@ def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage,
 def _fitting(messages: Sequence[SignedMessage], room: int = _MAX_MESSAGES_BYTES) -> tuple[SignedMessage, ...]:
     """Drop the longest messages until the rest fit the export size limit, so that no node can block exports."""
     kept = list(messages)
-    while len(kept) > MAX_BUNDLED - _MAX_MEMBER_MESSAGES or sum(len(signed.letter) for signed in kept) > room:
+    while len(kept) > MAX_BUNDLED or sum(len(signed.letter) for signed in kept) > room:
         kept.remove(max(kept, key=lambda signed: len(signed.letter)))
     return tuple(kept)
 

@@ -7,11 +7,17 @@ from itertools import chain, islice
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import Jobs
+from cluster.features.airgap.protocol.bundled_members import within_limit
 from cluster.features.oracles.coordinator import OracleRouter
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.kinds import Header, Kind, SignedMessage
-from cluster.protocol.messages.oracles import MAX_ORACLES, MAX_STATED_COINS, CoinsAnswer, CoinsQuery
-from cluster.protocol.messages.policies import PolicyRelay
+from cluster.protocol.messages.kinds import Header, Kind
+from cluster.protocol.messages.oracles import (
+    MAX_ORACLES,
+    MAX_STATED_COINS,
+    BundledStatements,
+    CoinsAnswer,
+    CoinsQuery,
+)
 from cluster.protocol.oracles.bundled import grouped
 from cluster.protocol.oracles.statements import is_authentic
 from cluster.protocol.requests.proof_requests import is_proof
@@ -64,18 +70,11 @@ class StatementPoll:
         """Return until when an answer is still awaited, or None."""
         return self._until_ms if self._awaited and monotonic_ms < self._until_ms else None
 
-    def packed(self, signer: bytes, room: int, turn: Turn) -> tuple[list[SignedMessage], tuple[bytes, ...]]:
-        """Return the answers that fit into `room` bytes as messages for a bundle, and `BundleReply.nodes`."""
-        messages, nodes = [], [signer]
-        for body in grouped(self._answers.values()):
-            inner = turn.write(self._job, Kind.BUNDLED_STATEMENTS, signer, body)
-            relay = PolicyRelay(Kind.BUNDLED_STATEMENTS, inner)
-            wrapper = turn.write(self._job, Kind.POLICY_RELAY, signer, relay)
-            if len(wrapper.letter) <= room:
-                room -= len(wrapper.letter)
-                messages.append(wrapper)
-                nodes += (self._senders[answer.key] for answer in body.answers)
-        return messages, tuple(dict.fromkeys((*nodes, *self._offering)))
+    def packed(self, signer: bytes, room: int) -> tuple[tuple[BundledStatements, ...], tuple[bytes, ...]]:
+        """Return the groups of answers that fit into `room` bytes of a bundle, and `BundleReply.nodes`."""
+        groups = within_limit(grouped(self._answers.values()), MAX_ORACLES, room)
+        senders = (self._senders[answer.key] for group in groups for answer in group.answers)
+        return groups, tuple(dict.fromkeys((signer, *senders, *self._offering)))
 
 
 def _earlier_coins(jobs: Jobs, job: Job, signer: bytes, wall_ms: int) -> Iterator[_Coin]:

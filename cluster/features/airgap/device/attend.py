@@ -14,10 +14,9 @@ from cluster.features.airgap.device.round_trip import OfflineRun, rejecting_bad_
 from cluster.features.airgap.device.shares import report_shares
 from cluster.features.airgap.device.signing import check_shares, sign
 from cluster.features.airgap.protocol.bundles import share_epoch
-from cluster.features.airgap.protocol.last_ack import HAS_ALL_ACKS, has_others_acks
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage
-from cluster.protocol.messages.kinds import NO_ID, KeygenFault, KeygenFinal, Kind, RecoveryAck, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, KeygenFault, Kind, RecoveryAck, SignedMessage
 from cluster.protocol.messages.offline import Drilled
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.drills import DrillPassed, DrillSigned
@@ -108,8 +107,6 @@ def _resolve_rollback(run: OfflineRun, owner: Owner) -> None:
 
 def _receive(run: OfflineRun, owner: Owner) -> None:
     for message in run.brought.letters:
-        if has_others_acks(message):
-            continue
         try:
             run.receive(message)
         except BadMessage as bad:
@@ -145,14 +142,14 @@ def _complete_as_last(run: OfflineRun, proposal: WalletProposal, turn: Turn) -> 
     """Complete a wallet if the bundle proves that every other member has confirmed its backup, as this one has."""
     wallet = run.node.keygen.wallets[proposal.charter.wallet_id]
     me = proposal.charter.participant(run.node.me)
-    for message in filter(has_others_acks, run.brought.letters):
-        assert isinstance(message.body, KeygenFinal)
-        acks = (*message.body.acks[:me], proposal.ack, *message.body.acks[me:])
+    for others in run.brought.bundle.others_acks:
+        acks = (*others[:me], proposal.ack, *others[me:])
         if me is not None and proposal.ack and wallet.acknowledged(acks):
             if proposal.stage is Stage.COPIED:
                 turn.store(WalletComplete(turn.now.wall_ms, acks), wallet.wallet_id)
             topic, body = Topic(wallet.wallet_id, proposal.digest), RecoveryAck(proposal.ack)
-            turn.send_about(topic, Kind.RECOVERY_ACK, run.maker, body, session_id=HAS_ALL_ACKS)
+            turn.send_about(topic, Kind.RECOVERY_ACK, run.maker, body)
+            run.has_all_acks = True
             return
 
 

@@ -18,7 +18,6 @@ from cluster.admin.policy_ends import policy_end
 from cluster.errors import ConfigError, one_line
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import OfflineRun, SignerRun, VerifiedBundle
-from cluster.features.airgap.protocol.bundled_members import BundledMembers
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Kind, PolicyEnded, SignedMessage
@@ -89,11 +88,9 @@ def answer_with_cancellations(run: SignerRun) -> SignedMessage | None:
         return None
     at_ms = run.now.wall_ms
     header = replace(sent, sender=sent.addressee, wallet_id=NO_ID, expires_at_ms=at_ms + ROUND_TRIP_MS)
-    empty = OfflineRun(
-        run.premises, VerifiedBundle(header, Bundle(at_ms, (), ()), (), {}, BundledMembers.of(()))
-    )
+    empty = OfflineRun(run.premises, VerifiedBundle(header, Bundle(at_ms, (), ()), (), {}))
     empty.sent = list(run.sent)
-    return empty.answer()
+    return empty.answer(with_members=False)
 
 
 def _advance_payees(run: OfflineRun, owner: Owner) -> None:

@@ -1,5 +1,7 @@
-"""The encoding for data that crosses the air gap: `assent-bundle` | version (1) | kind (1) | content | checksum
-(4).
+"""The encoding for data that crosses the air gap: `assent-bundle` | release (1) | kind (1) | content | checksum (4).
+
+No release may change anything but the content, or give an even kind to what a signer writes, since the refusal of
+another release is read from the rest.
 
 The checksum only distinguishes damage from forgery. The content is authenticated by signatures or by the
 fingerprint that the users compare.
@@ -15,9 +17,9 @@ from msgspec import Struct
 from cluster.errors import UsageError
 from cluster.features.airgap.encodings.limits import MAGIC
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.release import RELEASE, mismatch_text
 from cluster.protocol.messages.types import Bytes32, SignedMessage
 
-BUNDLE_VERSION = 1
 _CHECK_BYTES = 4
 
 
@@ -73,23 +75,24 @@ _KINDS: tuple[type[Content], ...] = get_args(Content)
 
 def wrap(content: Content) -> bytes:
     """Encode an envelope, for a file or a series of QR codes."""
-    body = MAGIC + bytes([BUNDLE_VERSION, _KINDS.index(type(content))]) + encode(content)
+    body = MAGIC + bytes([RELEASE, _KINDS.index(type(content))]) + encode(content)
     return body + sha256(body).digest()[:_CHECK_BYTES]
 
 
 def unwrap(data: bytes) -> Content:
-    """Decode an envelope. Raise UsageError if it is damaged, malformed or of a newer version."""
+    """Decode an envelope. Raise UsageError if it is damaged, malformed or of another release."""
     body, check = data[:-_CHECK_BYTES], data[-_CHECK_BYTES:]
     if not data.startswith(MAGIC):
         raise UsageError("this is not a bundle; create one with `assent offline export`", code="not-a-bundle")
     if len(body) < len(MAGIC) + 2 or sha256(body).digest()[:_CHECK_BYTES] != check:
         raise UsageError("this bundle is damaged or truncated; transfer it again", code="bundle-damaged")
-    version, kind = body[len(MAGIC) : len(MAGIC) + 2]
-    if version != BUNDLE_VERSION or kind >= len(_KINDS):
+    release, kind = body[len(MAGIC) : len(MAGIC) + 2]
+    if release != RELEASE:
+        writer = "the air-gapped signer" if kind % 2 else "the online device"
         raise UsageError(
-            "this bundle is from a newer version of Assent; install that version here", code="newer-version"
+            f"{mismatch_text(writer, release, 'this device')}, and export a new bundle", code="other-release"
         )
     try:
         return decode(body[len(MAGIC) + 2 :], _KINDS[kind])
-    except ValueError:
+    except (ValueError, IndexError):
         raise UsageError("this bundle was altered; export it again", code="invalid-bundle") from None

@@ -11,7 +11,7 @@ from policy.profile.wording import remaining
 def warn_of_freezes(run: OfflineRun, owner: Owner) -> None:
     """Name each wallet that a freeze in the bundle covers at the bundle's date, and who froze it."""
     node, longest_ms = run.node, dict[tuple[bytes, bytes], int]()
-    for freeze in verified_freezes(run.brought.members.freezes, node.roster):
+    for freeze in verified_freezes(run.brought.bundle.freezes, node.roster):
         key = wallet_id, issuer = freeze.header.wallet_id, freeze.header.sender
         if wallet_id in node.keygen.wallets and node.roster.counts_in(issuer, wallet_id):
             left_ms = freeze.left_ms(run.now.wall_ms, node.freezes.most_ms(wallet_id))

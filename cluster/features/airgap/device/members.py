@@ -12,8 +12,7 @@ from cluster.features.airgap.device.round_trip import (
 )
 from cluster.features.airgap.device.shares import report_shares
 from cluster.features.airgap.device.waiting import needs_approval
-from cluster.features.airgap.protocol.bundled_members import BundledMembers
-from cluster.features.airgap.protocol.bundles import BUNDLE_KINDS
+from cluster.features.airgap.protocol.bundled_members import accept_links
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.exchange import Offer, Store, accept
@@ -35,17 +34,15 @@ def follow_links(signed: SignedMessage, board: Board, store: Store) -> tuple[str
         message = open_inner(signed, Kind.BUNDLE)
         assert isinstance(message.body, Bundle)
         check_cluster(message, board.roster)
-        members = BundledMembers.of(open_inner(inner, *BUNDLE_KINDS) for inner in message.body.letters)
-    return members.accept_links(board, message.body.made_at_ms, store)
+    return accept_links(message.body, board, store)
 
 
 def advance_members(run: OfflineRun, owner: Owner) -> None:
     """Store a bundle's statements, do the steps of resharing that are due, and ask the owner about each open change."""
-    offer = Offer((), run.brought.members.offer.statements)
+    offer = Offer((), run.brought.bundle.statements)
     run.do(lambda turn: accept(run.node.members.board, offer, turn.now.wall_ms, turn.store))
     obey_links(run, owner)
-    if run.brought.members.wants_reply:
-        ask_about_changes(run, owner)
+    ask_about_changes(run, owner)
 
 
 def obey_links(run: SignerRun, owner: Owner) -> None:

@@ -29,7 +29,7 @@ def heed_rejections(run: OfflineRun, ticket: Ticket) -> None:
 
 
 def _refusals(run: OfflineRun, subject: Subject) -> Iterator[EarlierRefusal]:
-    for signed in run.brought.members.rejections:
+    for signed in run.brought.bundle.rejections:
         try:
             reply = open_reply(signed, run.node.roster, run.now.wall_ms + CLOCK_SKEW_MS)
         except BadMessage:  # the coordinator may know another roster

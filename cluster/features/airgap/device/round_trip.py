@@ -13,28 +13,21 @@ from dataclasses import dataclass, fields
 
 from cluster.errors import UsageError
 from cluster.features.airgap.device.pool import Pools, PoolStorage
-from cluster.features.airgap.protocol.bundled_members import (
-    BundledMembers,
-    is_wrapper,
-    note_statement,
-    notes_among,
-)
+from cluster.features.airgap.protocol.bundled_members import items_beyond
 from cluster.features.airgap.protocol.bundles import ANSWER_KINDS, read_bundle, read_reserved
 from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
 from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.members.exchange import Offer
 from cluster.protocol.messages.codec import BadMessage, Message, decode, header_of, stored_message
-from cluster.protocol.messages.device_notes import Device
+from cluster.protocol.messages.device_notes import Device, SignedNote
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind, Propose, SignedMessage
-from cluster.protocol.messages.members import Members
 from cluster.protocol.messages.offline import (
-    NAMES_ORACLES,
     Bundle,
     BundleAnswer,
     Drilled,
     Reserved,
     SignedOffline,
 )
-from cluster.protocol.messages.policies import PolicyRelay
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.offline import OfflineRunRecord
 from cluster.protocol.records.past import RecordLog
@@ -67,9 +60,6 @@ class VerifiedBundle:
     bundle: Bundle
     letters: Sequence[Message]
     reserved: dict[bytes, Reserved]
-    members: BundledMembers
-    statements: Sequence[Message] = ()
-    """The messages that wrap the oracles' coin statements, which are not verified yet."""
 
     @classmethod
     def read(cls, signed: SignedMessage, roster: Roster, me: bytes) -> VerifiedBundle:
@@ -90,13 +80,7 @@ class VerifiedBundle:
                 raise BadMessage(
                     "rescue-only", "it comes from an emergency coordinator, which may only request a rescue"
                 )
-            members = BundledMembers.of(messages)
-        rest = [item for item in messages if not is_wrapper(item) and not _has_statements(item)]
-        return cls(header, bundle, rest, reserved, members, list(filter(_has_statements, messages)))
-
-
-def _has_statements(message: Message) -> bool:
-    return isinstance(message.body, PolicyRelay) and message.body.kind == Kind.BUNDLED_STATEMENTS
+        return cls(header, bundle, messages, reserved)
 
 
 @dataclass(slots=True)
@@ -168,7 +152,11 @@ class SignerRun:
 
             with rejecting_bad_messages():
                 facts = bundled_facts(
-                    brought.statements, profile.oracles, subject, self.premises.chain, self.now.wall_ms
+                    brought.bundle.coin_statements,
+                    profile.oracles,
+                    subject,
+                    self.premises.chain,
+                    self.now.wall_ms,
                 )
             self._stated[profile.digest] = facts
         return self._stated[profile.digest]
@@ -237,7 +225,7 @@ class OfflineRun(SignerRun):
         self.signed: list[SignedOffline] = []
         self.drilled: list[Drilled] = []
         self._newer_run: OfflineRunRecord | None = None
-        self._notes = tuple(notes_among(brought.members.offer.statements))
+        self.has_all_acks = False
         self._note_before = self.node.notes.own
 
     @property
@@ -276,23 +264,21 @@ class OfflineRun(SignerRun):
 
     def keep_notes(self, turn: Turn) -> None:
         """Store the bundle's notes that are new."""
-        for note in self._notes:
+        for note in self.brought.bundle.notes:
             self.node.notes.keep(note, turn)
 
-    def _own_note(self, turn: Turn) -> tuple[SignedMessage, ...]:
-        """Return the message with this signer's note, if that is new or the coordinator shows that it lacks it."""
-        own = self.node.notes.own
-        if own is None or own.signed in self._notes or not (self._notes or own != self._note_before):
-            return ()
-        body = Members((), (), (note_statement(own.signed),), False)
-        return (turn.write(Topic(), Kind.MEMBERS, self.maker, body),)
+    def _own_note(self) -> SignedNote | None:
+        """Return this signer's note, if that is new or the coordinator shows that it lacks it."""
+        own, bundle = self.node.notes.own, self.brought.bundle
+        if own is None or own.signed in bundle.notes:
+            return None
+        return own.signed if bundle.notes or bundle.wants_note or own != self._note_before else None
 
-    def answer(self) -> SignedMessage | None:
+    def answer(self, *, with_members: bool = True) -> SignedMessage | None:
         """Return this air-gapped signer's signed reply for the coordinator, or None if it has nothing to report."""
         header = self.brought.header
         self.do(self._store_run)
         self.do(lambda turn: self.node.beats.send(self.node.heads.deeds, turn))
-        self.do(self._send_members)
         *_, beat = (message for message in self.said if message.header.kind is Kind.HEARTBEAT)
         news = [
             message
@@ -303,21 +289,27 @@ class OfflineRun(SignerRun):
             :-1
         ]  # the last has it all
         news = [message for message in news if message not in earlier]
-        if not (news or self.verdict or self.drilled):
+        changes = self._changes_of_members() if with_members else Offer()
+        note = self._own_note()
+        # The online devices wait for a note of this release, so that alone is worth the way back.
+        is_awaited = note is not None and self.brought.bundle.wants_note
+        if not (news or self.verdict or self.drilled or changes != Offer() or is_awaited):
             return None
-        if self._names_oracles():
-            signed = self.do(
-                lambda turn: turn.write(
-                    Topic(), Kind.HEARTBEAT, self.maker, beat.body, session_id=NAMES_ORACLES
-                )
-            )
-            beat = stored_message(signed)
         unique = {
             (message.header.kind, message.header.request_id, message.body): message.signed
             for message in (*news, beat)
         }
-        messages = (*unique.values(), *self.do(self._own_note))
-        body = BundleAnswer(messages, self.verdict, tuple(self.signed), tuple(self.drilled))
+        body = BundleAnswer(
+            tuple(unique.values()),
+            self.verdict,
+            tuple(self.signed),
+            tuple(self.drilled),
+            links=changes.links,
+            statements=changes.statements,
+            note=note,
+            names_oracles=self._names_oracles(),
+            has_all_acks=self.has_all_acks,
+        )
         topic, life_ms = Topic(header.wallet_id, header.request_id), header.expires_at_ms - self.now.wall_ms
         kind, epoch = Kind.BUNDLE_ANSWER, header.session_id
         return self.do(
@@ -333,8 +325,7 @@ class OfflineRun(SignerRun):
         )
         return any(profile is not None and profile.oracles for profile in known)
 
-    def _send_members(self, turn: Turn) -> None:
+    def _changes_of_members(self) -> Offer:
         # A vote in a payment's answer could complete a link, and the online nodes would then lose their nonces.
         with_statements = self.brought.header.request_id == NO_ID
-        for body in self.brought.members.reply(self.node.members.board, with_statements=with_statements):
-            turn.send(Kind.MEMBERS, self.maker, body)
+        return items_beyond(self.brought.bundle, self.node.members.board, with_statements=with_statements)

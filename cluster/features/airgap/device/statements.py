@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from cluster.features.oracles.signer.stated_facts import stated_facts
-from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.oracles import MAX_ORACLES, CoinsAnswer
+from cluster.protocol.messages.codec import BadMessage
+from cluster.protocol.messages.oracles import MAX_ORACLES, BundledStatements, CoinsAnswer
 from cluster.protocol.oracles.bundled import answers_in
 from cluster.protocol.oracles.freshness import tip_fault
 from cluster.protocol.oracles.statements import agreement, is_authentic
@@ -28,7 +28,7 @@ from taproot import OutPoint
 
 
 def bundled_facts(
-    wrappers: Sequence[Message], rule: OracleRule, subject: Subject, log: RecordLog, made_at_ms: int
+    groups: Sequence[BundledStatements], rule: OracleRule, subject: Subject, log: RecordLog, made_at_ms: int
 ) -> ChainFacts | ChainUnknown:
     """Return what the profile's oracles agree on in a bundle, or why nothing is known and what to do.
 
@@ -36,7 +36,7 @@ def bundled_facts(
     """
     if rule.by_filters:
         return _unknown("an air-gapped signer cannot follow filters; write `use: statements` in its policy")
-    answers = _believed(answers_in(wrappers), rule, subject)
+    answers = _believed(answers_in(groups), rule, subject)
     if len(answers) < rule.need:
         names = " or ".join(oracle.name for oracle in rule.oracles if oracle.key not in answers)
         return _unknown(f"this bundle has no valid statement of {names}, and needs {rule.need} oracles")

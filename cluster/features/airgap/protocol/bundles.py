@@ -24,7 +24,7 @@ BUNDLE_KINDS = (
 ANSWER_KINDS = (
     Kind.HEARTBEAT, Kind.POOL, Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT,
     Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE1, Kind.KEYGEN_MESSAGE2, Kind.KEYGEN_FAULT, Kind.RECOVERY_ACK,
-    Kind.MEMBERS, Kind.PAYEES,
+    Kind.PAYEES,
 )  # fmt: skip
 """The message kinds allowed in an air-gapped signer's answer."""
 

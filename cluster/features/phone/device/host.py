@@ -8,12 +8,14 @@ from typing import Protocol
 from cluster.errors import PeerError, StorageFault, one_line
 from cluster.features.pairing.protocol.gateway import DONE, NOT_READ
 from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.log import Record
 from cluster.protocol.requests.older_texts import UNKNOWN_DEVICE
 
 __all__ = ["ROUND_TRIP", "Journal", "PhoneHost", "called"]
 
-ROUND_TRIP = "trip/"
+ROUND_TRIP = f"trip/{RELEASE}/"
+"""Starts the names of stored round trips. One that began before an upgrade cannot be finished, so it is not listed."""
 """The storage key prefix for a bundle for an air-gapped signer and its answer. The request id follows it."""
 
 

@@ -12,6 +12,7 @@ from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.device_notes import LATEST_NOTE_MS, MAX_NOTE_BYTES, Device, DeviceNote
+from cluster.protocol.messages.release import RELEASE, UNNUMBERED
 from cluster.protocol.records.clocks import BootRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
@@ -139,6 +140,7 @@ class NoteKeeper(NoteSync):
             policy=None if profile is None else noted_policy(profile),
             own_policies=tuple(sorted(pair for pair in digests.items() if pair[0] != NO_WALLET)),
             settings=self._settings.sealed,
+            release=RELEASE if device is Device.AIR_GAPPED else UNNUMBERED,
         )
         for smaller in _ever_smaller(note):
             with suppress(ValueError):

@@ -59,7 +59,6 @@ RARE = {
     Kind.SERVICE_OFFER,
     Kind.SERVICE_RELAY,
     Kind.SERVICE_REPLY,
-    Kind.BUNDLED_STATEMENTS,
     Kind.GONE,
     Kind.BUSY,
     Kind.WITHDRAW,

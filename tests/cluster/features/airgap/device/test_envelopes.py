@@ -1,4 +1,4 @@
-"""Data that has crossed the air gap is told apart as foreign, damaged, newer or altered."""
+"""Data that has crossed the air gap is told apart as foreign, damaged, altered or of another release."""
 
 from hashlib import sha256
 
@@ -7,8 +7,9 @@ from worlds.codes import has_code
 from worlds.damage import altered
 
 from cluster.errors import UsageError
-from cluster.features.airgap.device.envelope import BUNDLE_VERSION, NewcomerEnvelope, unwrap, wrap
+from cluster.features.airgap.device.envelope import NewcomerEnvelope, unwrap, wrap
 from cluster.features.airgap.encodings.limits import MAGIC
+from cluster.protocol.messages.release import RELEASE
 
 LAST_KIND = NewcomerEnvelope(b"hello")
 GOOD = wrap(LAST_KIND)
@@ -20,20 +21,17 @@ def with_checksum(body):
 
 
 def test_a_whole_envelope_is_read():
-    assert unwrap(with_checksum(MAGIC + bytes([BUNDLE_VERSION, KIND]) + CONTENT)) == LAST_KIND
+    assert unwrap(with_checksum(MAGIC + bytes([RELEASE, KIND]) + CONTENT)) == LAST_KIND
 
 
 @pytest.mark.parametrize(
     ("data", "code"),
     [
         pytest.param(with_checksum(b"A" + GOOD[1:-4]), "not-a-bundle", id="magic"),
-        pytest.param(with_checksum(MAGIC + bytes([BUNDLE_VERSION])), "bundle-damaged", id="no kind"),
+        pytest.param(with_checksum(MAGIC + bytes([RELEASE])), "bundle-damaged", id="no kind"),
         pytest.param(altered(GOOD, -1), "bundle-damaged", id="checksum"),
         pytest.param(
-            with_checksum(MAGIC + bytes([BUNDLE_VERSION + 1, KIND]) + CONTENT), "newer-version", id="version"
-        ),
-        pytest.param(
-            with_checksum(MAGIC + bytes([BUNDLE_VERSION, KIND + 1]) + CONTENT), "newer-version", id="kind"
+            with_checksum(MAGIC + bytes([RELEASE, KIND + 1]) + CONTENT), "invalid-bundle", id="kind"
         ),
         pytest.param(with_checksum(GOOD[:-5]), "invalid-bundle", id="content"),
     ],
@@ -41,3 +39,19 @@ def test_a_whole_envelope_is_read():
 def test_each_fault_of_an_envelope_has_its_code(data, code):
     with pytest.raises(UsageError, check=has_code(code)):
         unwrap(data)
+
+
+@pytest.mark.parametrize(
+    ("release", "kind", "writer", "older"),
+    [
+        (1, 0, "the online device runs 0.15 or earlier", "the online device"),
+        (1, 1, "the air-gapped signer runs 0.15 or earlier", "the air-gapped signer"),
+        (RELEASE + 1, 98, f"the online device runs 0.{RELEASE + 1}", "this device"),
+        (RELEASE + 1, 99, f"the air-gapped signer runs 0.{RELEASE + 1}", "this device"),
+    ],
+)
+def test_another_release_is_named_whatever_its_content(release, kind, writer, older):
+    with pytest.raises(UsageError, check=has_code("other-release")) as refusal:
+        unwrap(with_checksum(MAGIC + bytes([release, kind]) + b"any content"))
+    for part in (writer, f"this device runs 0.{RELEASE}", f"upgrade {older}"):
+        assert part in str(refusal.value)

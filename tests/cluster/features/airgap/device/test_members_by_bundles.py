@@ -11,12 +11,8 @@ from cluster.admin.member_verbs import members_at
 from cluster.errors import Refused, StateError, UsageError
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.members import ask_about_changes, without_bundle
-from cluster.features.airgap.device.round_trip import OfflineRun, VerifiedBundle
 from cluster.features.airgap.protocol import bundled_members
-from cluster.features.airgap.protocol.bundled_members import NOTE, BundledMembers, is_wrapper
 from cluster.protocol.members.exchange import Offer, accept, everything
-from cluster.protocol.messages.codec import BadMessage, stored_message
-from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.offline import Outcome
 from cluster.protocol.records.members import StatementRecord
 from cluster.protocol.records.table import note, read
@@ -63,10 +59,6 @@ def world():
     return SpareWorld(policy=POLICY, safe=POLICY).with_wallet()
 
 
-def wrappers(bundle):
-    return [m for m in map(stored_message, body(unwrap(bundle).bundle).letters) if is_wrapper(m)]
-
-
 def new_approver(world):
     return world.edits(world.newcomer("ann", "person", roles=("treasurer",)), spares=[SPARE])
 
@@ -96,8 +88,8 @@ def test_the_spare_and_the_online_nodes_show_the_same_date_and_it_is_true(world)
 
 
 def test_one_round_trip_after_the_delay_completes_a_change(world):
-    unchanged = BundledMembers.of(wrappers(world.export())).offer
-    assert not unchanged.links and {statement.author for statement in unchanged.statements} <= {NOTE}
+    unchanged = body(unwrap(world.export()).bundle)
+    assert not unchanged.links and not unchanged.statements
     world.propose_members("node0", new_approver(world))
     world.wait(2 * DAY_MS)
     assert world.epochs() == {1}
@@ -142,8 +134,8 @@ def test_nothing_is_signed_for_a_client_that_a_link_in_the_same_bundle_removes(w
     old = unwrap(world.export(world.asks())).bundle
     world.restart("node1")
     world.made_online(world.edits(world.newcomer("dora", "client"), removed=["client"]))
-    links = tuple(message.signed for message in wrappers(world.export(None, SPARE, at="node0")))
-    mixed = wrap(BundleEnvelope(forged(world, old, letters=(*body(old).letters, *links))))
+    links = body(unwrap(world.export(None, SPARE, at="node0")).bundle).links
+    mixed = wrap(BundleEnvelope(forged(world, old, links=links)))
     with pytest.raises(Refused, match="request-not-member"):
         world.visit(mixed)
     assert (world.epoch(), world.signed(SPARE)) == (2, [])
@@ -162,23 +154,6 @@ def test_a_bundle_is_not_read_if_stored_votes_complete_the_removal_of_its_sender
     assert (world.epoch(), world.keepers[SPARE].asked, world.signed(SPARE)) == (2, 0, [])
 
 
-def test_the_links_are_in_a_message_that_an_older_signer_skips(world):
-    world.made_online(world.edits(world.newcomer("dora", "client")))
-    world.switch_off("node1")
-    bundle = world.export(world.asks(), SPARE)
-    brought = VerifiedBundle.read(unwrap(bundle).bundle, world.roster, world.key(SPARE))
-    run = OfflineRun(world.premises(SPARE), brought)
-    run.begin()
-    wrapper, *others = map(stored_message, body(unwrap(bundle).bundle).letters)
-    assert [wrapper] == wrappers(bundle)
-    assert wrapper.header.kind is Kind.POLICY_RELAY, "every release skips this kind if its node refuses it"
-    with pytest.raises(BadMessage):
-        run.receive(wrapper)
-    assert Kind.PROPOSE in {message.header.kind for message in others}
-    for message in others:  # the skipped message must not make these look like replays
-        run.receive(message)
-
-
 def test_a_long_history_leaves_out_what_the_signer_has_acknowledged(world, monkeypatch):
     monkeypatch.setattr(bundled_members, "ALL_LINKS_BYTES", 0)
     for name in ("dora", "emil"):
@@ -186,7 +161,7 @@ def test_a_long_history_leaves_out_what_the_signer_has_acknowledged(world, monke
     world.trip()
     world.made_online(world.edits(world.newcomer("finn", "viewer")))
     world.trip()
-    assert [link.number for link in world.keepers[SPARE].visit.brought.members.offer.links] == [3, 4]
+    assert [link.number for link in world.keepers[SPARE].visit.brought.bundle.links] == [3, 4]
     assert world.board("node0").history.final.number == 4
 
 

@@ -11,7 +11,6 @@ from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.errors import signer_names
 from cluster.features.airgap.device.waiting import awaited_acknowledgements, awaited_dealings
 from cluster.features.airgap.protocol import bundled_members
-from cluster.features.airgap.protocol.bundled_members import NOTE
 from cluster.protocol.members.dealing_statements import WalletCopy
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.nodes import Exit
@@ -141,12 +140,8 @@ def test_only_a_newcomer_gets_copies_of_the_wallet(world):
 
     def copies(seat):
         world.trip(seat)
-        statements = world.keepers[seat].visit.brought.members.offer.statements
-        return sum(
-            isinstance(read_statement(statement), WalletCopy)
-            for statement in statements
-            if statement.author != NOTE
-        )
+        statements = world.keepers[seat].visit.brought.bundle.statements
+        return sum(isinstance(read_statement(statement), WalletCopy) for statement in statements)
 
     assert (copies(SPARE), copies("vault"), copies("vault")) == (0, 2, 0)
 
@@ -189,9 +184,9 @@ def test_a_removed_signer_signs_no_payment(four):
     four.restart("node1")
     four.restart("node2")
     four.approves(four.node_edits("node0", node3=Exit.RETIRED), "node1")
-    links = body(unwrap(four.export(None, "node3")).bundle).letters
+    links = body(unwrap(four.export(None, "node3")).bundle).links
     with pytest.raises(Refused, check=has_code("signer-removed")):
-        four.visit(wrap(BundleEnvelope(forged(four, old, letters=(*body(old).letters, *links)))))
+        four.visit(wrap(BundleEnvelope(forged(four, old, links=links))))
     assert not four.signed("node3")
 
 
@@ -222,7 +217,7 @@ def test_a_long_history_leaves_out_the_share_links_that_the_signer_has_acknowled
         world.refreshes()
         world.trip()
     answer = world.visit(world.export(None, SPARE))
-    assert sum(map(is_share_link, world.keepers[SPARE].visit.brought.members.offer.links)) == 1
+    assert sum(map(is_share_link, world.keepers[SPARE].visit.brought.bundle.links)) == 1
     assert answer is None and world.is_final("node0", world.wallet)
 
 

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 from worlds.air_gapped import DAY_MS, SafeWorld, body
-from worlds.air_gapped_oracles import SIGNER, SafeOracleWorld, answers, wrappers
+from worlds.air_gapped_oracles import SIGNER, SafeOracleWorld, answers
 from worlds.oracles import DEEP, TENTH, chain_section, oracle_key, oracle_secret
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
@@ -20,9 +20,7 @@ from cluster.features.airgap.coordinator.handler import OfflineHandler
 from cluster.features.airgap.coordinator.statements import MAX_EARLIER_COINS, PATIENCE_MS
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.device.members import without_bundle
-from cluster.features.airgap.device.round_trip import OfflineRun, VerifiedBundle
 from cluster.features.oracles.signer.part import oracles_of
-from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.messages.offline import Outcome
 from cluster.protocol.messages.oracles import MAX_ORACLES
@@ -274,34 +272,21 @@ def test_a_signer_that_should_follow_filters_has_no_facts():
     assert "write `use: statements`" in assert_waits(world, world.export(world.told_and_asked(**RICH)))
 
 
-def test_an_older_signer_skips_the_statements(world):
-    bundle = world.export(world.told_and_asked(**RICH))
-    brought = VerifiedBundle.read(unwrap(bundle).bundle, world.roster, world.key(SIGNER))
-    run = OfflineRun(world.premises(SIGNER), brought)
-    run.begin()
-    for message in brought.letters:
-        run.receive(message)
-    [wrapper] = wrappers(bundle)
-    assert wrapper.header.kind is Kind.POLICY_RELAY, "every release skips this kind if its node refuses it"
-    with pytest.raises(BadMessage):
-        run.receive(wrapper)
-
-
 def test_only_a_signer_that_names_oracles_gets_statements():
     world = SafeOracleWorld(FRIENDS.replace("{", "{{").replace("}", "}}"))
     world.restart("coord")
     world.later(6_000)
-    assert wrappers(world.export(world.told_and_asked(**RICH))) == []
+    assert answers(world.export(world.told_and_asked(**RICH))) == []
 
     named = DEEP.format(chain=chain_section(world.oracle_names, 2))
     world.round_trip(policy=PolicyProposed(named))
     assert world.keepers[SIGNER].visit.node.policies.own.pending
-    assert wrappers(world.export(world.told_and_asked(**RICH)))
+    assert answers(world.export(world.told_and_asked(**RICH)))
 
 
 def test_a_signer_that_has_not_answered_since_there_are_oracles_gets_statements(world):
     world.coordinator.parts.find(OfflineHandler).known.wants_statements.clear()
-    assert wrappers(world.export(world.told_and_asked(**RICH)))
+    assert answers(world.export(world.told_and_asked(**RICH)))
 
 
 def test_a_cluster_without_oracles_sends_and_stores_nothing_for_them():
@@ -310,7 +295,7 @@ def test_a_cluster_without_oracles_sends_and_stores_nothing_for_them():
     bundle = world.export(world.asks())
     answer = world.visit(bundle)
     assert world.hand_in(answer).outcome is Outcome.FINAL
-    assert wrappers(bundle) == []
+    assert answers(bundle) == []
     assert "statements-wanted" not in {record.kind for record in world.seats["coord"].disk}
 
 
