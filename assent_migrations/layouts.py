@@ -33,6 +33,7 @@ class Layout:
 
 LAYOUTS: dict[str, Layout] = {
     "DeviceNote": Layout(6),
+    "FreezeReceipt": Layout(4),
 }
 """The stored layouts by class name, since this module may not import the classes. A record's count includes `at_ms`."""
 

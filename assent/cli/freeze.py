@@ -55,7 +55,8 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
 
     With --everywhere, the other nodes also freeze the wallet, but only for a limited time. Set that time with
     --for; a node's policy may shorten it. Nobody can lift the other nodes' freeze early. Each node and approver
-    may use --everywhere once in 30 days.
+    may use --everywhere once in 30 days for a wallet. Without --wallet, it also covers wallets that are made
+    while it lasts, and counts for every wallet.
 
     \b
     Examples:

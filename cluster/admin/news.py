@@ -15,7 +15,7 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ChangeProposed
 from cluster.protocol.records.freezes import FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
-from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.log import NO_WALLET, Body, Record
 from cluster.protocol.records.members import ProposalSeen, Resumed, Suspended
 from cluster.protocol.records.payees import PayeeStatement
 from cluster.protocol.records.table import read
@@ -80,6 +80,8 @@ def _logged(node: Node, record: Record, now: Now) -> NewsItem | None:
     entry = read(record)
     wallet = wallet_name(node, record.wallet_id)
     match entry:
+        case FreezeReceived() if record.wallet_id == NO_WALLET:
+            return None  # each wallet that it reaches has a record of its own
         case ProposalSeen():
             return _past_member_change(node, entry)
         case ChangeProposed():

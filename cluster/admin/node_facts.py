@@ -61,7 +61,7 @@ __all__ = [
 def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> NodeWallet:
     """Summarize a wallet, with its freezes, its emergency sweep addresses and its last drill (test signature)."""
     wallet_id, policy_ms, name_of = plan.charter.wallet_id, judge.budget_time(now), node.roster.name_of
-    issued, drilled_ms = node.freezes.issued.get(wallet_id), node.drills.passed_ms.get(wallet_id)
+    issued, drilled_ms = node.freezes.issued_for(wallet_id), node.drills.passed_ms.get(wallet_id)
     holds = [(hold.issuer, hold.left_ms(policy_ms)) for hold in judge.holds.of(wallet_id)]
     return NodeWallet(
         **asdict(wallet_facts(node.keygen.wallets[wallet_id], plan.stage)),
@@ -71,7 +71,7 @@ def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> 
         frozen_by_owner=bool(judge.holds.own(wallet_id)),
         frozen_by_rule=judge.holds.own(wallet_id) == FROZEN_BY_RULE,
         frozen_by=tuple(Hold(name_of(who), left_ms) for who, left_ms in holds if left_ms),
-        frozen_everywhere=None if issued is None else _everywhere(node, issued, policy_ms),
+        frozen_everywhere=None if issued is None else _everywhere(node, issued, wallet_id, policy_ms),
         drill_passed_ms=drilled_ms,
         drill_due=is_drill_due(drilled_ms, now.wall_ms),
         is_resharing=_is_resharing(node.members.board.history, wallet_id),
@@ -84,12 +84,16 @@ def _is_resharing(history: History, wallet_id: bytes) -> bool:
     return any(chain.current is not chain.final or not chain.has_reached(target) for chain, target in chains)
 
 
-def _everywhere(node: Node, issued: Issued, policy_ms: int) -> FrozenEverywhere:
-    name_of = node.roster.name_of
-    taken = {
-        name_of(peer): Receipt(receipt.code, receipt.left_ms) for peer, receipt in issued.receipts.items()
+def _everywhere(node: Node, issued: Issued, wallet_id: bytes, policy_ms: int) -> FrozenEverywhere:
+    name_of, charter = node.roster.name_of, node.keygen.wallets[wallet_id].charter
+    members = {member.identity for member in charter.members}
+    receipts = {
+        peer: receipt.about(wallet_id) for peer, receipt in issued.receipts.items() if peer in members
     }
-    missing = () if issued.is_over(policy_ms) else node.freezes.missing(issued)
+    taken = {name_of(peer): Receipt(receipt.code, receipt.left_ms) for peer, receipt in receipts.items()}
+    missing = (
+        [] if issued.is_over(policy_ms) else [key for key in node.freezes.missing(issued) if key in members]
+    )
     return FrozenEverywhere(
         issued.wanted_ms, taken, tuple(map(name_of, missing)), policy_ms - issued.policy_ms
     )

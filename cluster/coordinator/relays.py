@@ -10,6 +10,7 @@ from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
 from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.protocol.messages.heads import BEATS_AT_ONCE
 from cluster.protocol.messages.kinds import (
+    NO_ID,
     Beats,
     Busy,
     ClockAsk,
@@ -71,7 +72,7 @@ class FreezeForwarder:
         others = sorted(
             (by[issuer].letter.header.expires_at_ms, wallet)
             for wallet, by in self._mailbox.of(Kind.FREEZE).items()
-            if issuer in by and wallet != wallet_id and wallet not in self._wallets
+            if issuer in by and wallet not in {wallet_id, NO_ID} and wallet not in self._wallets
         )
         for _, wallet in others[: 1 - MAX_KEPT]:
             self._mailbox.drop(Kind.FREEZE, wallet, issuer)

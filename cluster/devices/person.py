@@ -215,8 +215,10 @@ class Person(Device):
         accept(self.board, offer, now.wall_ms, turn.store)
         return self._end(turn)
 
-    def freeze(self, wallet: Wallet, wanted_ms: int, now: Now, entropy: bytes) -> tuple[FreezeView, Step]:
-        """Ask every node to freeze a wallet for `wanted_ms`. Their receipts arrive in the returned view."""
+    def freeze(
+        self, wallet: Wallet | None, wanted_ms: int, now: Now, entropy: bytes
+    ) -> tuple[FreezeView, Step]:
+        """Ask every node to freeze a wallet, or with None all, for `wanted_ms`. The returned view gets the receipts."""
         turn = self._turn(now, entropy)
         return self.freezes.freeze(wallet, wanted_ms, turn), self._end(turn)
 
@@ -294,7 +296,7 @@ class Person(Device):
             if is_unanswered and view.subject.wallet.charter.members != members:
                 self._outdated.append(request_id)
         for freeze in self.freezes.views.values():
-            freeze.wallet = as_in(self.roster, freeze.wallet)
+            freeze.wallet = None if freeze.wallet is None else as_in(self.roster, freeze.wallet)
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         self.book.apply(entry, wallet_id)

@@ -8,24 +8,17 @@ from cluster.devices.failover import Failover
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, open_inner
 from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
-from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.kinds import NO_ID, Kind
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 
 
-@dataclass(slots=True)
-class FreezeView:
-    """An approver's request that the nodes stop signing for a wallet (a freeze), and their signed confirmations."""
+@dataclass(frozen=True, slots=True)
+class FreezeTally:
+    """The receipts of a wallet's nodes for a freeze that covers it."""
 
     wallet: Wallet
-    said: FreezeRequest
-    receipts: dict[bytes, FreezeReceipt] = field(default_factory=dict)
-
-    @property
-    def holding(self) -> tuple[bytes, ...]:
-        """The identity keys of the nodes that confirm that they currently keep the wallet frozen for this approver."""
-        members = {member.identity for member in self.wallet.charter.members}
-        return tuple(node for node, receipt in self.receipts.items() if receipt.left_ms and node in members)
+    receipts: dict[bytes, FreezeReceipt]
 
     @property
     def liars(self) -> int:
@@ -33,17 +26,37 @@ class FreezeView:
         if the nodes that are not frozen can form a quorum by themselves.
         """
         charter = self.wallet.charter
-        return max(0, charter.t - (charter.n - len(self.holding)))
+        holding = sum(receipt.left_ms > 0 for receipt in self.receipts.values())
+        return max(0, charter.t - (charter.n - holding))
 
     @property
     def blocks_signing(self) -> bool:
         """True if too few unfrozen nodes remain to sign, assuming that the receipts are honest."""
         return self.liars > 0
 
+
+@dataclass(slots=True)
+class FreezeView:
+    """An approver's request to freeze a wallet, or all if `wallet` is None, and the nodes' signed receipts."""
+
+    wallet: Wallet | None
+    said: FreezeRequest
+    receipts: dict[bytes, FreezeReceipt] = field(default_factory=dict)
+
     @property
-    def answered(self) -> bool:
-        """True if every node of the wallet has sent a receipt."""
-        return all(member.identity in self.receipts for member in self.wallet.charter.members)
+    def wallet_id(self) -> bytes:
+        """The wallet id in the request's header."""
+        return NO_ID if self.wallet is None else self.wallet.wallet_id
+
+    def missing(self, roster: Roster) -> set[bytes]:
+        """Return the identity keys of the nodes that have sent no receipt."""
+        nodes = roster.nodes if self.wallet is None else self.wallet.charter.members
+        return {node.identity for node in nodes} - self.receipts.keys()
+
+    def tally(self, wallet: Wallet) -> FreezeTally:
+        """Return what the wallet's nodes have confirmed for it."""
+        nodes = (node for node in self.receipts if wallet.charter.participant(node) is not None)
+        return FreezeTally(wallet, {node: self.receipts[node].about(wallet.wallet_id) for node in nodes})
 
 
 class FreezeRequests:
@@ -55,17 +68,17 @@ class FreezeRequests:
         self._turning = turning
         self.views: dict[bytes, FreezeView] = {}
 
-    def freeze(self, wallet: Wallet, wanted_ms: int, turn: Turn) -> FreezeView:
-        """Ask every node to freeze a wallet for `wanted_ms`, and return the view that collects their receipts."""
+    def freeze(self, wallet: Wallet | None, wanted_ms: int, turn: Turn) -> FreezeView:
+        """Ask every node to freeze a wallet, or all, for `wanted_ms`. Return the view that collects their receipts."""
         view = FreezeView(wallet, FreezeRequest(turn.random(), wanted_ms))
-        self.views[wallet.wallet_id] = view
+        self.views[view.wallet_id] = view
         self._send(view, turn)
         return view
 
     def ask(self, turn: Turn) -> None:
         """Resend each freeze that some node has not answered."""
         for view in self.views.values():
-            if not view.answered:
+            if view.missing(self._roster):
                 self._send(view, turn)
 
     def receive(self, relay: FreezeRelay) -> None:
@@ -77,7 +90,7 @@ class FreezeRequests:
         if view is None or header.cluster_id != self._roster.cluster_id:
             raise BadMessage("freeze-receipt", "the receipt is for a freeze that this device did not request")
         is_mine = (body.issuer, body.freeze_id) == (self._me, view.said.freeze_id)
-        if not is_mine or view.wallet.charter.participant(header.sender) is None:
+        if not is_mine or header.sender not in {*view.receipts, *view.missing(self._roster)}:
             raise BadMessage(
                 "freeze-receipt", "the receipt is for another freeze, or is not from a member of the wallet"
             )
@@ -85,6 +98,4 @@ class FreezeRequests:
 
     def _send(self, view: FreezeView, turn: Turn) -> None:
         for coordinator in self._turning.all:
-            turn.send(
-                Kind.FREEZE, coordinator, view.said, wallet_id=view.wallet.wallet_id, life_ms=FREEZE_LIFE_MS
-            )
+            turn.send(Kind.FREEZE, coordinator, view.said, wallet_id=view.wallet_id, life_ms=FREEZE_LIFE_MS)

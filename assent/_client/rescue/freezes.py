@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 
 from msgspec import Struct
 
@@ -14,12 +13,13 @@ from assent.node import Node
 from cluster.admin.facts import all_called, no_wallet
 from cluster.admin.replies import FreezeState
 from cluster.admin.status_replies import NodeWallet, Receipt
-from cluster.devices.person_freezes import FreezeView
-from cluster.errors import ClusterError, PeerError, StateError, UsageError, Waiting
+from cluster.devices.person_freezes import FreezeTally, FreezeView
+from cluster.errors import ClusterError, PeerError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import covered, meant
 from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.frozen import ONCE_IN_MS
 
 __all__ = ["ApproverFreeze", "OwnerFreeze", "freeze_as_approver", "freeze_as_owner", "wallets_to_thaw"]
 
@@ -92,23 +92,29 @@ def freeze_as_owner(node: Node, names: Sequence[str], everywhere_ms: int = 0) ->
     This waits briefly for their confirmations. Afterwards, `node` keeps asking any peer that has not replied.
     """
     chosen, troubles = _covered(names, node.wallets()), dict[str, ClusterError]()
-    # Each wallet is named, so that each has its own result, also at a node that still runs an earlier release.
-    calls = [(wallet.name, 0) for wallet in chosen if not wallet.frozen_by_owner]
-    calls += ((wallet.name, everywhere_ms) for wallet in chosen if everywhere_ms)
-    if not calls:
+    unfrozen = [wallet.name for wallet in chosen if not wallet.frozen_by_owner]
+    if not unfrozen and not everywhere_ms:
         node.freeze(chosen[0].name)  # the node refuses, since nothing would change
+    calls = [(name, 0) for name in unfrozen]
+    if everywhere_ms and "" in names:
+        # A wallet whose freeze is used up is left out at every node. Naming it gets the node's reason.
+        calls += ((wallet.name, everywhere_ms) for wallet in chosen if _is_used_up(wallet))
+        calls.append(("", everywhere_ms))
+    elif everywhere_ms:
+        calls += ((wallet.name, everywhere_ms) for wallet in chosen)
     for name, duration_ms in calls:
         try:
             node.freeze(name, everywhere_ms=duration_ms)
         except ClusterError as error:
-            troubles[name] = error
-    if everywhere_ms and "" in names:
-        with suppress(StateError, UsageError):  # no wallet is left, unless only peers hold one
-            node.freeze(everywhere_ms=everywhere_ms)
-    wallets = _await_receipts(node, {name for name, duration_ms in calls if duration_ms} - troubles.keys())
+            troubles = {wallet.name: error for wallet in _covered([name], chosen)} | troubles
+    wallets = _await_receipts(node, {wallet.name for wallet in chosen if everywhere_ms} - troubles.keys())
     return OwnerFreeze(
         _covered(names, wallets), troubles, [wallet.name for wallet in wallets if not wallet.frozen]
     )
+
+
+def _is_used_up(wallet: NodeWallet) -> bool:
+    return wallet.frozen_everywhere is not None and wallet.frozen_everywhere.age_ms < ONCE_IN_MS
 
 
 def _await_receipts(node: Node, names: set[str]) -> list[NodeWallet]:
@@ -142,24 +148,37 @@ def freeze_as_approver(
     connection: PersonConnection, roster: Roster, names: Sequence[str], duration_ms: int
 ) -> list[ApproverFreeze]:
     """Ask every node to freeze the named wallets, where "" means all, and wait briefly for the confirmations."""
-    views = []
-    for wallet in [wallet for name in names for wallet in _find_wallets(connection, name)]:
-        view, step = connection.person.freeze(wallet, duration_ms, now(), os.urandom(32))
-        connection.send(step)
-        views.append(view)
-    connection.wait(lambda: all(view.answered for view in views), RECEIPTS_S)
-    return [_result(view, roster) for view in views]
+    if "" in names:
+        return _freeze_all(connection, roster, duration_ms)
+    wallets = [wallet for name in names for wallet in _find_wallets(connection, name)]
+    views = [_ask(connection, wallet, duration_ms) for wallet in wallets]
+    connection.wait(lambda: not any(view.missing(roster) for view in views), RECEIPTS_S)
+    return [_result(view.tally(wallet), roster) for view, wallet in zip(views, wallets, strict=True)]
 
 
-def _result(view: FreezeView, roster: Roster) -> ApproverFreeze:
-    charter = view.wallet.charter
+def _freeze_all(connection: PersonConnection, roster: Roster, duration_ms: int) -> list[ApproverFreeze]:
+    """Send the freeze before anything is fetched, since only the report needs to know the wallets."""
+    view = _ask(connection, None, duration_ms)
+    wallets = _find_wallets(connection, "")
+    connection.wait(lambda: not view.missing(roster), RECEIPTS_S)
+    return [_result(view.tally(wallet), roster) for wallet in wallets]
+
+
+def _ask(connection: PersonConnection, wallet: Wallet | None, duration_ms: int) -> FreezeView:
+    view, step = connection.person.freeze(wallet, duration_ms, now(), os.urandom(32))
+    connection.send(step)
+    return view
+
+
+def _result(tally: FreezeTally, roster: Roster) -> ApproverFreeze:
+    charter = tally.wallet.charter
     taken = {
         roster.name_of(node): Receipt(receipt.code, receipt.left_ms)
-        for node, receipt in view.receipts.items()
+        for node, receipt in tally.receipts.items()
     }
     members = [roster.name_of(member.identity) for member in charter.members]
     silent = [member for member in members if member not in taken]
-    return ApproverFreeze(charter.name, charter.t, taken, silent, view.blocks_signing, view.liars)
+    return ApproverFreeze(charter.name, charter.t, taken, silent, tally.blocks_signing, tally.liars)
 
 
 def _find_wallets(connection: PersonConnection, name: str) -> list[Wallet]:

@@ -24,7 +24,7 @@ from cluster.protocol.records.journal import (
     ThawedRecord,
     WalletRecord,
 )
-from cluster.protocol.records.log import Body
+from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import LinkRecord, NodeJoined, Resumed, SeatTaken, Suspended
 from cluster.protocol.records.sources import RefusedSpend, UnrequestedSpend
 from cluster.protocol.wallets.charter_summary import leaf_line, participant_names
@@ -58,7 +58,12 @@ class OtherChanges:
         """Take the next record after the state has, and return its entry if it has one."""
         if isinstance(entry, LinkRecord) and is_share_link(entry.link):
             wallet_id = self._state.board.history.shares[entry.link.proposal.author].origin.wallet_id
-        words = self._members(entry, wallet_id) or self._restraint(entry) or self._money(entry) or _gap(entry)
+        words = (
+            self._members(entry, wallet_id)
+            or self._restraint(entry, wallet_id)
+            or self._money(entry)
+            or _gap(entry)
+        )
         if words is None:
             return None
         wallet = self._state.wallet_name(wallet_id)
@@ -121,11 +126,15 @@ class OtherChanges:
         position = ChainPosition.estimated(self._state.network, at_ms // 1000)
         return tuple(leaf_line(leaf, names, position) for leaf in charter.leaves)
 
-    def _restraint(self, entry: Body) -> _Words | None:
+    def _restraint(self, entry: Body, wallet_id: bytes) -> _Words | None:
         name_of = self._state.roster.name_of
         match entry:
             case FrozenRecord():
                 return _Words("freeze", f"frozen at this node: {entry.why}")
+            case FreezeReceived() if wallet_id == NO_WALLET:
+                length = duration(entry.until_ms - entry.heard_ms)
+                summary = f"every wallet, also a later one, is to be frozen at this node for up to {length}"
+                return _Words("freeze", summary, by=(name_of(entry.issuer),))
             case FreezeReceived():
                 length = duration(entry.until_ms - entry.heard_ms)
                 return _Words("freeze", f"frozen at this node for {length}", by=(name_of(entry.issuer),))

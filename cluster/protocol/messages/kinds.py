@@ -428,8 +428,8 @@ KINDS: dict[Kind, KindRule] = {
     Kind.CLOCK_SAID: _rule(ClockReply, _SMALL, "node", "nothing", "is ignored"),
     Kind.CLOCK_RELAY: _rule(ClockRelay, _SMALL, "coordinator", "nothing", "as the inner message"),
     Kind.FREEZE: _rule(FreezeRequest, 1024, "node person", "a node's own freeze", "the stored receipt"),
-    Kind.FREEZE_RELAY: _rule(FreezeRelay, 2 * 1024, "coordinator", "nothing", "as the inner message"),
-    Kind.FREEZE_RECEIPT: _rule(FreezeReceipt, 1024, "node", "the freeze", "replaces the older one"),
+    Kind.FREEZE_RELAY: _rule(FreezeRelay, 5 * 1024, "coordinator", "nothing", "as the inner message"),
+    Kind.FREEZE_RECEIPT: _rule(FreezeReceipt, 4 * 1024, "node", "the freeze", "replaces the older one"),
     Kind.RUNNING_FREEZES: _rule(
         RunningFreezes, 288 * 1024, "node coordinator", "the freezes", "replaces the older one"
     ),

@@ -7,7 +7,10 @@ from cluster.protocol.records.log import Body
 
 
 class FreezeIssued(Body, frozen=True):
-    """This node's owner asked all nodes to freeze the wallet for `wanted_ms`. `policy_ms` is when (budgets' clock)."""
+    """This node's owner asked all nodes to freeze the wallet, or under `NO_WALLET` all wallets, for `wanted_ms`.
+
+    `policy_ms` is when, on the budgets' clock.
+    """
 
     freeze_id: Bytes32
     wanted_ms: Millis
@@ -18,7 +21,7 @@ class FreezeReceived(Body, frozen=True):
     """This node froze the wallet because another node or an approver asked it to. `word` is the signed request.
 
     The freeze lasts from `heard_ms` to `until_ms` on the budgets' clock. `sure` is True if peers had confirmed
-    that clock.
+    that clock. A freeze of all wallets has a record under `NO_WALLET`, and one for each wallet that it reaches.
     """
 
     word: SignedMessage
@@ -27,15 +30,6 @@ class FreezeReceived(Body, frozen=True):
     heard_ms: Millis
     until_ms: Millis
     sure: bool
-
-
-class FreezeDelayed(Body, frozen=True):
-    """The legacy form of `FreezeMoved`, which reschedules a freeze after a clock jump. Treated as `sure=True`."""
-
-    freeze_id: Bytes32
-    issuer: Bytes32
-    heard_ms: Millis
-    until_ms: Millis
 
 
 class FreezeMoved(Body, frozen=True):

@@ -43,7 +43,7 @@ from cluster.protocol.records.clocks import (
     SpendsMoved,
 )
 from cluster.protocol.records.drills import DrillPassed, DrillSigned
-from cluster.protocol.records.freezes import FreezeDelayed, FreezeIssued, FreezeMoved, FreezeReceived
+from cluster.protocol.records.freezes import FreezeIssued, FreezeMoved, FreezeReceived
 from cluster.protocol.records.heads import (
     LineageRecord,
     PeerDoubted,
@@ -196,7 +196,6 @@ KINDS: dict[str, type[Body]] = {
     "drill-passed": DrillPassed,
     "freeze-issued": FreezeIssued,
     "freeze-heard": FreezeReceived,
-    "freeze-delayed": FreezeDelayed,
     "freeze-moved": FreezeMoved,
     "shadow": ShadowRecord,
     "shadow-lists": ShadowListsRecord,

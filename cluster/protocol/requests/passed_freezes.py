@@ -43,6 +43,6 @@ def verified_freezes(freezes: Iterable[SignedMessage], roster: Roster) -> list[P
             may_freeze = roster.role_of(header.sender) in {"node", "person"} and not roster.has_left(
                 header.sender
             )
-            if may_freeze and header.cluster_id == roster.cluster_id and not body.ext:
+            if may_freeze and header.cluster_id == roster.cluster_id:
                 verified.append(PassedFreeze(signed, header, body))
     return verified

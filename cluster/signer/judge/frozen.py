@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from cluster.protocol.records.freezes import FreezeDelayed, FreezeMoved, FreezeReceived
+from cluster.protocol.records.freezes import FreezeMoved, FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster
@@ -59,11 +59,10 @@ class Holds:
                 hold = Hold(entry.freeze_id, entry.issuer, entry.heard_ms, entry.until_ms, entry.sure)
                 self._by_others.setdefault(wallet_id, {})[entry.issuer, entry.freeze_id] = hold
                 self._frozen_ms.setdefault(wallet_id, []).append(entry.at_ms)
-            case FreezeDelayed() | FreezeMoved():
+            case FreezeMoved():
                 key = entry.issuer, entry.freeze_id
-                sure = entry.sure if isinstance(entry, FreezeMoved) else True
                 old = self._by_others[wallet_id][key]
-                moved = replace(old, heard_ms=entry.heard_ms, until_ms=entry.until_ms, sure=sure)
+                moved = replace(old, heard_ms=entry.heard_ms, until_ms=entry.until_ms, sure=entry.sure)
                 self._by_others[wallet_id][key] = moved
             case _:
                 pass

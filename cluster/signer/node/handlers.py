@@ -176,7 +176,7 @@ class Handlers:
 
     def _connect(self) -> None:
         """Give handlers what they need of those that are built after them."""
-        self.members.check, self.freezes.peers = self._check_change, self.beats.peers
+        self.members.check = self._check_change
         self.members.may_ripen = self.signing.tickets.may_ripen = self.catch_up.may_ripen
         self.freezes.is_caught_up = self.catch_up.may_ripen
         self.dealing.is_frozen = self.freezes.stops_dealing

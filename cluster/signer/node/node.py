@@ -256,7 +256,7 @@ class Node(Handlers):
     def _confirm_clock(self, turn: Turn) -> None:
         """Apply the owner's confirmation of the clock without shortening any cooldown or freeze."""
         gained_ms = self.clocks.confirm(turn, by_peers=False)
-        self.freezes.clock_set(gained_ms, turn)
+        self.freezes.received.clock_set(gained_ms, turn)
         self.signing.verdicts.judge_all(turn)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
@@ -309,7 +309,7 @@ class Node(Handlers):
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
         if self.clocks.tick(turn):
             gained_ms = self.clocks.confirm(turn, by_peers=True)
-            self.freezes.clock_vouched(gained_ms, turn)
+            self.freezes.received.clock_vouched(gained_ms, turn)
             self.signing.verdicts.judge_all(turn)
         self.signing.verdicts.follow_clock(turn)
         self._drop_suspended_routers()

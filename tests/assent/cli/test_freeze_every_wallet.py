@@ -87,7 +87,7 @@ def test_an_approver_asks_for_every_wallet_before_waiting_for_a_silent_node(home
     monkeypatch.setattr("assent.cli.freeze.as_person", lambda call: nullcontext((connection, world.roster)))
     world.stop("node2")
     assert run(["freeze", *AT_NODE]) == 0
-    assert (frozen(world, "node1"), asked) == (ALL, {0, len(ALL)})
+    assert (frozen(world, "node1"), asked) == (ALL, {1})
 
 
 def test_a_theft_freezes_every_wallet_before_waiting_for_the_stolen_node(home, monkeypatch):
@@ -117,16 +117,8 @@ def freeze_as_a_phone(world, name):
     world.run(ms=1_000)
 
 
-def invent_wallets(world, thieves, told):
-    for name in thieves:
-        stolen = world.node(told).beats.peers[world.seats[name].identity.public]
-        invented = (replace(stolen.beat.wallets[0], wallet_id=b"\xff" * 31 + bytes([i])) for i in range(32))
-        stolen.beat = replace(stolen.beat, wallets=tuple(invented) * 2)
-
-
 def test_a_node_without_a_share_of_the_channel_wallet_freezes_it_at_its_members():
     world = world_with_a_phone()
-    world.run(ms=11_000)
     world.stop("node1")
     freeze_as_a_phone(world, "node3")
     assert (frozen(world, "node3"), frozen(world)) == ({"vault"}, {"vault", "channels"})
@@ -134,32 +126,3 @@ def test_a_node_without_a_share_of_the_channel_wallet_freezes_it_at_its_members(
         world.restart(name)
     world.run(ms=40_000)
     assert frozen(world, "node1") == {"vault", "channels"}
-
-
-def test_a_stolen_node_cannot_keep_the_channel_wallet_out_of_a_phones_freeze():
-    world = world_with_a_phone()
-    world.stop("node2")
-    for name in ("coord", "node3"):
-        world.restart(name)
-    world.run(ms=21_000)
-    invent_wallets(world, ["node0"], told="node3")
-    freeze_as_a_phone(world, "node3")
-    assert frozen(world, "node1") == {"vault", "channels"}
-
-
-@pytest.mark.parametrize(
-    ("t", "n", "is_old"), [(2, 3, True), (3, 5, False)], ids=["one thief, old coordinator", "two thieves"]
-)
-def test_wallets_that_stolen_nodes_invent_do_not_push_a_freeze_out_of_the_coordinator(t, n, is_old):
-    world = PolicedWorld(FRIENDS, t, n)
-    world.make_wallet()
-    world.run(ms=11_000)
-    world.stop("node1")
-    if is_old:
-        world.coordinator._freezes._wallets = ()
-    invent_wallets(world, world.node_names[t:], told="node0")
-    freeze_as_a_phone(world, "node0")
-    world.stop("node0")
-    world.restart("node1")
-    world.run(ms=6_000)
-    assert frozen(world, "node1") == {"vault"}

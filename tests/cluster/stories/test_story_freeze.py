@@ -104,8 +104,8 @@ def test_whoever_freezes_hears_which_nodes_took_it() -> None:
     world, wallet = made()
     by_person(world, wallet, 5 * HOUR_MS)
     view = world.person("eva").freezes.views[wallet.wallet_id]
-    assert world.run(lambda: view.answered)
-    assert view.blocks_signing
+    assert world.run(lambda: not view.missing(world.roster))
+    assert view.tally(wallet).blocks_signing
     assert {receipt.left_ms for receipt in view.receipts.values()} == {5 * HOUR_MS}
     freeze(world, wallet)
     issued = world.node("node0").freezes.issued[wallet.wallet_id]
@@ -379,21 +379,23 @@ def test_a_coordinator_that_hides_a_freeze_shows_itself_by_its_silence() -> None
     by_person(world, wallet)
     world.run(ms=30_000)
     view = world.person("eva").freezes.views[wallet.wallet_id]
-    assert not view.answered
-    assert not view.blocks_signing
+    assert view.missing(world.roster)
+    assert not view.tally(wallet).blocks_signing
     world.hook = lambda e: [] if e.kind in hidden and e.addressee == "node2" else [e]
-    assert world.run(lambda: view.blocks_signing, ms=60_000)
-    assert (view.answered, view.liars) == (False, 1), "one liar and node2 could sign still"
+    assert world.run(lambda: view.tally(wallet).blocks_signing, ms=60_000)
+    assert (len(view.missing(world.roster)), view.tally(wallet).liars) == (1, 1), (
+        "one liar and node2 could sign still"
+    )
     world.hook = lambda e: [e]
-    assert world.run(lambda: view.answered, ms=60_000), "it is said again until it is heard"
-    assert view.liars == 2
+    assert world.run(lambda: not view.missing(world.roster), ms=60_000), "it is said again until it is heard"
+    assert view.tally(wallet).liars == 2
 
 
 def test_a_receipt_is_its_nodes_alone() -> None:
     world, wallet = made()
     by_person(world, wallet)
     view = world.person("eva").freezes.views[wallet.wallet_id]
-    world.run(lambda: view.answered)
+    world.run(lambda: not view.missing(world.roster))
     view.receipts.clear()
     evil = EvilCoordinator(world)
     message_signer = MessageSigner(world.seats["client"].identity, world.roster.cluster_id, b"evil" * 4)

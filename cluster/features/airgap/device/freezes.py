@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import OfflineRun
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.passed_freezes import verified_freezes
 from policy.profile.wording import remaining
 
@@ -12,10 +13,11 @@ def warn_of_freezes(run: OfflineRun, owner: Owner) -> None:
     """Name each wallet that a freeze in the bundle covers at the bundle's date, and who froze it."""
     node, longest_ms = run.node, dict[tuple[bytes, bytes], int]()
     for freeze in verified_freezes(run.brought.bundle.freezes, node.roster):
-        key = wallet_id, issuer = freeze.header.wallet_id, freeze.header.sender
-        if wallet_id in node.keygen.wallets and node.roster.counts_in(issuer, wallet_id):
-            left_ms = freeze.left_ms(run.now.wall_ms, node.freezes.most_ms(wallet_id))
-            longest_ms[key] = max(left_ms, longest_ms.get(key, 0))
+        issuer = freeze.header.sender
+        for wallet_id in node.keygen.wallets:
+            if freeze.header.wallet_id in {wallet_id, NO_WALLET} and node.roster.counts_in(issuer, wallet_id):
+                left_ms = freeze.left_ms(run.now.wall_ms, node.freezes.received.most_ms(wallet_id))
+                longest_ms[wallet_id, issuer] = max(left_ms, longest_ms.get((wallet_id, issuer), 0))
     for (wallet_id, issuer), left_ms in longest_ms.items():
         if left_ms:
             name = node.roster.name_of(issuer)

@@ -10,6 +10,7 @@ from cluster.devices.person_freezes import FreezeView
 from cluster.features.phone.device.host import Journal
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRequest
+from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.types import Bytes32
 
 __all__ = ["OwnFreezes"]
@@ -25,9 +26,14 @@ class Heard(Struct, array_like=True, frozen=True):
     receipt: FreezeReceipt
     at_ms: int
 
+    def left(self, wallet_id: bytes, now_ms: int) -> Receipt:
+        """Return the node's result for a wallet, with the time that is left now."""
+        receipt = self.receipt.about(wallet_id)
+        return Receipt(receipt.code, max(0, receipt.left_ms - max(0, now_ms - self.at_ms)))
+
 
 class OwnFreeze(Struct, array_like=True, frozen=True):
-    """A wallet's latest freeze, asked for at `at_ms`."""
+    """The latest freeze of a wallet, or under `NO_ID` of all, asked for at `at_ms`."""
 
     wallet_id: Bytes32
     said: FreezeRequest
@@ -52,14 +58,17 @@ class OwnFreezes:
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
         raw = journal.things.get(FREEZES)
-        self._kept = {one.wallet_id: one for one in decode(raw, FreezesRecord).freezes} if raw else {}
+        freezes = decode(raw, FreezesRecord).freezes if raw else ()
+        self._kept = {freeze.wallet_id: freeze for freeze in freezes}
 
     def restore(self, person: Person, now_ms: int) -> None:
         """Give a new state machine the freezes that are not over, so that it goes on asking the silent nodes."""
         for wallet_id, freeze in self._kept.items():
-            if wallet_id in person.wallets and not freeze.is_over(now_ms):
+            if wallet_id in {NO_ID, *person.wallets} and not freeze.is_over(now_ms):
                 receipts = {heard.node: heard.receipt for heard in freeze.heard}
-                person.freezes.views[wallet_id] = FreezeView(person.wallets[wallet_id], freeze.said, receipts)
+                person.freezes.views[wallet_id] = FreezeView(
+                    person.wallets.get(wallet_id), freeze.said, receipts
+                )
 
     async def store(self, person: Person, now_ms: int) -> bool:
         """Store new freezes and receipts, and forget the freezes that are over. Return True if anything changed."""
@@ -76,14 +85,14 @@ class OwnFreezes:
 
     def facts(self, person: Person, wallet_id: bytes, now_ms: int) -> dict[str, object]:
         """Return a wallet's `frozen_everywhere` with the time that is left now, and `blocks_signing`."""
-        freeze, name_of = self._kept.get(wallet_id), person.roster.name_of
-        if freeze is None or freeze.is_over(now_ms):
+        covering = filter(None, (self._kept.get(NO_ID), self._kept.get(wallet_id)))
+        running = (freeze for freeze in covering if not freeze.is_over(now_ms))
+        freeze = max(running, key=lambda freeze: freeze.at_ms, default=None)
+        if freeze is None:
             return {"frozen_everywhere": None, "blocks_signing": False}
-        charter = person.wallets[wallet_id].charter
+        charter, name_of = person.wallets[wallet_id].charter, person.roster.name_of
         taken = {
-            name_of(heard.node): Receipt(
-                heard.receipt.code, max(0, heard.receipt.left_ms - max(0, now_ms - heard.at_ms))
-            )
+            name_of(heard.node): heard.left(wallet_id, now_ms)
             for heard in freeze.heard
             if charter.participant(heard.node) is not None
         }
@@ -93,9 +102,9 @@ class OwnFreezes:
         return {"frozen_everywhere": to_builtins(shown), "blocks_signing": unfrozen < charter.t}
 
     def _updated(self, view: FreezeView, now_ms: int) -> OwnFreeze:
-        old = self._kept.get(view.wallet.wallet_id)
+        old = self._kept.get(view.wallet_id)
         if old is None or old.said != view.said:
-            old = OwnFreeze(view.wallet.wallet_id, view.said, now_ms, ())
+            old = OwnFreeze(view.wallet_id, view.said, now_ms, ())
         times = {(heard.node, heard.receipt): heard.at_ms for heard in old.heard}
         heard = tuple(Heard(*item, times.get(item, now_ms)) for item in view.receipts.items())
         return OwnFreeze(old.wallet_id, old.said, old.at_ms, heard)

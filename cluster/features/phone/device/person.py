@@ -216,11 +216,9 @@ class PhonePerson:
         wallets = all_called(request.wallet, self.wallets)
         if not 0 < request.everywhere_ms <= MAX_FREEZE_MS:
             raise UsageError("an approver's freeze needs a duration of at most 30 days", code="invalid-field")
-
-        def act(wallet: Wallet, now: Now, entropy: bytes) -> Step:
-            return self.person.freeze(wallet, request.everywhere_ms, now, entropy)[1]
-
-        for wallet in wallets:
-            await self.running.do(partial(act, wallet))
+        named = wallets[0] if request.wallet else None
+        await self.running.do(
+            lambda now, entropy: self.person.freeze(named, request.everywhere_ms, now, entropy)[1]
+        )
         await self._store_freezes()
         return {"wallet": wallets[0].charter.name, **self._views.freeze_facts(wallets[0])}

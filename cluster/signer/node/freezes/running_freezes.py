@@ -7,6 +7,7 @@ caps. One that has ended is ignored, and does not use up its issuer's 30 days.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import chain
 
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
@@ -32,11 +33,16 @@ class FreezePasser:
 
     def tick(self, turn: Turn, coordinators: Iterable[bytes]) -> bool:
         """Apply what was heard, and send this node's own list if that is due. Return True if a freeze began."""
-        begun = [self._freezes.adopt(freeze, turn) for heard in self._heard.values() for freeze in heard]
-        running, now_ms = tuple(self._freezes.running(turn))[:MAX_PASSED], turn.now.monotonic_ms
+        head = turn.head
+        # An issuer's earlier freeze of one wallet would be refused after its later one of all.
+        for freeze in sorted(chain(*self._heard.values()), key=lambda freeze: freeze.header.expires_at_ms):
+            self._freezes.adopt(freeze, turn)
+        self._freezes.cover_new_wallets(turn)
+        running = tuple(dict.fromkeys(self._freezes.running(turn)))[:MAX_PASSED]
+        now_ms = turn.now.monotonic_ms
         for coordinator in coordinators:
             sent_ms, sent = self._sent.get(coordinator, (now_ms, ()))
             if running != sent or (running and now_ms - sent_ms >= REPEAT_MS):
                 self._sent[coordinator] = now_ms, running
                 turn.send(Kind.RUNNING_FREEZES, coordinator, RunningFreezes(running))
-        return any(begun)
+        return turn.head != head

@@ -80,6 +80,14 @@ def test_a_looser_policy_has_its_consents_and_a_stricter_one_has_none(tmp_path):
     assert "600_000_000sat" in " ".join(looser.details)
 
 
+def test_a_freeze_of_all_wallets_is_listed_with_each_wallet_that_it_reached(tmp_path):
+    world = SupplierWorld()
+    world.answer("node1", Freeze(bytes(32), everywhere_ms=3_600_000))
+    world.run(ms=2_000)
+    listed = [(it.summary.startswith("every wallet"), it.by) for it in changes(world, tmp_path)]
+    assert listed == [(True, ("node1",)), (False, ("node1",))]
+
+
 def test_freezes_and_recoveries_are_listed(tmp_path):
     world = SupplierWorld()
     world.answer("node1", Freeze(world.wallet.wallet_id, everywhere_ms=3_600_000))

@@ -22,10 +22,11 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID, Decision, Request, SignedMessage
 from cluster.protocol.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord
-from cluster.protocol.records.freezes import FreezeDelayed, FreezeReceived
+from cluster.protocol.records.freezes import FreezeReceived
 from cluster.protocol.records.journal import PolicyRecord, SignedRecord
 from cluster.protocol.records.listed import MemoryLog
-from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.log import NO_WALLET, Record
+from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import Subject, describe
 from cluster.signer.judge.frozen import Hold
 from cluster.signer.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Replies
@@ -308,7 +309,7 @@ def test_what_an_earlier_program_remembered_by_a_wrong_first_hour_comes_back(
 def test_a_freeze_that_release_1_moved_is_read_as_it_was(world: PolicedWorld) -> None:
     judge, word, who = judge_of(world), SignedMessage(b"", bytes(64)), bytes(32)
     judge.apply(FreezeReceived(0, word, who, who, 1_000, 2_000, sure=False), NO_WALLET)
-    judge.apply(FreezeDelayed(0, who, who, 3_000, 4_000), NO_WALLET)
+    judge.apply(read(Record("freeze-delayed", NO_WALLET, encode((0, who, who, 3_000, 4_000)))), NO_WALLET)
     assert judge.holds.of(NO_WALLET) == (Hold(who, who, 3_000, 4_000, sure=True),)
 
 

@@ -6,6 +6,7 @@ from worlds.paying_host import SMALL_MSAT, Payers
 
 from cluster.admin.node_handler import NodeHandler
 from cluster.features.channels.protocol.payments import PayTrouble, Progress
+from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Freeze, Thaw
 
@@ -63,6 +64,14 @@ def test_an_approved_payment_gets_no_htlc_in_a_freeze_and_the_next_pays_right_af
     assert (world.failure(order).tag, world.channel.our_next_htlc_id) == ("policy-frozen", 0)
     world.answer("node0", Thaw(world.wallet.wallet_id))
     assert world.settle_orders(world.ordered())[0].preimage
+
+
+def test_a_freeze_of_all_wallets_stops_an_approved_payment():
+    world = Payers(3, 4)
+    order = approved_while_the_peer_is_away(world)
+    world.answer("node0", Freeze(NO_WALLET, everywhere_ms=3_600_000))
+    world.is_peer_up = True
+    assert (world.failure(order).tag, world.channel.our_next_htlc_id) == ("policy-frozen", 0)
 
 
 def test_one_frozen_member_of_four_stops_nothing_and_two_do():
