@@ -224,7 +224,7 @@ def common(command: Callable[..., None]) -> Callable[..., None]:
         ),
         click.Option(
             ["--network"],
-            type=click.Choice(NETWORKS),
+            type=click.Choice(NETWORKS, case_sensitive=False),
             help=(
                 "Bitcoin network to use. After set-up, this is needed only if the data directory has data for "
                 "several networks."

@@ -33,7 +33,7 @@ from cluster.protocol.inputs.policy_payees import check_grant_sum, grant_total, 
 from cluster.signer.judge.grants import MAX_AHEAD_MS
 from policy.judging.granting import until as last_day
 from policy.judging.grants import ANY_COUNT, fee_allowance
-from policy.profile.wording import sats, shown
+from policy.profile.wording import sats, shown_in_ascii
 from taproot import Network, offer_of
 from taproot.offers import Offer
 
@@ -199,7 +199,7 @@ def _report_made(call: Call, made: GrantShown, converted: str | None) -> None:
 def _describe_offer(call: Call, offer: Offer | None, script: bytes) -> None:
     for name, claim in (("issuer", offer.issuer), ("words", offer.words)) if offer else ():
         if claim:
-            call.output.talk(f"  its {name} (unverified): “{shown(claim)}”")
+            call.output.talk(f"  its {name} (unverified): “{shown_in_ascii(claim)}”")
     for other in _unexpired(call, script.hex()):
         call.output.talk(f"  this ADDS to what is left of grant {other}", Level.WARNING)
 

@@ -72,7 +72,7 @@ def read_words(words_file: Path | None) -> Seed:
 def _read_file(words_file: Path) -> bytes:
     if words_file == STANDARD_INPUT:
         return read_user_file(words_file, max_bytes=MAX_WORDS_BYTES)
-    return unwrapped(read_private(words_file, max_bytes=MAX_WORDS_BYTES))
+    return unwrapped(read_private(words_file, max_bytes=MAX_WORDS_BYTES), str(words_file))
 
 
 def _read_stdin() -> Seed:

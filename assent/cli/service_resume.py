@@ -16,7 +16,7 @@ from assent.cli.client import client_datadir
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
-from policy.profile.wording import sats, shown, utc_date
+from policy.profile.wording import sats, shown, shown_in_ascii, utc_date
 
 __all__ = ["resume"]
 
@@ -164,7 +164,7 @@ def _spend_lines(spend: ListedSpend) -> Iterator[str]:
     if spend.mined_ms is not None:
         yield f"  mined at {utc_date(spend.mined_ms)}"
     if spend.note:
-        yield f"  note: {shown(spend.note, MAX_NOTE_CHARS)}"
+        yield f"  note: {shown_in_ascii(spend.note, MAX_NOTE_CHARS)}"
 
 
 def _print(call: Call, resumed: Resumed) -> None:

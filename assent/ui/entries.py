@@ -14,6 +14,7 @@ from msgspec import Struct
 from assent._client.books.export import Period
 from assent._client.books.rows import RowKind
 from cluster.errors import PeerError
+from cluster.protocol.inputs.text import name_key
 from cluster.protocol.requests.wallet_payloads import (
     MAX_SATS,
 )
@@ -125,7 +126,7 @@ def entries_of(books: str) -> list[Entry]:
 
 def search(entries: Iterable[Entry], query: str, direction: Direction, period: Period) -> list[Entry]:
     """Return the entries that have every word of `query` in a name, note, address, id or amount."""
-    words = [re.sub("[^0-9]", "", query)] if _GROUPED.fullmatch(query) else query.casefold().split()
+    words = [re.sub("[^0-9]", "", query)] if _GROUPED.fullmatch(query) else name_key(query).split()
     return [
         entry
         for entry in entries
@@ -137,7 +138,7 @@ def _has_words(entry: Entry, words: Sequence[str]) -> bool:
     if not words:
         return True
     sats = abs(entry.unpaid_sats or entry.channel_sats or entry.sats)
-    text = f"{entry.name} {entry.note} {entry.approvers}".casefold()
+    text = name_key(f"{entry.name} {entry.note} {entry.approvers}")
     ids = f"{entry.address.lower()} {entry.txid} {entry.payment_id}"
     amounts = (str(sats), f"{sats // 10**8}.{sats % 10**8:08d}".rstrip("0"))
     # A short word is part of many addresses and ids by chance.

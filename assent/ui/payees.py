@@ -20,6 +20,7 @@ from cluster.features.phone.device.wallet_acts import Form, ReadPayee
 from cluster.protocol.inputs.destinations import looks_like_payee, payee_name
 from cluster.protocol.inputs.forms import at_field, without_marks
 from cluster.protocol.inputs.names import check_unlike, may_be_label
+from cluster.protocol.inputs.text import name_key
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests.list_payloads import GetNames, NamesShown
 from taproot import address_to_script, script_to_address
@@ -104,9 +105,7 @@ class Payees:
     def called(self, wallet: str, name: str) -> dict[str, str]:
         """Return the addresses that are known by a name, ignoring case, each with its own spelling."""
         named = self._known(wallet)
-        return {
-            payee.to: payee.name for payee in named if payee_name(payee.name).casefold() == name.casefold()
-        }
+        return {payee.to: payee.name for payee in named if name_key(payee_name(payee.name)) == name_key(name)}
 
     def fetch(self, wallet: str) -> None:
         """Ask the first device for its names."""

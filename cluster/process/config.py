@@ -18,7 +18,15 @@ from cluster.io.settings.strict_yaml import SettingsError, parse_settings
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import check_private_file
 from cluster.protocol.roster.roster import NAME
-from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
+from policy.profile.tree import (
+    Fields,
+    Node,
+    ProfileError,
+    need_flag,
+    need_items,
+    need_number,
+    need_text,
+)
 from policy.profile.tree import Mapping as Group
 from policy.profile.units import DURATION, NotAQuantity
 
@@ -230,19 +238,18 @@ def parse_config(text: str, file: str) -> Config:
 def _config(tree: Node) -> Config:
     fields = Fields(tree, _KEYS)
     version = fields.need("version", "write `version: 1`")
-    if not isinstance(version, Scalar) or version.value != CONFIG_VERSION or isinstance(version.value, bool):
-        raise ProfileError(
-            version.line, version.path, f"unsupported version; this program reads version {CONFIG_VERSION}"
-        )
+    need_number(
+        version,
+        CONFIG_VERSION,
+        CONFIG_VERSION,
+        f"unsupported version; this program reads version {CONFIG_VERSION}",
+    )
     role = fields.need("role", f"write one of {', '.join(ROLES)}")
     if need_text(role, "write a role") not in ROLES:
         raise ProfileError(role.line, role.path, f"must be one of {', '.join(ROLES)}")
     name = fields.need("name", "write the name given to `assent init`")
     if not NAME.fullmatch(need_text(name, "write a name")):
         raise ProfileError(name.line, name.path, "a name must be at most 31 characters from a-z, 0-9 and -")
-    allow = fields.get("allow_mainnet")
-    if allow is not None and not (isinstance(allow, Scalar) and isinstance(allow.value, bool)):
-        raise ProfileError(allow.line, allow.path, "write true or false")
     _check_places(fields, need_text(role, ""))
     store, gateway, tell = fields.get("state_store"), fields.get("door"), fields.get("tell")
     bind, anchor, chain = fields.get("bind"), fields.get("anchor"), fields.get("chain")
@@ -253,8 +260,8 @@ def _config(tree: Node) -> Config:
         name=need_text(name, ""),
         network=need_text(
             fields.need("network", "write the network given to `assent init`"), "write a network"
-        ),
-        allow_mainnet=isinstance(allow, Scalar) and allow.value is True,
+        ).lower(),
+        allow_mainnet=need_flag(fields.get("allow_mainnet")),
         bind="" if bind is None else need_text(bind, "write tcp://ADDRESS:PORT"),
         state_store=None if store is None else _store(store),
         anchor="" if anchor is None else need_text(anchor, _ANCHOR),
@@ -267,7 +274,7 @@ def _config(tree: Node) -> Config:
         lightning_listen=_address(fields.get("lightning_listen"), _LISTEN, listen=True),
         member_listen=_endpoint(fields.get("member_listen")),
         keep_channel_history_ms=0 if (keep := fields.get("keep_channel_history")) is None else _keep_ms(keep),
-        always_ask=_flag(fields.get("always_ask")),
+        always_ask=need_flag(fields.get("always_ask")),
     )
     if all(fields.get(key) is None for key in ("oracle", "oracle_from", "oracles")):
         return config
@@ -292,14 +299,6 @@ def _check_places(fields: Fields, role: str) -> None:
                 else ""
             )
             raise ProfileError(tree.line, tree.path, text + keys)
-
-
-def _flag(node: Node | None) -> bool:
-    if node is None:
-        return False
-    if not (isinstance(node, Scalar) and isinstance(node.value, bool)):
-        raise ProfileError(node.line, node.path, "write true or false")
-    return node.value
 
 
 def keep_ms_of(text: str) -> int | None:
@@ -334,16 +333,7 @@ def _gateway(tree: Node) -> GatewayConfig:
 
 
 def _count(tree: Node | None) -> int:
-    hint = f"write a number from 1 to {_MAX_OPEN_REQUESTS}"
-    if tree is None:
-        return 0
-    if (
-        not isinstance(tree, Scalar)
-        or type(tree.value) is not int
-        or not 0 < tree.value <= _MAX_OPEN_REQUESTS
-    ):
-        raise ProfileError(tree.line, tree.path, hint)
-    return tree.value
+    return 0 if tree is None else need_number(tree, 1, _MAX_OPEN_REQUESTS)
 
 
 def read_socks(tree: Node | None) -> str:

@@ -6,7 +6,15 @@ from collections.abc import Sequence
 
 from cluster.errors import ConfigError
 from cluster.protocol.messages.oracles import MAX_ORACLES
-from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
+from policy.profile.tree import (
+    Fields,
+    Node,
+    ProfileError,
+    need_flag,
+    need_items,
+    need_number,
+    need_text,
+)
 
 MAX_HEIGHT = 2**31 - 1
 
@@ -19,13 +27,11 @@ _ENDPOINTS = (
 def read_oracle_keys(fields: Fields, *, has_chain: bool) -> tuple[bool, int | None, tuple[str, ...]]:
     """Return the values of `oracle`, `oracle_from` and `oracles`. Raise ProfileError if one is invalid."""
     oracle, first, endpoints = fields.get("oracle"), fields.get("oracle_from"), fields.get("oracles")
-    if oracle is not None and not (isinstance(oracle, Scalar) and isinstance(oracle.value, bool)):
-        raise ProfileError(oracle.line, oracle.path, "write true or false")
-    if oracle is not None and oracle.value and not has_chain:
+    if oracle is not None and need_flag(oracle) and not has_chain:
         text = "an oracle needs a chain backend of its own; add `chain`, or remove this line"
         raise ProfileError(oracle.line, oracle.path, text)
     return (
-        oracle is not None and oracle.value is True,
+        need_flag(oracle),
         read_height(first),
         () if endpoints is None else _endpoints(endpoints),
     )
@@ -43,9 +49,7 @@ def read_height(tree: Node | None) -> int | None:
     """Parse the height of an oracle's first block, if there is one."""
     if tree is None:
         return None
-    if not isinstance(tree, Scalar) or type(tree.value) is not int or not 0 <= tree.value <= MAX_HEIGHT:
-        raise ProfileError(tree.line, tree.path, "write the height of a block, like 960000")
-    return tree.value
+    return need_number(tree, 0, MAX_HEIGHT, "write the height of a block, like 960000")
 
 
 def _endpoints(tree: Node) -> tuple[str, ...]:

@@ -125,7 +125,8 @@ def _token_of(path: Path) -> Callable[[], str]:
     """Return a function that reads the backup server's login token. It rereads the file, as tokens get renewed."""
 
     def token() -> str:
-        text = unwrapped(read_private(path, max_bytes=MAX_TOKEN_BYTES)).decode("ascii", "replace").strip()
+        content = unwrapped(read_private(path, max_bytes=MAX_TOKEN_BYTES), str(path))
+        text = content.decode("ascii", "replace").strip()
         if not text or not text.isascii() or not text.isprintable() or " " in text:
             raise ConfigError(
                 f"{path}: invalid token; the file must hold one line of ASCII without spaces",

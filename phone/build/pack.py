@@ -73,7 +73,6 @@ STDLIB = (
     *("tempfile", "tokenize", "traceback", "uuid", "zipfile", "zoneinfo", "importlib.readers"),
     *(f"importlib.resources.{name}" for name in ("abc", "readers", "_adapters", "_itertools")),
     *(f"encodings.{name}" for name in ("ascii", "cp437", "idna", "latin_1", "utf_8", "utf_8_sig")),
-    *(f"encodings.{name}" for name in ("cp1252", "utf_16_be", "utf_16_le")),  # for payee files
 )
 """Standard library modules that may be imported lazily, in addition to those loaded at start-up."""
 

@@ -13,8 +13,8 @@ from msgspec import Struct
 
 from policy.judging.facts import Facts
 from policy.profile.profile import Clause, Profile
-from policy.profile.read_values import Context, read_bool, read_unit
-from policy.profile.tree import Node
+from policy.profile.read_values import Context, read_unit
+from policy.profile.tree import Node, need_flag
 from policy.profile.units import Unit
 from policy.profile.values import Value
 
@@ -156,7 +156,7 @@ def flag(key: str, tag: str, meaning: str, source: str, check: Callable[[Profile
 
 def read_flag(node: Node, _context: Context) -> Value:
     """Parse `true` or `false` as 1 or 0."""
-    return int(read_bool(node))
+    return int(need_flag(node))
 
 
 def check(condition: Condition, clause: Clause, profile: Profile, facts: Facts) -> Said:

@@ -32,7 +32,7 @@ from policy.profile.values import (
     Words,
 )
 from policy.profile.windows import Zone
-from policy.profile.wording import shown
+from policy.profile.wording import shown, shown_in_ascii
 from taproot import Network, OutPoint, WalletPath, address_in, offer_of
 
 AddressToScript = Callable[[str, Network], bytes]
@@ -99,13 +99,6 @@ def read_unit(unit: Unit[int]) -> Callable[[Node, Context], Value]:
         return unit.read(node)
 
     return read
-
-
-def read_bool(node: Node) -> bool:
-    """Parse `true` or `false`."""
-    if not isinstance(node, Scalar) or not isinstance(node.value, bool):
-        raise ProfileError(node.line, node.path, f"is {kind_of(node)}; write true or false")
-    return node.value
 
 
 def read_name(node: Node) -> str:
@@ -270,12 +263,12 @@ def read_destination(item: Node, context: Context) -> Destinations:
         if problem := unsigned_payee(word):
             raise ProfileError(item.line, item.path, problem) from None
         if word.lower().startswith(("node:", "offer:", "lno1")):
-            raise ProfileError(item.line, item.path, f"`{shown(word)}`: {error}") from None
+            raise ProfileError(item.line, item.path, f"`{shown_in_ascii(word)}`: {error}") from None
         near = f"; known lists: {', '.join(sorted(lists))}" if lists else ""
         raise ProfileError(
             item.line,
             item.path,
-            f"`{shown(word)}` is neither an address of {network.value} nor a known list; {hint}{near}",
+            f"`{shown_in_ascii(word)}` is neither an address of {network.value} nor a known list; {hint}{near}",
         ) from None
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from policy.profile.lock_words import UNKNOWN, Present, blocks_ahead, height_line
-from policy.profile.wording import fee_words, msats, place, remaining, sats, shown
+from policy.profile.wording import fee_words, msats, place, remaining, sats, shown_in_ascii
 from taproot import Locks, Network, Spend
 from taproot.spend import Invoice, Swap, Unproven
 
@@ -56,7 +56,7 @@ def describe(spend: Spend, earlier: Sequence[Earlier] = (), present: Present = U
                 if payment.loop
                 else []
             ),
-            *([f"  its words (unverified): “{shown(invoice.words)}”"] if invoice.words else []),
+            *([f"  its words (unverified): “{shown_in_ascii(invoice.words)}”"] if invoice.words else []),
             f"routing fee: at most {msats(payment.max_fee_msat)}",
             f"leaves the wallet at most: {msats(invoice.amount_msat + payment.max_fee_msat)} ({spend.network.value})",
             *Unusual.of(spend).lines(),
@@ -89,7 +89,7 @@ def _payee_lines(invoice: Invoice) -> Iterator[str]:
     elif invoice.is_blinded:
         yield "  its paths are blinded, so this key may be made for one invoice, and names nobody"
     if invoice.issuer:
-        yield f"  its issuer (unverified): “{shown(invoice.issuer)}”"
+        yield f"  its issuer (unverified): “{shown_in_ascii(invoice.issuer)}”"
 
 
 def total_lines(spend: Spend) -> list[str]:
@@ -101,12 +101,12 @@ def total_lines(spend: Spend) -> list[str]:
 def swap_lines(locked_sats: int, swap: Swap | None, unproven: Unproven | None) -> list[str]:
     """Return the detail lines for an output that is a swap or claims to be one."""
     if swap is None:
-        return [f"  NOT PROVEN to pay an invoice: {shown(unproven.text, 200)}"] if unproven else []
+        return [f"  NOT PROVEN to pay an invoice: {shown_in_ascii(unproven.text, 200)}"] if unproven else []
     invoice = swap.invoice
     return [
         f"  a Lightning invoice of {sats(invoice.amount_sats)}; "
         f"the provider keeps {sats(locked_sats - invoice.amount_sats)}",
-        *([f"  its words (unverified): “{shown(invoice.words)}”"] if invoice.words else []),
+        *([f"  its words (unverified): “{shown_in_ascii(invoice.words)}”"] if invoice.words else []),
         f"  if it is not paid, the coins can come back from block {swap.timeout:_} on",
     ]
 

@@ -6,11 +6,14 @@ values.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 
 from msgspec import Struct
 
 from policy.profile.wording import shown
+
+_NEEDS_NO_QUOTES = re.compile(r"[0-9][0-9_]*|true|false", re.IGNORECASE)
 
 
 class ProfileError(ValueError):
@@ -131,6 +134,30 @@ def need_text(node: Node, hint: str) -> str:
     if not isinstance(node, Scalar) or not isinstance(node.value, str) or not node.value:
         raise ProfileError(node.line, node.path, f"is {_described(node)}; {hint}")
     return node.value
+
+
+def need_flag(node: Node | None, *, default: bool = False) -> bool:
+    """Return a node's `true` or `false`, or `default` if there is no node. Raise ProfileError for anything else."""
+    if node is None:
+        return default
+    if not isinstance(node, Scalar) or not isinstance(node.value, bool):
+        check_unquoted(node)
+        raise ProfileError(node.line, node.path, f"is {kind_of(node)}; write true or false")
+    return node.value
+
+
+def need_number(node: Node, lowest: int, highest: int, hint: str = "") -> int:
+    """Return a node's whole number from `lowest` to `highest`, or raise ProfileError with `hint`."""
+    if not isinstance(node, Scalar) or type(node.value) is not int or not lowest <= node.value <= highest:
+        check_unquoted(node)
+        raise ProfileError(node.line, node.path, hint or f"write a number from {lowest} to {highest}")
+    return node.value
+
+
+def check_unquoted(node: Node) -> None:
+    """Raise ProfileError if only quotes make a string of a number, `true` or `false`."""
+    if isinstance(node, Scalar) and isinstance(node.value, str) and _NEEDS_NO_QUOTES.fullmatch(node.value):
+        raise ProfileError(node.line, node.path, "is a string; remove the quotes")
 
 
 def need_items(node: Node, hint: str) -> tuple[Node, ...]:

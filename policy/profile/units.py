@@ -135,7 +135,13 @@ def _vsize(value: str | int | bool | None) -> int:
     return _quantity(value, {"vB": 1}, "a size")
 
 
+def _check_unquoted(value: str | int | bool | None) -> None:
+    if isinstance(value, str) and value.replace("_", "").isdecimal():
+        raise NotAQuantity("is a string, so remove the quotes")
+
+
 def _count(value: str | int | bool | None) -> int:
+    _check_unquoted(value)
     if isinstance(value, bool) or not isinstance(value, int):
         raise NotAQuantity("is not a whole number")
     if not 0 < value < _INTEGER_LIMIT:
@@ -146,6 +152,7 @@ def _count(value: str | int | bool | None) -> int:
 
 
 def _nodes(value: str | int | bool | None) -> int:
+    _check_unquoted(value)
     if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value <= 127:
         raise NotAQuantity("is not a number of nodes from 0 to 127")
     return value

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
@@ -10,13 +11,27 @@ if TYPE_CHECKING:  # the settings parser imports this module and must not load t
 
 _SECOND, _MINUTE, _HOUR, _DAY = 1_000, 60_000, 3_600_000, 86_400_000
 SHOWN_LETTERS = 100
+_BLANK = re.compile(
+    r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\ufffc\U0001d159\U000e0100-\U000e01ef]"
+)
+"""Matches the characters that Python calls printable, although they show nothing."""
 
 
 def shown(text: str, limit: int = SHOWN_LETTERS) -> str:
-    """Return untrusted text made safe for one line: cut at `limit` characters, with all but printable ASCII escaped."""
+    """Return untrusted text made safe for one line: cut at `limit` characters, with invisible ones escaped."""
     safe = text[:limit]
     if not (safe.isascii() and safe.isprintable()) or "\\" in safe:
-        safe = "".join(char if " " <= char <= "~" and char != "\\" else ascii(char)[1:-1] for char in safe)
+        safe = "".join(char if _is_visible(char) else ascii(char)[1:-1] for char in safe)
+    return safe + "…" if len(text) > limit else safe
+
+
+def _is_visible(char: str) -> bool:
+    return char.isprintable() and not _BLANK.match(char) and char != "\\"
+
+
+def shown_in_ascii(text: str, limit: int = SHOWN_LETTERS) -> str:
+    """Act as `shown`, but escape all except ASCII, where a look-alike of a letter or a quote could deceive."""
+    safe = shown(text[:limit], limit).encode("ascii", "backslashreplace").decode()
     return safe + "…" if len(text) > limit else safe
 
 

@@ -24,7 +24,6 @@ from policy.profile.cases import (
 from policy.profile.read_values import (
     Context,
     one_or_more,
-    read_bool,
     read_coins,
     read_destination,
     read_who,
@@ -38,6 +37,7 @@ from policy.profile.tree import (
     Scalar,
     kind_of,
     nearest,
+    need_flag,
     need_items,
     need_text,
 )
@@ -105,11 +105,11 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
         rate=_unit(rate, RATE),
         inputs=count,
         coins=coins,
-        change=_maybe(fields.get("change"), read_bool),
+        change=_maybe(fields.get("change"), need_flag),
         data=_flag(fields, "data"),
         locktime=_unit(fields.get("locktime"), COUNT) or 0,
         leaf=_maybe(fields.get("leaf"), read_who) or "",
-        replaceable=_maybe(fields.get("replaceable"), read_bool) is not False,
+        replaceable=_maybe(fields.get("replaceable"), need_flag) is not False,
         owner=_maybe(fields.get("owner"), _owner),
         people=(*_people(fields.get("people"), yes=True), *_people(fields.get("against"), yes=False)),
         waited_ms=_unit(fields.get("waited"), DURATION),
@@ -135,7 +135,7 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
 
 def _by_channel(fields: Fields, pays: tuple[CasePayment, ...]) -> bool:
     node = fields.get("by_channel")
-    if node is None or not read_bool(node):
+    if node is None or not need_flag(node):
         if any(offer_of(paid.script) for paid in pays):
             raise ProfileError(
                 fields.node.line, fields.node.path, "pays an offer, so it needs `by_channel: true`"
@@ -161,7 +161,7 @@ def _unit(node: Node | None, unit: Unit[int]) -> int | None:
 
 
 def _flag(fields: Fields, key: str) -> bool:
-    return _maybe(fields.get(key), read_bool) is True
+    return _maybe(fields.get(key), need_flag) is True
 
 
 def _outcome(node: Node) -> Outcome:
@@ -319,7 +319,7 @@ def _inputs(node: Node | None, context: Context) -> tuple[int, CoinSet | None]:
 def _owner(node: Node) -> CaseWord:
     """Parse the owner's reply: `true`, `false`, or an approval such as `{ago: 2h, number: true, unlocked: true}`."""
     if not isinstance(node, Mapping):
-        return CaseWord(yes=read_bool(node))
+        return CaseWord(yes=need_flag(node))
     fields = Fields(node, ("ago", "number", "unlocked"))
     return CaseWord(
         ago_ms=_unit(fields.get("ago"), DURATION) or 0,
@@ -387,7 +387,7 @@ def _chain(node: Node) -> CaseChain:
         _unit(fields.get("confirmations"), COUNT) or default.confirmations,
         _unit(fields.get("coin_age"), DURATION) or default.coin_age_ms,
         _maybe(fields.get("fault"), _fault) or "",
-        _maybe(fields.get("lower_bound"), read_bool),
+        _maybe(fields.get("lower_bound"), need_flag),
     )
 
 

@@ -18,7 +18,6 @@ from policy.profile.read_values import (
     Context,
     Readers,
     ScriptsOf,
-    read_bool,
     read_coins,
     read_destination,
     read_leaves,
@@ -34,7 +33,9 @@ from policy.profile.tree import (
     ProfileError,
     Scalar,
     Sequence,
+    check_unquoted,
     kind_of,
+    need_flag,
     need_items,
     need_text,
 )
@@ -100,7 +101,7 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
         zone=context.zone,
         receive_only=Written(False)
         if receive_only is None
-        else Written(read_bool(receive_only), receive_only.line),
+        else Written(need_flag(receive_only), receive_only.line),
         leaves=Written(None) if leaves is None else Written(read_leaves(leaves).words, leaves.line),
         coins={name: coins for name, coins in context.coins.items() if name in written_coins},
         intents=_intents(top.get("intents")),
@@ -126,14 +127,14 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
 def _schema(top: Fields) -> None:
     node = top.need("schema", f"begin the file with `schema: {SCHEMA}`")
     if not isinstance(node, Scalar) or isinstance(node.value, bool) or node.value != SCHEMA:
+        check_unquoted(node)
         actual = shown(str(node.value), 20) if isinstance(node, Scalar) else kind_of(node)
-        actual += " in quotes" if isinstance(node, Scalar) and node.value == str(SCHEMA) else ""
         raise ProfileError(node.line, node.path, f"is {actual}; this program reads schema {SCHEMA}")
 
 
 def _network(node: Node) -> Network:
     names = [network.value for network in Network]
-    name = need_text(node, f"write one of {', '.join(names)}")
+    name = need_text(node, f"write one of {', '.join(names)}").lower()
     if name not in names:
         raise ProfileError(
             node.line, node.path, f"`{shown(name, 40)}` is not a network; write one of {', '.join(names)}"
@@ -347,7 +348,7 @@ def _change(node: Node | None) -> ChangeRule:
         ""
         if payees is None
         else need_text(payees, "write the name of one list, such as `payees: suppliers`"),
-        amounts is not None and read_bool(amounts),
+        amounts is not None and need_flag(amounts),
     )
 
 

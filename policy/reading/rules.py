@@ -12,7 +12,6 @@ from policy.profile.read_values import (
     WHO,
     Context,
     one_or_more,
-    read_bool,
     read_name,
     read_people,
     read_who,
@@ -26,6 +25,7 @@ from policy.profile.tree import (
     Scalar,
     Sequence,
     kind_of,
+    need_flag,
     need_items,
     need_text,
 )
@@ -107,12 +107,12 @@ def _unique_name(name: str, node: Node, seen: set[str]) -> str:
 
 def _flag(fields: Fields, key: str) -> bool:
     node = fields.get(key)
-    return node is not None and read_bool(node)
+    return node is not None and need_flag(node)
 
 
 def _unlocked(fields: Fields, action: Action) -> bool:
     node = fields.get("unlocked")
-    if node is None or not read_bool(node):
+    if node is None or not need_flag(node):
         return False
     if action.ask is None or not action.ask.owner:
         raise ProfileError(
@@ -186,7 +186,7 @@ def _detailed(node: Mapping, hint: str) -> Action:
     grant, ask, wait = fields.get("grant"), fields.get("ask"), fields.get("wait")
     if not node.entries:
         raise ProfileError(node.line, node.path, f"is empty; {hint}")
-    if grant is not None and not read_bool(grant):
+    if grant is not None and not need_flag(grant):
         raise ProfileError(grant.line, grant.path, "can only be true; leave it out otherwise")
     return Action(
         grant=grant is not None,
@@ -205,7 +205,7 @@ def read_ask(node: Node) -> Ask:
     owner, people, distinct = fields.get("owner"), fields.get("people"), fields.get("distinct")
     within = fields.get("within")
     asked = Ask(
-        owner=read_bool(owner) if owner is not None else people is None and distinct is None,
+        owner=need_flag(owner) if owner is not None else people is None and distinct is None,
         people=NOBODY if people is None else read_people(people),
         distinct=0 if distinct is None else COUNT.read(distinct),
         within_ms=None if within is None else DURATION.read(within),

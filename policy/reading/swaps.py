@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from policy.profile.cases import CaseSwap
-from policy.profile.read_values import read_bool
 from policy.profile.swap_limits import BLOCK_MS, SwapLimits
-from policy.profile.tree import Fields, Node, ProfileError
+from policy.profile.tree import Fields, Node, ProfileError, need_flag
 from policy.profile.units import COUNT, DURATION, SATS, SHARE
 
 _UNITS = {"fee": SATS, "fee_share": SHARE, "timeout": DURATION, "open": COUNT}
@@ -32,7 +31,7 @@ def read_case_swap(node: Node | None) -> CaseSwap:
         return 0 if (found := fields.get(key)) is None else _UNITS[key].read(found)
 
     def flag(key: str) -> bool:
-        return (found := fields.get(key)) is not None and read_bool(found)
+        return (found := fields.get(key)) is not None and need_flag(found)
 
     if number("open") > _MOST_OPEN:
         raise ProfileError(

@@ -11,6 +11,7 @@ from assent._client.parsing.batch import MAX_PAYEES
 from assent._client.parsing.payees import read_payees
 from cluster.errors import ConfigError, UsageError
 from cluster.io.settings import payee_files
+from cluster.protocol.inputs.text import MAX_LINES, MAX_WARNINGS
 from taproot import (
     MAX_OUTPUTS,
     Coin,
@@ -79,7 +80,7 @@ def test_row_07_a_commented_out_row_is_refused():
     ("text", "lines"),
     [
         ("address,amount\n@A,1000sat\n@B,1000sat\n@A,2000sat\n", ["line 4", "line 2"]),
-        ("address,amount,note\n@A,1000sat,May\n@A,1000sat,June\n", ["line 3", "line 2"]),
+        ("address,amount,name\n@A,1000sat,May\n@A,1000sat,June\n", ["line 3", "line 2"]),
         ("no,address,amount\n#101,@A,1000sat\n102,@B,1000sat\n", ["line 2"]),
         ("name,address,amount\nAda,@A,1000sat\nBen,,\n", ["line 3"]),
         ("address,amount\n@A,1000sat\n@B,1000sat\n,2000sat\n", ["line 4"]),
@@ -118,10 +119,10 @@ def test_row_19_ordinary_exports_are_read(name):
 )
 def test_row_19_other_layouts_are_read(saved, text):
     assert paid(saved(text)) == BOTH
-    assert read(saved(text)).warnings == ()
+    assert len(read(saved(text)).warnings) == ("(USD)" in text or "amount,note" in text)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "cp1252"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_row_19_names_survive_each_encoding(saved, encoding):
     path = saved('name\taddress\tamount\r\n"Zoë\r\nO’Neill"\t@A\t150000sat\r\n', encoding)
     assert [payee.name for payee in read(path).payees] == ["Zoë O’Neill"]
@@ -152,6 +153,11 @@ def test_row_19_names_survive_each_encoding(saved, encoding):
         ('name,address,amount\n"Ada,@A,1500sat\nBen",@B,1500sat\n', "invalid-batch", "line 2: a quote"),
         ("address,address,amount\n@A,@B,1500sat\n", "invalid-batch", "line 1: 2 columns"),
         ("whom,how much\n@A,1500sat\n", "invalid-batch", "line 1: has no address"),
+        ("name,address,amount\n,,(BTC)\nAda,@A,1\n", "invalid-batch", "line 2: is a row of units"),
+        pytest.param("@A" + "#" * 20_000 + "&,1sat", "invalid-batch", "line 1 is longer than", id="long"),
+        pytest.param(
+            "@A,1sat\n" + ",\r" * MAX_LINES, "invalid-batch", "more than 1,100,000 lines", id="many"
+        ),
         ("PK\x03\x04", "invalid-batch", "save it as CSV"),
         ("address,amount\n", "invalid-batch", "has no payees"),
         ("name,address,amount\nAda,@A,1500sat\nBen;@B;1500sat\n", "invalid-address", "line 3"),
@@ -169,6 +175,28 @@ def test_row_19_names_survive_each_encoding(saved, encoding):
 )
 def test_row_19_an_ambiguous_file_is_refused_with_the_line_and_the_cause(saved, text, code, says):
     assert says in refusal(saved(text), code)
+
+
+@pytest.mark.parametrize(
+    ("name", "encoding"), [("Łukasz", "cp1250"), ("Иван", "cp1251"), ("山田", "shift-jis")]
+)
+def test_no_name_is_garbled_by_a_guess_at_the_encoding(saved, name, encoding):
+    path = saved(f"name,address,amount\n{name},@A,1500sat\n", encoding)
+    assert "line 2 is not UTF-8 text; save it as UTF-8 (in Excel: CSV UTF-8)" in refusal(
+        path, "invalid-batch"
+    )
+
+
+def test_a_column_that_is_not_read_is_named(saved):
+    [warning] = read(saved("Nr;Empfänger;Adresse;Betrag (BTC);Notiz\n1;Ada;@A;0,1;\n")).warnings
+    assert "line 1: the column `Empfänger` is not read" in warning
+
+
+def test_rows_of_text_give_few_warnings_and_displace_no_other(saved):
+    text = "address,amount,name\n@A,1000sat\n" + ",,x\n" * 300 + "@B,1000sat\n,2000sat\n"
+    first, *left_out, last = read(saved(text)).warnings
+    assert "read as the total" in first
+    assert len(left_out) == MAX_WARNINGS and "(200 more)" in last
 
 
 def test_row_20_dust_is_named_by_its_line():

@@ -111,3 +111,28 @@ def test_an_address_has_one_label_however_it_is_written(pocket):
     pocket("label", MINER.upper(), "bob")
     pocket("label", f"bitcoin:{MINER}?amount=1", "rob")
     assert exported(pocket) == [{"type": "addr", "ref": MINER, "label": "rob"}]
+
+
+def test_a_labels_type_and_flag_may_have_any_case(pocket):
+    take(pocket, {"type": "OUTPUT", "ref": COIN, "spendable": "FALSE"})
+    assert exported(pocket) == [{"type": "output", "ref": COIN, "spendable": False}]
+
+
+def test_many_bad_lines_are_counted_and_only_the_first_are_kept(pocket):
+    result = take(pocket, *["x"] * 300, {"type": "addr", "ref": MINER, "label": "bob"})
+    assert (result["taken"], result["skipped"], len(result["left_out"])) == (1, 300, 100)
+    assert "200 more" in pocket.said
+
+
+def test_a_file_that_cannot_be_read_to_its_end_changes_nothing(pocket):
+    good = json.dumps({"type": "addr", "ref": MINER, "label": "bob"}).encode()
+    causes = {
+        b"[\n%s\n]": "one JSON array",
+        b"%s\nZo\xeb": "line 2 is not UTF-8",
+        b"%s\n" + b"x" * 20_001: "longer",
+    }
+    for content, cause in causes.items():
+        Path("labels.jsonl").write_bytes(content % good)
+        assert run(["labels", "--take", "labels.jsonl", "--datadir", "client"]) == 2
+        assert cause in pocket.capsys.readouterr().err
+    assert exported(pocket) == []

@@ -1,6 +1,7 @@
 """No valid address in a file is dropped in silence, and one that was copied with spaces or marks is read."""
 
 import base64
+import re
 from hashlib import sha256
 from types import SimpleNamespace
 
@@ -37,7 +38,7 @@ def pairs(payees):
 
 def batch(text):
     _, found = uploaded_payees(content(text), "f.csv", NET)
-    return pairs(found.payees), list(found.warnings)
+    return pairs(found.payees), [it for it in found.warnings if not re.search("columns? .* not read", it)]
 
 
 def payee_file(text):
@@ -94,8 +95,8 @@ def test_a_long_file_decodes_each_further_address_once_and_counts_the_lines_that
     scripts = (b"\x00\x20" + sha256(str(number).encode()).digest() for number in range(300))
     rows = "".join(f"{script_to_address(script, NET)},@B\n" for script in scripts)
     listed, warnings = payee_file(f"address,sender\n{rows}")
-    assert (len(listed), len(decoded), len(warnings)) == (300, 300, 51)
-    assert "250" in warnings[-1]
+    assert (len(listed), len(decoded), len(warnings)) == (300, 300, 101)
+    assert "200 more" in warnings[-1]
 
 
 def test_the_page_gets_the_warnings_of_a_chosen_file(tmp_path):

@@ -140,7 +140,7 @@ def test_the_steps_one_by_one_without_a_chain(pocket, provider):
     claim = provider.claim(first, shop).hex()
     for name, given in ((other["id"], claim), (offer["id"], lockup), (offer["id"], claim[:64])):
         pocket("swap", "claimed", name, given, fails=2)
-    Path("claim.txt").write_text(f"{claim}\r\n", encoding="utf-16")
+    Path("claim.txt").write_text(f"{claim}\r\n", encoding="utf-8-sig")
     assert pocket("swap", "claimed", offer["id"], "claim.txt")["preimage"] == shop(text).hex()
 
 

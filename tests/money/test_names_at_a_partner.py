@@ -18,7 +18,7 @@ def add_acme(world, to: str) -> None:
     for name in world.node_names:
         world.propose_policy(name, GROWING)
     world.run(ms=500)
-    payee_id = Proposing.propose_payee(world, "node0", to, "acme")
+    payee_id = Proposing.propose_payee(world, "node0", to, "acmé")
     Proposing.reply(world, payee_id, "node1", "node2")
     world.run(ms=2_000)
 
@@ -32,7 +32,9 @@ def test_a_name_that_has_moved_to_another_address_pays_nothing_until_its_old_lab
     monkeypatch.setattr("worlds.homely.Sessions", lambda owner, *client: Sessions(owner))
     with home.running():
         partner = Partner(pocket, monkeypatch)
-        pay = partial(partner, "pay", "acme", "5_000sat", "--fee", "2sat/vB")
+        pay = partial(
+            partner, "pay", "acme\u0301", "5_000sat", "--fee", "2sat/vB"
+        )  # as macOS writes the accent
         home.world.run(ms=GATHER_MS)  # no cooldown ends before the new coordinator lets the nodes catch up
         add_acme(home.world, ACME)
         assert ACME in str(pay()["payment"])

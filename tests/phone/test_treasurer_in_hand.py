@@ -49,10 +49,10 @@ def reads_the_rules(devices, phone, looked):
 
 
 def consents_to_a_file(devices, phone, folder):
-    """The phone's own Python reads a payee file in the encodings that spreadsheets write."""
+    """The phone's own Python reads a payee file as spreadsheets write it."""
     node, file, profile = Node(root_of(devices, "office")), folder / "staff.csv", folder / "policy.yaml"
-    file.write_text(f"name;address\nZoë;{address(5)}", encoding="cp1252")
-    (folder / "other.csv").write_text(address(6), encoding="utf-16")
+    file.write_text(f"name;address\nZoë;{address(5)}", encoding="utf-8-sig")
+    (folder / "other.csv").write_text(address(6), encoding="utf-8")
     profile.write_text(node.policies()[0].text.replace("    - own\n", "    - own\n    - file:staff.csv\n", 1))
     devices.begin("office", "policy", "set", str(profile)).answer("Passphrase: ", "the passphrase of office")
     phone.press("office wants looser rules")

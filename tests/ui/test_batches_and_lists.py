@@ -85,7 +85,7 @@ def file_of(*rows, header="name,address,amount (sat)", encoding="utf-8"):
 
 def test_a_batch_is_reviewed_row_by_row_and_paid_once(page, pocket):
     rows = f"Zoë,{BEN},7000", f"Ada,{ADA},5000", f"Bonus,{ADA},5000"
-    draft = page("draft-batch", **file_of(*rows, encoding="utf-16"), note="May")
+    draft = page("draft-batch", **file_of(*rows, encoding="utf-8-sig"), note="May")
     shown = [
         (r["line"], r["name"], p["to"], p["amount_sats"])
         for r, p in zip(draft["rows"], draft["payments"], strict=True)

@@ -19,6 +19,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.labels import Labels
 from cluster.process.device_connection import now
 from cluster.protocol.inputs.proposed_payees import check_name
+from cluster.protocol.inputs.text import name_key
 from cluster.protocol.wallets.charter import Charter
 from policy.profile.wording import shown
 
@@ -111,10 +112,10 @@ def check_at_cluster(
 def _check(
     named: Sequence[tuple[str, str]], names: Mapping[str, str], labels: Labels, *, is_local: bool
 ) -> None:
-    addresses = {name.casefold(): address for address, name in names.items()}
+    addresses = {name_key(name): address for address, name in names.items()}
     for name, old in named:
-        new = addresses.get(name.casefold())
-        if new is None or names.get(old, "").casefold() == name.casefold() or labels.is_own(old):
+        new = addresses.get(name_key(name))
+        if new is None or name_key(names.get(old, "")) == name_key(name) or labels.is_own(old):
             continue
         # A hostile coordinator can show outdated reports, so the error must not vouch for the other address.
         advice = "ask the payee before you pay that address, or use another name"
@@ -162,9 +163,9 @@ def _fetch(client: ClientSession) -> Client:
 
 def _store(names: Mapping[str, str], labels: Labels) -> None:
     known = labels.of("addr")
-    wanted = {name.casefold() for name in names.values()}
-    equal = ((address, label.casefold()) for address, label in known.items() if label.casefold() in wanted)
+    wanted = {name_key(name) for name in names.values()}
+    equal = ((address, name_key(label)) for address, label in known.items() if name_key(label) in wanted)
     taken = {label for address, label in equal if not labels.is_own(address)}
     for address, name in names.items():
-        if not known.get(address) and name.casefold() not in taken:
+        if not known.get(address) and name_key(name) not in taken:
             labels.put("addr", address, name)

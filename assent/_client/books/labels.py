@@ -25,13 +25,14 @@ from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import LabelImport, canonical_ref, label_type
 from cluster.protocol.inputs.destinations import names_invoice
 from cluster.protocol.inputs.sources import names_source
-from cluster.protocol.inputs.text import lines_of
+from cluster.protocol.inputs.text import TextError, lines_of
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import script_to_address
 
 __all__ = ["Label", "export_labels", "import_labels", "set_label"]
 
 _PAYMENT_ID = re.compile(r"[0-9a-fA-F]{4,63}")
+_JSON_ARRAY = re.compile(rb"\s*+\[\s*+[{\]]")
 _MAX_BYTES = 64 * 1024 * 1024
 
 
@@ -134,11 +135,19 @@ def _coin_warnings(book: WalletDb, outpoint: str) -> tuple[str, ...]:
 def import_labels(datadir: DataDir, wallet: Wallet, file: Path) -> LabelImport:
     """Import the labels of a BIP 329 file. Raise UsageError if it is unreadable or has no valid record."""
     try:
-        lines = lines_of(read_user_file(file, max_bytes=_MAX_BYTES))
+        data = read_user_file(file, max_bytes=_MAX_BYTES)
     except StateError as error:
         raise UsageError(str(error)) from None
+    if _JSON_ARRAY.match(data):
+        raise UsageError(
+            f"{file}: is one JSON array; write one object on each line (BIP 329), as `jq -c '.[]'` does",
+            code="no-labels",
+        )
     with _changing(datadir, wallet) as opened:
-        result = opened.labels.take(lines, partial(attempt_txids, opened.ledger))
+        try:
+            result = opened.labels.take(lines_of(data), partial(attempt_txids, opened.ledger))
+        except TextError as error:
+            raise UsageError(f"{file}: {error}", code="no-labels") from None
     if not result.records:
         cause = "".join(f" (line {note.line}: {note.reason})" for note in result.left_out[:1])
         raise UsageError(

@@ -81,7 +81,9 @@ def _left_file(datadir: DataDir) -> Path:
 
 def _is_configured(datadir: DataDir) -> bool:
     try:
-        if b"state_store" not in datadir.config_file.read_bytes().replace(b"\0", b""):  # it may be UTF-16
+        if b"state_store" not in datadir.config_file.read_bytes().replace(
+            b"\0", b""
+        ):  # UTF-16 must fail below
             return False
     except FileNotFoundError:
         return False

@@ -19,7 +19,7 @@ from chain.connector import LOCAL_HINT, Connector, is_onion
 from cluster.errors import PeerError, UsageError
 from cluster.io.state_store.config import is_loopback
 from cluster.protocol.inputs.lnurl import Lnurl, check_kind
-from policy.profile.wording import shown
+from policy.profile.wording import shown_in_ascii
 from taproot import Invoice, Network
 from taproot.invoices import read_invoice
 
@@ -123,6 +123,6 @@ def _reply(status: int, body: bytes) -> _Reply:
         raise ValueError(f"the reply (status {status}) is not LNURL's JSON; check the address, or try later")
     fields = {name: value for name, value in reply.items() if isinstance(value, str)}
     if fields.get("status", "").upper() == "ERROR":
-        reason = shown(fields.get("reason", ""), 200)[:201].replace('"', "'")
+        reason = shown_in_ascii(fields.get("reason", ""), 200)[:201].replace('"', "'")
         raise ValueError(f'its server says "{reason}"')
     return _Reply(fields, reply)

@@ -15,7 +15,8 @@ from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount,
 from cluster.protocol.inputs.destinations import read_destination
 from cluster.protocol.inputs.sources import Source, linked_source
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
-from cluster.protocol.inputs.tables import Row, Table, TableError, read_table, words_of
+from cluster.protocol.inputs.tables import Row, Table, read_table, words_of
+from cluster.protocol.inputs.text import MAX_WARNINGS, Kept, TextError
 from cluster.protocol.inputs.unread_addresses import unread_warnings
 from policy.profile.wording import sats, shown
 from taproot import MAX_OUTPUTS, Invoice, Network
@@ -74,16 +75,20 @@ def read_batch(path: Path, network: Network) -> tuple[list[Entry], list[str]]:
 def parse_batch(data: bytes, path: str, network: Network) -> tuple[list[Entry], list[str]]:
     """Act as `read_batch` on a file's content. `path` names the file in messages."""
     try:
-        table = read_table(data)
-        rows = _limited_rows(table)
-    except TableError as error:
+        return _read_entries(read_table(data), path, network)
+    except TextError as error:
         raise UsageError(f"{path}: {error}", code="invalid-batch") from None
-    reader = _BatchReader(path, table, network)
-    for at, row in enumerate(rows):
+
+
+def _read_entries(table: Table, path: str, network: Network) -> tuple[list[Entry], list[str]]:
+    payees = _payee_rows(table)
+    reader, rows = _BatchReader(path, table, network), table.rows()
+    for row in rows:
         try:
             reader.read(row)
         except UsageError as error:
-            if lines := [str(later.line) for later in rows[at + 1 :] if reader.is_bad(later)]:
+            bad = (str(later.line) for later in rows if reader.is_bad(later))
+            if lines := list(islice(bad, MAX_WARNINGS)):
                 error.args = (f"{error}; {_further(lines)}",)
             raise
     if not reader.entries:
@@ -91,36 +96,35 @@ def parse_batch(data: bytes, path: str, network: Network) -> tuple[list[Entry], 
             f"{path}: has no payees; write the columns address and amount, and one row for each payee",
             code="invalid-batch",
         )
-    unread = unread_warnings(path, table, rows, {entry.line for entry in reader.entries}, network)
-    return reader.entries, [*unread, *reader.warnings, *_number_sign_warnings(path, rows)]
+    return reader.entries, [
+        *unread_warnings(path, table, {entry.line for entry in reader.entries}, network),
+        *reader.warnings(payees),
+        *_number_sign_warnings(path, payees),
+    ]
 
 
 def _further(lines: list[str]) -> str:
     if len(lines) == 1:
         return f"1 further row is bad, on line {lines[0]}"
-    return f"{len(lines):,} further rows are bad, on lines {', '.join(lines[:5])}{' and more' if lines[5:] else ''}"
+    count = f"at least {MAX_WARNINGS}" if len(lines) == MAX_WARNINGS else len(lines)
+    return f"{count} further rows are bad, on lines {', '.join(lines[:5])}{' and more' if lines[5:] else ''}"
 
 
-def _number_sign_warnings(path: str, rows: list[Row]) -> list[str]:
+def _number_sign_warnings(path: str, payees: list[Row]) -> list[str]:
     """Warn of rows that start like `#101`, unless all do, because they may have been commented out."""
-    payees = [row for row in rows if row.has_address]
-    marked = [row for row in payees if _ROW_NUMBER.fullmatch(row.cells[0])]
-    return [
-        f"{path}, line {row.line} is paid: `{shown(row.cells[0])}` is read as its number, not as a comment"
-        for row in (marked if len(marked) < len(payees) else [])
-    ]
+    marked, kept = [row for row in payees if _ROW_NUMBER.fullmatch(row.cells[0])], Kept[str]()
+    for row in marked if len(marked) < len(payees) else []:
+        number = shown(row.cells[0])
+        kept.add(f"{path}, line {row.line} is paid: `{number}` is read as its number, not as a comment")
+    return kept.summed_up(f"{path}: further rows that start with # are paid too")
 
 
-def _limited_rows(table: Table) -> list[Row]:
-    """Return the table's rows, or refuse a table with too many payees before any address is decoded."""
-    rows: list[Row] = []
-    count = 0
-    while count <= MAX_PAYEES and (chunk := list(islice(table.rows, MAX_OUTPUTS))):
-        rows += chunk
-        count += sum(row.has_address for row in chunk)
-    if count > MAX_PAYEES:
+def _payee_rows(table: Table) -> list[Row]:
+    """Return the rows with an address, or refuse a table with too many before any address is decoded."""
+    rows = list(islice((row for row in table.rows() if row.has_address), MAX_PAYEES + 1))
+    if len(rows) > MAX_PAYEES:
         unread = table.count_lines_below(rows[-1])
-        raise too_many_payees(f"{'about ' if unread else ''}{count + unread:,}")
+        raise too_many_payees(f"{'about ' if unread else ''}{len(rows) + unread:,}")
     return rows
 
 
@@ -217,7 +221,8 @@ class _BatchReader:
     table: Table
     network: Network
     entries: list[Entry] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
+    _remarks: Kept[str] = field(default_factory=Kept)
+    _left_out: Kept[str] = field(default_factory=Kept)
     _lines: dict[tuple[str, ...], int] = field(default_factory=dict)
     _subtotal_from: int = 0
     _named_columns: _Columns | None = None
@@ -240,7 +245,36 @@ class _BatchReader:
             self.entries.append(self._entry(row, self._payable_columns(row, columns)))
             self._check_not_repeated(row)
         else:
-            self.warnings.append(f"{self._where(row)} has no address and no amount, so it is left out")
+            self._left_out.add(f"{self._where(row)} has no address and no amount, so it is left out")
+
+    def warnings(self, payees: list[Row]) -> list[str]:
+        """Return the warnings of all rows so far. `payees` are the rows with an address."""
+        return [
+            *self._unread_columns(payees),
+            *self._remarks.summed_up(f"{self.path}: further rows are read as totals too"),
+            *self._left_out.summed_up(f"{self.path}: further rows without an address are left out too"),
+        ]
+
+    def _unread_columns(self, payees: list[Row]) -> Iterator[str]:
+        header, columns = self.table.header, self._named_columns
+        if header is None or columns is None:
+            return
+        used = {
+            self.table.address_column,
+            columns.name,
+            *columns.amounts,
+            *columns.units,
+            *columns.in_bitcoin,
+        }
+        filled = {at for row in payees for at, cell in enumerate(row.cells) if cell} - used
+        names = [name for at in sorted(filled) if (name := header.cell(at))]
+        if unread := [name for name in names if name.lower() not in _COUNTER_HEADERS]:
+            listed = ", ".join(f"`{shown(name, 40)}`" for name in unread[:MAX_WARNINGS])
+            advice = (
+                "; if the payees' names are there, call that column `name`" if columns.name is None else ""
+            )
+            subject = f"the columns {listed} are" if unread[1:] else f"the column {listed} is"
+            yield f"{self._where(header)}: {subject} not read{advice}"
 
     def is_bad(self, row: Row) -> bool:
         """Read a row below a bad one. A total, or a fault of the header, is not its own fault."""
@@ -270,7 +304,7 @@ class _BatchReader:
             self._check_not_split(row, at, "")
         if not self._has_foreign_amounts:
             paid = next(header.cell(at) for at in columns.in_bitcoin if row.cell(at))
-            self.warnings.append(
+            self._remarks.add(
                 f"{self._where(row)}: `{shown(header.cell(foreign[0]), 40)}` is not in bitcoin, so such rows "
                 f"are paid by the column `{shown(paid, 40)}`; the exchange rate is not checked"
             )
@@ -282,6 +316,10 @@ class _BatchReader:
         address = self.table.address(row)
         if header is None and not self.entries and not (row.has_address or unspaced_address(address)):
             raise self._error(row, "has no address; if it is the header, name the columns address and amount")
+        if not (self.entries or row.has_address) and any(unit_of(words_of(cell)) for cell in row.cells):
+            raise self._error(
+                row, "is a row of units; delete it, and put the unit in the header, as in `amount (BTC)`"
+            )
         destination = read_destination(address, self.network, where)
         amount = agreed_sats(where, {"the link": destination.sats, **dict(self._amounts(row, columns))})
         if amount is None and header is not None and not columns.amounts:
@@ -379,7 +417,7 @@ class _BatchReader:
                 code="total-differs",
             )
         if not row.is_total:
-            self.warnings.append(f"{self._where(row)} has only an amount, so it is read as the total")
+            self._remarks.add(f"{self._where(row)} has only an amount, so it is read as the total")
         self._subtotal_from = len(amounts)
 
     def _check_not_commented_out(self, row: Row) -> None:

@@ -149,7 +149,7 @@ def _means_source(
 
 def uploaded_payees(data: bytes, path: str, network: Network) -> tuple[list[Entry], PayeeList]:
     """Parse a CSV file's content as `read_payees` parses `batch`. Return each payee's entry too, in the same order."""
-    entries, warnings = parse_batch(unwrapped(data), path, network)
+    entries, warnings = parse_batch(unwrapped(data, path), path, network)
     payees = _checked(entries, network, None, everything=False)
     return entries, PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)))
 

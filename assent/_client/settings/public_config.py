@@ -10,13 +10,12 @@ from assent._client.settings.service_fields import (
     address_of,
     check_distinct,
     entries_of,
-    flag_at,
     number_of,
     quantity_at,
 )
 from cluster.io.state_store.config import is_loopback, text_at, wrong_at
 from cluster.protocol.inputs.amounts import amount_sats
-from policy.profile.tree import Fields, Node, ProfileError, need_text
+from policy.profile.tree import Fields, Node, ProfileError, need_flag, need_text
 
 __all__ = ["OwnAddress", "Price", "PublicConfig", "parse_public"]
 
@@ -89,7 +88,7 @@ def parse_public(node: Node) -> PublicConfig:
     host, port = ("127.0.0.1", 8734) if (listen := fields.get("listen")) is None else address_of(listen)
     if not is_loopback(host):
         raise wrong_at(fields, "listen", "is not a loopback address; use 127.0.0.1, behind a reverse proxy")
-    least = 1 if flag_at(fields, "allow_tiny_payments", default=False) else _TINY_SATS
+    least = 1 if need_flag(fields.get("allow_tiny_payments")) else _TINY_SATS
     hint = "write a list of entries with"
     prices = entries_of(fields.get("paywall"), lambda item: _price(item, least), f"{hint} `path` and `price`")
     addresses = entries_of(fields.get("addresses"), lambda item: _address(item, least), f"{hint} `name`")

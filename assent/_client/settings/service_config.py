@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from assent._client.parsing.values import duration_s
-from assent._client.settings.service_fields import address_of, check_distinct, entries_of, flag_at, number_of
+from assent._client.settings.service_fields import address_of, check_distinct, entries_of, number_of
 from cluster.errors import ClusterError, UsageError
 from cluster.io.presence import exists, is_symlink
 from cluster.io.settings.reading import read_settings_text
@@ -21,7 +21,16 @@ from cluster.io.settings.strict_yaml import SettingsError, parse_settings
 from cluster.io.state_store.config import file_at, is_loopback, text_at, wrong_at
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import check_private_file
-from policy.profile.tree import Fields, Node, ProfileError, Scalar, nearest, need_items, need_text
+from policy.profile.tree import (
+    Fields,
+    Node,
+    ProfileError,
+    Scalar,
+    nearest,
+    need_flag,
+    need_items,
+    need_text,
+)
 
 if TYPE_CHECKING:
     from assent._client.settings.loop_out_config import LoopOutConfig
@@ -293,7 +302,7 @@ def _url(fields: Fields, key: str) -> Url:
     is_well_formed = re.fullmatch(r"[!\"$-~]+", text) and re.fullmatch(r"[a-z0-9._:-]+", host)
     if not is_well_formed or parts.scheme not in ("http", "https") or "@" in parts.netloc or port == 0:
         raise wrong_at(fields, key, _URL)
-    is_tls, allows_plain = parts.scheme == "https", flag_at(fields, "allow_plain_http", default=False)
+    is_tls, allows_plain = parts.scheme == "https", need_flag(fields.get("allow_plain_http"))
     if not (is_tls or allows_plain or is_loopback(host) or host.endswith(".onion")):
         raise wrong_at(
             fields,
@@ -337,7 +346,7 @@ def _notify(node: Node) -> NotifyConfig:
     if (command is None) == (fields.get("ntfy") is None):
         raise ProfileError(node.line, node.path, "set either `command` or `ntfy`")
     if command is None:
-        amounts = flag_at(fields, "amounts", default=True)
+        amounts = need_flag(fields.get("amounts"), default=True)
         return NotifyConfig((), _topic(fields), _token(fields), amounts, _filter(fields), _often_off(fields))
     for key in ("token", "amounts", "allow_plain_http"):
         if fields.get(key) is not None:

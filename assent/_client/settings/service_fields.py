@@ -8,9 +8,18 @@ from contextlib import suppress
 from cluster.errors import UsageError
 from cluster.io.state_store.config import wrong_at
 from cluster.process.gateway_config import listening
-from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, need_items, need_text
+from policy.profile.tree import (
+    Fields,
+    Node,
+    ProfileError,
+    Scalar,
+    Sequence,
+    need_items,
+    need_number,
+    need_text,
+)
 
-__all__ = ["address_of", "check_distinct", "entries_of", "flag_at", "number_of", "quantity_at"]
+__all__ = ["address_of", "check_distinct", "entries_of", "number_of", "quantity_at"]
 
 _MAX_ENTRIES = 16
 _LISTEN = "write a port, or an IP address of this machine and a port, like 127.0.0.1:8733"
@@ -36,21 +45,7 @@ def check_distinct(fields: Fields, key: str, names: list[object]) -> None:
 
 def number_of(node: Node | None, highest: int, *, lowest: int = 1) -> int | None:
     """Parse an optional number from `lowest` to `highest`."""
-    if node is None:
-        return None
-    if not isinstance(node, Scalar) or type(node.value) is not int or not lowest <= node.value <= highest:
-        raise ProfileError(node.line, node.path, f"write a number from {lowest} to {highest}")
-    return node.value
-
-
-def flag_at(fields: Fields, key: str, *, default: bool) -> bool:
-    """Parse an optional true or false."""
-    node = fields.get(key)
-    if node is None:
-        return default
-    if not isinstance(node, Scalar) or not isinstance(node.value, bool):
-        raise ProfileError(node.line, node.path, "write true or false")
-    return node.value
+    return None if node is None else need_number(node, lowest, highest)
 
 
 def address_of(node: Node) -> tuple[str, int]:

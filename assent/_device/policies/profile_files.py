@@ -103,7 +103,7 @@ def _read(file: Path, progress: Progress) -> tuple[str, PayeeLists]:
     """
     text = read_policy_text(file)
     try:
-        network = Network(str(_top_level_value(parse_settings(text, str(file)), "network")))
+        network = Network(str(_top_level_value(parse_settings(text, str(file)), "network")).lower())
     except (ProfileError, ValueError):
         return text, NO_PAYEES  # the full parse reports the problem more precisely
     return with_payee_lists(text, file.parent, network, lambda warning: progress(AddressLeftOut(warning)))

@@ -52,7 +52,7 @@ from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import compare
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import Profile
-from policy.profile.wording import duration, shown
+from policy.profile.wording import duration, shown, shown_in_ascii
 from taproot import Network
 from taproot.scripts import address_to_script
 
@@ -282,7 +282,8 @@ def _check_rescue_address(address: str, node: Node, wallet: str) -> None:
         script = b""
     if not script or not is_plain_address(address):
         raise UsageError(
-            f"--rescue-to: {shown(address, 100)} is not a usable {network} address", code="invalid-address"
+            f"--rescue-to: {shown_in_ascii(address, 100)} is not a usable {network} address",
+            code="invalid-address",
         )
     if owner := wallet_with(script, node, wallet):
         raise UsageError(

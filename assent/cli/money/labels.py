@@ -76,6 +76,8 @@ def labels(call: Call, *, wallet: str, take: Path | None, out: Path | None) -> N
     if take is not None:
         result = import_labels(datadir, known, take)
         _print_notes(call.output, "is left out", result.left_out)
+        if more := result.skipped - len(result.left_out):
+            call.output.talk(f"further lines are left out too ({more:,} more)", Level.WARNING)
         _print_notes(call.output, "is taken", result.warnings)
         call.output.give(result, f"{result.taken} labels taken, {result.skipped} lines left out")
         return

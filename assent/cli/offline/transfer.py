@@ -27,7 +27,7 @@ from cluster.io.settings.user_files import STANDARD_INPUT, read_user_file
 __all__ = ["Giving", "giving_options", "give", "Taking", "taking_options", "take"]
 
 _MAX_FILE_BYTES = 32 * 1024**2
-"""The size limit of an input file. It fits a photograph of a QR code, or the largest bundle as UTF-16 text."""
+"""The size limit of an input file. It fits a photograph of a QR code, or the largest bundle as text."""
 _PATH = click.Path(path_type=Path)
 
 

@@ -16,7 +16,8 @@ from cluster.io.presence import exists
 from cluster.io.settings.strict_yaml import parse_settings
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.destinations import read_policy_payee
-from cluster.protocol.inputs.tables import Row, Table, TableError, read_table
+from cluster.protocol.inputs.tables import Table, read_table
+from cluster.protocol.inputs.text import TextError
 from cluster.protocol.inputs.unread_addresses import unread_warnings
 from policy.profile.payee_lists import MOST_PAYEES, PayeeLists, packed, payees_digest
 from policy.profile.read_values import PAYEE_FILE
@@ -120,8 +121,8 @@ def parse_payees(data: bytes, name: str, network: Network, warn: Warn | None = N
     """Act as `read_payees` on the unwrapped content of the file `name`."""
     try:
         table = read_table(data)
-        rows, addresses = _rows_and_addresses(table, name)
-    except TableError as error:
+        addresses = _addresses(table, name)
+    except TextError as error:
         raise ConfigError(f"{one_line(name)}: {error}") from None
     seen, problems = dict[bytes, int](), list[str]()
     for number, address in addresses.items():
@@ -141,20 +142,19 @@ def parse_payees(data: bytes, name: str, network: Network, warn: Warn | None = N
             f"{one_line(name)}: has no payees; write one address per line", code="payee-list-empty"
         )
     if warn is not None:
-        for warning in unread_warnings(one_line(name), table, rows, addresses, network):
+        for warning in unread_warnings(one_line(name), table, addresses, network):
             warn(warning)
     return set(seen)
 
 
-def _rows_and_addresses(table: Table, name: str) -> tuple[list[Row], dict[int, str]]:
-    """Return the rows, and by line number the address of each that is not a comment or a total."""
-    rows, addresses = list[Row](), dict[int, str]()
-    for row in table.rows:
-        rows.append(row)
+def _addresses(table: Table, name: str) -> dict[int, str]:
+    """Return by line number the address of each row that is not a comment or a total."""
+    addresses = dict[int, str]()
+    for row in table.rows():
         if not (row.is_comment or row.is_total):
             addresses[row.line] = table.address(row)
         if len(addresses) > MOST_PAYEES:
             raise ConfigError(
                 f"{one_line(name)}: has more than {MOST_PAYEES:_} payees; {_FEWER}", code="too-many-payees"
             )
-    return rows, addresses
+    return addresses

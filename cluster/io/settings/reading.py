@@ -10,6 +10,7 @@ from pathlib import Path
 from cluster.errors import StateError, one_line
 from cluster.io.settings.strict_yaml import MAX_FILE_BYTES, POLICY_TOO_LARGE, SettingsError, parse_settings
 from cluster.io.settings.user_files import read_user_file
+from cluster.protocol.inputs.text import SAVE_AS_UTF_8
 from policy.profile.tree import Node
 
 __all__ = ["load_settings", "read_policy_text", "read_settings_text"]
@@ -38,4 +39,4 @@ def read_settings_text(path: Path, *, too_large: str = "") -> str:
         return raw.decode("utf-8")
     except UnicodeDecodeError as fault:
         line = raw.count(b"\n", 0, fault.start) + 1
-        raise SettingsError(name, line, "", "is not UTF-8 text; save the file as UTF-8") from None
+        raise SettingsError(name, line, "", SAVE_AS_UTF_8) from None

@@ -59,8 +59,8 @@ _NUMBER_LIKE = re.compile(
 )
 _HEX_KEY = re.compile(r"[0-9a-fA-F]{64}")  # one key in 256 starts with `0b`, like a binary number
 _HEX_ID = re.compile(r"[0-9a-fA-F]{12,}")  # as a key, an id is text even if it looks like a number
-_BOOLEAN_LIKE = frozenset({"yes", "no", "on", "off", "y", "n", "true", "false"})
-_RESERVED_WORDS = _BOOLEAN_LIKE | {"null"}
+_BOOLEAN_LIKE = frozenset({"yes", "no", "on", "off", "y", "n"})
+_RESERVED_WORDS = _BOOLEAN_LIKE | {"true", "false", "null"}
 # Characters that can make a person read the file differently from the program: control characters, unusual
 # spaces, zero-width and bidirectional characters, and noncharacters. A lone carriage return ends a line (and a
 # comment) for YAML, but an editor shows one line and a terminal overwrites the first with the second. A tab's
@@ -396,8 +396,8 @@ class _Builder:
             raise self._fail(event, self._next_path(), "contains a `?` outside quotes; quote the value")
         if text[:1].isalpha() and text.lower() not in _RESERVED_WORDS:
             return text
-        if text in {"true", "false"}:
-            return text == "true"
+        if text.lower() in {"true", "false"}:
+            return text.lower() == "true"
         if text == "null":
             return None
         if text in {"", "~"} or text.lower() == "null":

@@ -1,7 +1,7 @@
 """Reads every file that a user supplies, from a path or from standard input.
 
-Editors, shells, chat and mail programs wrap text in byte order marks, UTF-16, quotes, backtick fences or `> `
-prefixes. These wrappers are removed. The text itself, including its line endings, is preserved.
+Editors, shells, chat and mail programs wrap text in a byte order mark, quotes, backtick fences or `> ` prefixes. These
+wrappers are removed. No binary format starts like one, so binary data comes back unchanged.
 """
 
 from __future__ import annotations
@@ -9,29 +9,35 @@ from __future__ import annotations
 import os
 import re
 import stat
+from codecs import BOM_UTF8
 from contextlib import suppress
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.protocol.inputs.text import SAVE_AS_UTF_8
 
 __all__ = ["STANDARD_INPUT", "read_user_file", "unwrapped"]
 
 STANDARD_INPUT = Path("-")
 """The path that means standard input."""
 
-_UTF_16 = ((re.compile(rb"\xff\xfe|[^\0]\0"), "utf-16-le"), (re.compile(rb"\xfe\xff|\0[^\0]"), "utf-16-be"))
-"""Patterns that detect UTF-16 with or without a byte order mark. User-supplied text never contains a NUL."""
-_QUOTES = ('""', "''", "“”", "‘’")
-_NOT_QUOTED = re.compile(r"^[ \t]*[^>\s]", re.MULTILINE)
-_QUOTED = re.compile(r"^[ \t]*> ?", re.MULTILINE)
-_FENCED = re.compile(r"\s*```[^\n`]*\n((?:(?!```).)*)```\s*", re.DOTALL)
+_UTF_16 = re.compile(rb"\xff\xfe|\xfe\xff|\0?(?:[\t-~]\0){4}")
+"""Matches only to name the cause, which a format's own error would not."""
+_IN_QUOTES = tuple(
+    re.compile(rf"\s*+{start}((?:(?!{start}|{end}).)*+){end}\s*+".encode(), re.DOTALL)
+    for start, end in ('""', "''", "“”", "‘’")
+)
+_MAIL_QUOTED = re.compile(rb"\s*+>")
+_NOT_QUOTED = re.compile(rb"^[ \t]*+[^>\s]", re.MULTILINE)
+_QUOTE_MARKS = re.compile(rb"^(?:[ \t]*+> ?)++", re.MULTILINE)
+_FENCED = re.compile(rb"\s*+```[^\n`]*+\n((?:[^`]++|`(?!``))*+)```\s*+")
 
 
 def read_user_file(path: Path, *, max_bytes: int) -> bytes:
-    """Read a user-supplied file. Text is unwrapped and returned as UTF-8, and binary data is returned unchanged.
+    """Read a user-supplied file. Text is unwrapped, but not decoded.
 
     Raises:
-        StateError: the file is missing, unreadable, not a regular file, or larger than `max_bytes`.
+        StateError: the file is missing, unreadable, not a regular file, larger than `max_bytes`, or UTF-16.
     """
     try:
         data = _standard_input(max_bytes + 1) if path == STANDARD_INPUT else _file(path, max_bytes + 1)
@@ -46,24 +52,20 @@ def read_user_file(path: Path, *, max_bytes: int) -> bytes:
         raise StateError(
             f"{path}: is larger than {max_bytes // 1024} KiB; is it the right file?", code="file-too-large"
         )
-    return unwrapped(data)
+    return unwrapped(data, str(path))
 
 
-def unwrapped(data: bytes) -> bytes:
-    """Strip byte order marks, enclosing quotes, code fences and `> ` prefixes from text. Leave binary data as is."""
-    encoding = next((name for beginning, name in _UTF_16 if beginning.match(data)), "utf-8")
-    try:
-        text = data.decode(encoding).replace("\ufeff", "")
-    except UnicodeDecodeError:
-        return data
-    while text.lstrip().startswith(">") and not _NOT_QUOTED.search(text):
-        text = _QUOTED.sub("", text)
-    fenced = _FENCED.fullmatch(text)
-    text = text if fenced is None else fenced[1]
-    inner = text.strip()
-    if len(inner) > 1 and inner[0] + inner[-1] in _QUOTES and not set(inner[1:-1]) & {inner[0], inner[-1]}:
-        text = inner[1:-1]
-    return text.encode()
+def unwrapped(data: bytes, name: str) -> bytes:
+    """Strip a byte order mark, enclosing quotes, code fences and `> ` prefixes. Raise StateError for UTF-16."""
+    if _UTF_16.match(data):
+        raise StateError(f"{name}: {SAVE_AS_UTF_8}", code="file-not-utf-8")
+    data = data.removeprefix(BOM_UTF8)
+    if _MAIL_QUOTED.match(data) and not _NOT_QUOTED.search(data):
+        data = _QUOTE_MARKS.sub(b"", data)
+    for wrapper in (_FENCED, *_IN_QUOTES):
+        if wrapped := wrapper.fullmatch(data):
+            data = wrapped[1]
+    return data
 
 
 def _file(path: Path, size: int) -> bytes:

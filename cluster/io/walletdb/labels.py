@@ -8,12 +8,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from sqlite3 import Connection
 from typing import Any, Protocol
+from unicodedata import normalize
 
 from msgspec import Struct
 
 from cluster.io.presence import exists
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.schema import TRACE_SOURCES
+from cluster.protocol.inputs.text import Kept
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord
 from taproot import CHANGE, Coin, OutPoint, WalletPath, address_to_script, script_to_address
@@ -74,9 +76,9 @@ class LabelImport(Struct, frozen=True):
 
     Attributes:
         taken: the number of lines that set a label or `spendable`.
-        skipped: the number of lines in `left_out`.
+        skipped: the number of lines that were left out. `left_out` has the first of them.
         records: the number of lines that are valid BIP 329 records, whether or not they were taken.
-        warnings: remarks on lines that were taken.
+        warnings: the first remarks on lines that were taken.
     """
 
     taken: int
@@ -288,8 +290,9 @@ class Labels:
     def addresses_named(self, name: str) -> list[str]:
         """Return the addresses that have this label. The wallet's own count only if no payee has it."""
         name = name.encode(errors="replace").decode()  # arguments that are not UTF-8 have lone surrogates
-        query = "SELECT ref FROM label WHERE kind = 'addr' AND label = ?"
-        named = [ref for (ref,) in self._database.rows(query, name)]
+        query = "SELECT ref FROM label WHERE kind = 'addr' AND label IN (?, ?, ?)"
+        spellings = name, normalize("NFC", name), normalize("NFD", name)  # macOS writes accents separately
+        named = [ref for (ref,) in self._database.rows(query, *spellings)]
         return [address for address in named if not self.is_own(address)] or named
 
     def is_own(self, address: str) -> bool:
@@ -322,7 +325,8 @@ class Labels:
         `attempts` returns the txids that share the label of a transaction.
         """
         named, frozen = self.of("addr"), self.frozen()
-        taken, left_out, warnings, records = list[_Record](), list[LineNote](), list[LineNote](), 0
+        taken, left_out, warnings, records = list[_Record](), Kept[LineNote](), Kept[LineNote](), 0
+        thawed = Kept[LineNote]()  # apart, so that no other warnings can displace these
         for number, line in enumerate(lines, 1):
             if not line.strip():
                 continue
@@ -331,12 +335,13 @@ class Labels:
                 records += 1
                 _check_applies(record, named)
             except ValueError as error:
-                left_out.append(LineNote(number, str(error)))
+                left_out.add(LineNote(number, str(error)))
                 continue
             taken.append(record)
-            warnings += [LineNote(number, warning) for warning in record.warnings]
+            for warning in record.warnings:
+                warnings.add(LineNote(number, warning))
             if record.spendable and record.ref in frozen:
-                warnings.append(LineNote(number, "it makes a frozen coin spendable"))
+                thawed.add(LineNote(number, "it makes a frozen coin spendable"))
         self._store(
             [
                 (record.kind, ref, record.label, record.spendable)
@@ -344,7 +349,9 @@ class Labels:
                 for ref in (attempts(record.ref) if record.kind == "tx" else [record.ref])
             ]
         )
-        return LabelImport(len(taken), len(left_out), records, tuple(left_out), tuple(warnings))
+        return LabelImport(
+            len(taken), left_out.count, records, tuple(left_out.first), (*warnings.first, *thawed.first)
+        )
 
 
 def _flag(stored: int | None) -> bool | None:
@@ -354,7 +361,8 @@ def _flag(stored: int | None) -> bool | None:
 def _check_applies(record: _Record, address_labels: dict[str, str]) -> None:
     if not record.label and record.spendable is None:
         raise ValueError("it has no label, so it changes nothing")
-    if record.kind == "addr" and (address_labels.get(record.ref) or record.label) != record.label:
+    present = address_labels.get(record.ref) or record.label
+    if record.kind == "addr" and normalize("NFC", present) != normalize("NFC", record.label):
         raise ValueError("the address already has another label, which an import never changes")
 
 
@@ -364,16 +372,19 @@ def _parse(line: str) -> _Record:
         entry = json.loads(line)
     except (ValueError, RecursionError):
         raise ValueError("it is not valid JSON") from None
-    if not isinstance(entry, dict) or entry.get("type") not in KINDS:
+    if not isinstance(entry, dict) or (kind := str(entry.get("type")).lower()) not in KINDS:
         raise ValueError(f"its `type` is none of {', '.join(KINDS)}")
-    kind, ref, label = entry["type"], canonical_ref(_text(entry, "ref").strip()), _text(entry, "label")
+    ref, label = canonical_ref(_text(entry, "ref").strip()), _text(entry, "label")
     shape = {"tx": _TXID, "input": _OUTPOINT, "output": _OUTPOINT}.get(kind)
     if not 0 < len(ref) <= _MAX_REF_CHARS or (shape is not None and not shape.fullmatch(ref)):
         raise ValueError(f"its `ref` is not valid for the type {kind}")
     spendable, warnings = entry.get("spendable") if kind == "output" else None, []
-    if spendable in ("true", "false"):  # as some wallets write it
-        warnings.append(f'`spendable` is the text "{spendable}", which is read as {spendable}')
-        spendable = spendable == "true"
+    if isinstance(spendable, str) and (word := spendable.lower()) in {
+        "true",
+        "false",
+    }:  # as some wallets write it
+        warnings.append(f'`spendable` is the text "{spendable}", which is read as {word}')
+        spendable = word == "true"
     if spendable not in (None, True, False):
         raise ValueError("its `spendable` is neither true nor false")
     if len(label) > MAX_LABEL_CHARS:

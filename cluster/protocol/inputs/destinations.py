@@ -10,7 +10,7 @@ from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import agreed_sats
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from policy.profile.read_values import unsigned_payee
-from policy.profile.wording import shown
+from policy.profile.wording import shown, shown_in_ascii
 from taproot import Invoice, Network, address_to_script, read_payee
 from taproot.invoices import NotProven, is_lightning, is_offer, read_invoice
 from taproot.uri import PaymentLink, is_link, read_link
@@ -171,7 +171,7 @@ def _script(address: str, network: Network, where: str) -> bytes:
 
 
 def _address_problem(text: str, network: Network) -> str:
-    quoted = f"`{shown(text, 100)}`"
+    quoted = f"`{shown_in_ascii(text, 100)}`"
     if not text:
         return "the address is missing"
     if _SILENT_PAYMENT.fullmatch(text):

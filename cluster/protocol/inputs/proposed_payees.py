@@ -7,7 +7,7 @@ from functools import lru_cache
 
 from cluster.protocol.inputs.amounts import is_amount, unit_of
 from cluster.protocol.inputs.destinations import looks_like_payee
-from policy.profile.wording import shown
+from policy.profile.wording import shown, shown_in_ascii
 from taproot import Network, descriptor_scripts, payee_text, read_payee
 
 __all__ = ["DESCRIPTOR_ADDRESSES", "check_address", "check_name", "is_descriptor", "list_item", "scripts_of"]
@@ -57,7 +57,7 @@ def check_address(address: str, network: Network) -> None:
         is_valid = False
     if not is_valid:
         raise ValueError(
-            f"`{shown(address, 100)}` is not an address or descriptor of {network.value}; check it"
+            f"`{shown_in_ascii(address, 100)}` is not an address or descriptor of {network.value}; check it"
         )
 
 

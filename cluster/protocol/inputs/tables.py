@@ -8,24 +8,22 @@ from __future__ import annotations
 
 import csv
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, islice
 from typing import NamedTuple
 
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
-from cluster.protocol.inputs.text import lines_of
+from cluster.protocol.inputs.text import TextError, lines_of
 
-__all__ = ["Row", "Table", "TableError", "read_table", "words_of"]
+__all__ = ["Row", "Table", "read_table", "words_of"]
 
 _DELIMITERS = ",;\t|"
 _MAX_TITLE_ROWS = 50
 _SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[,;\t ]*', re.IGNORECASE)
 _COMMENT = re.compile(r"\s*#(?![0-9]+ *[,;\t|])")
 """Matches a comment line. A first cell such as `#101` is the row's number instead."""
-_TRAILING_COMMENT = re.compile(r"#[^&]*$")
-"""Matches a comment after an address, but not a `#` in a link that has further parameters."""
 _ADDRESS_TEXT = (
     r"bitcoin:\S|(?:node|offer):[0-9a-f]{8}|(?:bc|tb|bcrt|lno)1[0-9a-z]{8}|[123mn][0-9a-z]{25,34}\b"
 )
@@ -37,11 +35,7 @@ _ADDRESS_HEADER = re.compile(
 )
 _TOTAL = re.compile(r"(grand |sub ?)?totals?( .*)?|sum|summe|gesamt")
 _WRAPPED = re.compile(r"'(.*)'|=\"(.*)\"", re.DOTALL)
-_PADDING = " \t\r\n\x1a\u00a0\u2007\u200b\u200e\u200f\u202a\u202c\u202f\u2060\u3000"
-
-
-class TableError(ValueError):
-    """The file cannot be read as a table. The message starts with the line number, if one line is the cause."""
+_PADDING = " \t\r\n\x1a\u00a0\u2007\u200b\u200e\u200f\u202a\u202c\u202f\u2060\u3000\ufeff"
 
 
 class Row(NamedTuple):
@@ -68,27 +62,31 @@ class Row(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A list of payees. `rows` yields the non-blank rows below the header once, and may raise TableError.
+    """A list of payees. `titles` are the rows above the header."""
 
-    `titles` are the rows above the header.
-    """
-
+    data: bytes
     header: Row | None
     address_column: int
     delimiter: str
-    rows: Iterator[Row]
-    lines: list[str]
     titles: tuple[Row, ...] = ()
+
+    def rows(self) -> Iterator[Row]:
+        """Yield the non-blank rows below the header, parsing them anew. Raise TextError at a malformed one."""
+        rows, header = _rows(_lines(self.data), self.delimiter), self.header
+        if header is None:
+            return rows
+        return (row for row in rows if row.line > header.line and row.cells != header.cells)
 
     def count_lines_below(self, row: Row) -> int:
         """Return how many lines below `row` are not blank. This is much faster than parsing them."""
         blank = _PADDING + self.delimiter
-        return sum(1 for line in self.lines[row.line :] if line.strip(blank))
+        return sum(1 for line in islice(lines_of(self.data), row.line, None) if line.strip(blank))
 
     def address(self, row: Row) -> str:
         """Return a row's address cell. Without a header, a `#` comment may follow the address."""
         cell = row.cell(self.address_column)
-        return cell if self.header else _TRAILING_COMMENT.sub("", cell).strip()
+        comment = cell.find("#", cell.rfind("&") + 1)  # a `#` before a link's further parameters is none
+        return cell if self.header or comment < 0 else cell[:comment].strip()
 
 
 def words_of(cell: str) -> str:
@@ -97,32 +95,34 @@ def words_of(cell: str) -> str:
 
 
 def read_table(data: bytes) -> Table:
-    """Find the delimiter, the header and the address column of a CSV file. Raise TableError if that fails."""
+    """Find the delimiter, the header and the address column of a CSV file. Raise TextError if that fails."""
     if data.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
-        raise TableError("this is a spreadsheet's own format; save it as CSV")
-    lines = lines_of(data)
-    declared = _SEPARATOR_LINE.fullmatch(lines[0].rstrip("\r\n")) if lines else None
-    if declared:
-        lines[0] = ""
-    delimiter = declared[1] if declared else max(_DELIMITERS, key=lambda each: _fit(lines, each))
-    rows = _rows(lines, delimiter)
-    top = list(islice(rows, _MAX_TITLE_ROWS))
+        raise TextError("this is a spreadsheet's own format; save it as CSV")
+    declared = _SEPARATOR_LINE.fullmatch(next(lines_of(data), "").rstrip("\r\n"))
+    delimiter = declared[1] if declared else max(_DELIMITERS, key=lambda each: _fit(data, each))
+    top = list(islice(_rows(_lines(data), delimiter), _MAX_TITLE_ROWS))
     header = next(filter(_is_header, top), None)
     if header is None:
-        return Table(None, _unnamed_address_column(top), delimiter, chain(top, rows), lines)
+        return Table(data, None, _unnamed_address_column(top), delimiter)
     index = top.index(header)
     for title in top[:index]:
         if title.has_address and not title.is_comment:
-            raise TableError(f"line {title.line}: an address is above the header; move or remove it")
-    below = (row for row in chain(top[index + 1 :], rows) if row.cells != header.cells)
+            raise TextError(f"line {title.line}: an address is above the header; move or remove it")
     column = _named_address_column(header, top[index + 1 :])
-    return Table(header, column, delimiter, below, lines, tuple(top[:index]))
+    return Table(data, header, column, delimiter, tuple(top[:index]))
 
 
-def _fit(lines: list[str], delimiter: str) -> tuple[bool, int]:
+def _lines(data: bytes) -> Iterator[str]:
+    """Return the lines of a table, with an empty one in place of a `sep=` line."""
+    lines = lines_of(data)
+    first = next(lines, "")
+    return chain(["" if _SEPARATOR_LINE.fullmatch(first.rstrip("\r\n")) else first], lines)
+
+
+def _fit(data: bytes, delimiter: str) -> tuple[bool, int]:
     """Rate a delimiter: by whether it gives a header, then by the cells of the header or the first payee."""
-    with suppress(TableError):
-        for row in islice(_rows(lines, delimiter), _MAX_TITLE_ROWS):
+    with suppress(TextError):
+        for row in islice(_rows(lines_of(data), delimiter), _MAX_TITLE_ROWS):
             if _is_header(row) or _address_columns(row):
                 return _is_header(row), len(row.cells)
     return False, 0
@@ -148,7 +148,7 @@ def _named_address_column(header: Row, top: list[Row]) -> int:
     if len(filled) == 1 and re.search("bitcoin|btc", names[filled[0]]):
         return filled[0]
     if len(columns) > 1:
-        raise TableError(f"line {header.line}: {len(columns)} columns are named address; rename all but one")
+        raise TextError(f"line {header.line}: {len(columns)} columns are named address; rename all but one")
     return columns[0]
 
 
@@ -161,15 +161,17 @@ def _unnamed_address_column(top: list[Row]) -> int:
     for row in top:
         columns = _address_columns(row)
         if len(columns) > 1:
-            raise TableError(f"line {row.line}: has {len(columns)} addresses; write one payee per line")
+            raise TextError(f"line {row.line}: has {len(columns)} addresses; write one payee per line")
         if columns:
             return columns[0]
     return 0
 
 
-def _rows(lines: list[str], delimiter: str) -> Iterator[Row]:
-    numbered = enumerate(lines, 1)
+def _rows(lines: Iterable[str], delimiter: str) -> Iterator[Row]:
+    numbered, blank = enumerate(lines, 1), _PADDING + delimiter
     for number, line in numbered:
+        if not line.strip(blank):
+            continue
         is_comment = "#" in line and _COMMENT.match(line) is not None
         if is_comment or '"' not in line:
             cells = line.split(delimiter)
@@ -186,12 +188,14 @@ def _quoted_cells(number: int, lines: Iterator[str], delimiter: str) -> list[str
     unpadded = (padding.sub("", line) for line in lines)
     try:
         cells = next(csv.reader(unpadded, delimiter=delimiter, skipinitialspace=True, strict=True))
+    except TextError:
+        raise
     except (csv.Error, ValueError):
-        raise TableError(f"line {number}: a quote is not closed, or text follows it in its cell") from None
+        raise TextError(f"line {number}: a quote is not closed, or text follows it in its cell") from None
     # Two stray quotes make one cell of all the rows between them.
     for cell in cells:
         if re.search("[\r\n]", cell) and delimiter in cell and _ADDRESS.search(cell):
-            raise TableError(f"line {number}: a quote is not closed on this line, and hides an address")
+            raise TextError(f"line {number}: a quote is not closed on this line, and hides an address")
     return cells
 
 

@@ -3,38 +3,33 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator
-from itertools import chain, islice
+from collections.abc import Collection, Iterator
+from itertools import chain
 
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.protocol.inputs.tables import Row, Table
+from cluster.protocol.inputs.text import Kept
 from policy.profile.wording import shown
 from taproot import Network, read_payee
 
 __all__ = ["unread_warnings"]
 
-_MAX_NAMED_LINES = 50
 _CANDIDATE = re.compile(
     r"(?:bc|tb|bcrt|lno)1[0-9a-z]{11,}|(?:node|offer):[0-9a-f]{64,66}|\b[123mn][0-9a-z]{25,34}\b",
     re.IGNORECASE | re.ASCII,
 )
 
 
-def unread_warnings(
-    name: str, table: Table, rows: Iterable[Row], payee_lines: Collection[int], network: Network
-) -> list[str]:
+def unread_warnings(name: str, table: Table, payee_lines: Collection[int], network: Network) -> list[str]:
     """Return a warning for each line of the file `name` that has a valid address besides its payee, if any."""
-    warnings = _warnings(name, table, chain(table.titles, rows), payee_lines, network)
-    named = list(islice(warnings, _MAX_NAMED_LINES))
-    if more := sum(1 for _ in warnings):
-        named.append(f"{name}: addresses are left out on further lines too ({more:,} more)")
-    return named
+    kept = Kept[str]()
+    for warning in _warnings(name, table, payee_lines, network):
+        kept.add(warning)
+    return kept.summed_up(f"{name}: addresses are left out on further lines too")
 
 
-def _warnings(
-    name: str, table: Table, rows: Iterable[Row], payee_lines: Collection[int], network: Network
-) -> Iterator[str]:
-    for row in rows:
+def _warnings(name: str, table: Table, payee_lines: Collection[int], network: Network) -> Iterator[str]:
+    for row in chain(table.titles, table.rows()):
         payee = table.address(row) if row.line in payee_lines else ""
         if not (unread := _unread(row, payee, network)):
             continue

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from itertools import groupby
 
 from cluster.errors import one_line
+from cluster.protocol.inputs.text import name_key
 from cluster.protocol.requests.destinations_shown import DestinationShown, PayeeFileNeeded
 from policy.comparing.clause_words import action_words
 from policy.profile.payee_lists import missing_list
@@ -107,7 +108,7 @@ class ChangedDestinations:
     def named(self, name: str) -> Iterator[str]:
         """Yield the addresses and descriptors that have this comment beside them, in any case."""
         commented = {
-            written for written, comment in self._names.items() if comment.casefold() == name.casefold()
+            written for written, comment in self._names.items() if name_key(comment) == name_key(name)
         }
         spellings = (
             item.descriptor or self._text(item.script) for item in (self._items if commented else ())

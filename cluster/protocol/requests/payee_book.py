@@ -14,6 +14,7 @@ from hashlib import sha256
 
 from msgspec.structs import replace
 
+from cluster.protocol.inputs.text import name_key
 from cluster.protocol.messages.codec import BadMessage, Message, header_of, open_inner, stored_message
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.messages.payees import (
@@ -287,8 +288,8 @@ class PayeeBook:
 
     def named(self, name: str) -> Iterator[Dossier]:
         """Yield the additions of the payees with this name, in any case. No payee has the empty name."""
-        wanted = name.casefold()
-        return (it for it in self.of_kind(Action.ADD) if name and it.name.casefold() == wanted)
+        wanted = name_key(name)
+        return (it for it in self.of_kind(Action.ADD) if name and name_key(it.name) == wanted)
 
     def added_names(self, charter: Charter) -> dict[str, str]:
         """Return the name of each address that t of a wallet's nodes report in force. The first name of each counts."""

@@ -175,7 +175,7 @@ def test_the_check_warns_and_reads_the_backup_before_it_asks_for_words(sheet, tm
 
 def test_a_scan_serves_as_the_roster_of_a_coordinator(world, tmp_path):
     codes = "".join(f"QR-Code:{code}" for code in qr_parts(open_backup(world.files["final"].read_bytes())[0]))
-    (tmp_path / "scan.txt").write_bytes("\r\n".join(re.findall(".{1,5}", codes)).encode("utf-16"))
+    (tmp_path / "scan.txt").write_bytes("\r\n".join(re.findall(".{1,5}", codes)).encode("utf-8-sig"))
     assert recovered(tmp_path, "coordinator", "", tmp_path / "scan.txt", seat="coord").name == "coord"
 
 
@@ -209,7 +209,7 @@ def test_the_check_of_a_phrase_prints_the_share_epoch(world, tmp_path, capsys, w
     assert json.loads(out)["share_epoch"] == epoch
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_a_sheet_that_a_browser_saved_again_is_no_paper_copy(world, sheet, tmp_path, encoding):
     recovered(tmp_path, "client", "client", world.files["final"])
     datadir, saved = datadir_in(tmp_path), tmp_path / "saved.html"

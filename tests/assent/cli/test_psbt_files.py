@@ -40,7 +40,6 @@ FORMS: dict[str, tuple[bytes, str]] = {
     "hex in capitals": (PSBT.hex().upper().encode(), "hex"),
     "in lines": ("\r\n".join(TEXT[i : i + 64] for i in range(0, len(TEXT), 64)).encode(), "base64"),
     "a mark": (TEXT.encode("utf-8-sig"), "base64"),
-    "PowerShell": (f"{TEXT}\r\n".encode("utf-16"), "base64"),
     "quotes": (f'"{TEXT}"\n'.encode(), "base64"),
     "mail": ("".join(f"> {TEXT[i : i + 70]}\n" for i in range(0, len(TEXT), 70)).encode(), "base64"),
     "without padding": (TEXT.rstrip("=").encode(), "base64"),
@@ -49,7 +48,7 @@ FORMS: dict[str, tuple[bytes, str]] = {
         "base64",
     ),
     "walletprocesspsbt in PowerShell": (
-        json.dumps({"psbt": TEXT, "complete": False}).encode("utf-16"),
+        json.dumps({"psbt": TEXT, "complete": False}).encode("utf-8-sig"),
         "base64",
     ),
 }
@@ -165,7 +164,7 @@ def test_a_descriptor_is_verified_as_another_program_saved_it(
         f"# Receive descriptor (Bitcoin Core):\n{receive}\n\n# Change descriptor (Bitcoin Core):\n{change}\n"
     )
     for text in (core, sparrow):
-        for encoding in ("utf-8", "utf-8-sig", "utf-16"):
+        for encoding in ("utf-8", "utf-8-sig"):
             Path("saved.txt").write_bytes(text.encode(encoding))
             assert run(["wallet", "verify", "saved.txt", "--datadir", "client"]) == 0
             assert capsys.readouterr().out.startswith("saved.txt: wallet ")

@@ -19,7 +19,7 @@ TEXTS = {
 }
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("text", TEXTS)
 def test_the_words_are_read_as_they_were_saved(text: str, encoding: str, tmp_path: Path) -> None:
     file = tmp_path / "words"

@@ -14,7 +14,7 @@ from cluster.io.transport import check_endpoint
 from cluster.io.walletdb.backend_config import BackendConfig, read_chain, write_chain
 from cluster.process.config import read_socks
 from cluster.process.oracle_config import read_height
-from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_text
+from policy.profile.tree import Fields, Node, ProfileError, need_flag, need_number, need_text
 
 DEFAULT_LISTEN = "tcp://127.0.0.1:7714"
 
@@ -60,23 +60,21 @@ def read_settings(datadir: DataDir) -> OracleSettings:
 
 
 def _settings(fields: Fields, network: str) -> OracleSettings:
-    for name, value in (("version", 1), ("network", network)):
-        tree = fields.need(name, f"write `{name}: {value}`")
-        if not isinstance(tree, Scalar) or tree.value != value or tree.value is True:
-            raise ProfileError(tree.line, tree.path, f"must be {value}")
+    need_number(fields.need("version", "write `version: 1`"), 1, 1, "must be 1")
+    named = fields.need("network", f"write `network: {network}`")
+    if need_text(named, f"must be {network}").lower() != network:
+        raise ProfileError(named.line, named.path, f"must be {network}")
     hint = "write the oracle's public key, as 64 hex digits in quotes"
     key, allow = fields.need("key", hint), fields.get("allow_mainnet")
     if not re.fullmatch("[0-9a-f]{64}", need_text(key, hint)):
         raise ProfileError(key.line, key.path, hint)
-    if allow is not None and not (isinstance(allow, Scalar) and isinstance(allow.value, bool)):
-        raise ProfileError(allow.line, allow.path, "write true or false")
     return OracleSettings(
         key=bytes.fromhex(need_text(key, hint)),
         chain=read_chain(fields.need("chain", "name a chain backend, as in config.yaml")),
         listen=_listen(fields.get("listen")),
         first=read_height(fields.get("from")),
         socks=read_socks(fields.get("socks")),
-        allow_mainnet=allow is not None and allow.value is True,
+        allow_mainnet=need_flag(allow),
     )
 
 

@@ -72,4 +72,4 @@ def _files_in(request: Json) -> list[_File]:
 
 def _list_in(file: _File, network: Network, texts: str, warnings: list[str]) -> tuple[bytes, bytes]:
     name = shown(file.name, 60)
-    return payee_list(parse_payees(unwrapped(file.data), name, network, warnings.append), name, texts)
+    return payee_list(parse_payees(unwrapped(file.data, name), name, network, warnings.append), name, texts)

@@ -22,6 +22,7 @@ from cluster.features.phone.device.typed import Typed
 from cluster.features.phone.device.wallet_acts import AboutDrafts, Form, GetFees
 from cluster.protocol.inputs.forms import at_field, without_marks
 from cluster.protocol.inputs.names import check_unlike, may_be_label
+from cluster.protocol.inputs.text import name_key
 from cluster.protocol.requests.draft_checks import check_bump, check_cancel
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.subject import Subject
@@ -75,7 +76,7 @@ class Drafting(Drafts):
         """Return the address that the owner saved as `name@host`, or else `to`. Raise UsageError if that is unclear."""
         if may_be_label(typed := without_marks(to).strip()):
             saved = OwnPayments(self.journal, self._wallet(wallet).wallet_id).stored.payees
-            if len(found := [at for at, name, _ in saved if name.casefold() == typed.casefold()]) == 1:
+            if len(found := [at for at, name, _ in saved if name_key(name) == name_key(typed)]) == 1:
                 return found[0]
             with at_field("to", problem="lightning"):
                 check_unlike(typed, (name for _, name, _ in saved))

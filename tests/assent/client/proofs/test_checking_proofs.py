@@ -270,10 +270,9 @@ def test_a_file_past_a_limit_is_refused(auditor, check, command, monkeypatch):
     assert check(auditor.proof())[1]["code"] == "proof-malformed"
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_file_from_windows_is_read(auditor, check, encoding):
+def test_a_file_from_windows_is_read(auditor, check):
     text = json.dumps(auditor.proof(), indent=2, ensure_ascii=False).replace("\n", "\r\n")
-    assert check(text.encode(encoding))[1]["proven_sats"] == 7_000
+    assert check(text.encode("utf-8-sig"))[1]["proven_sats"] == 7_000
 
 
 def test_one_address_is_checked_without_a_backend_and_proves_no_amount(auditor, check, command, monkeypatch):

@@ -22,11 +22,6 @@ INSIDE = "schema: 1\r\n\n# grüße > all\n  name: 'home'\n"
     [
         (TEXT.encode(), TEXT),
         (TEXT.encode("utf-8-sig"), TEXT),
-        (TEXT.encode("utf-16"), TEXT),
-        (TEXT.encode("utf-16-le"), TEXT),
-        (b"\xfe\xff" + TEXT.encode("utf-16-be"), TEXT),
-        (TEXT.encode("utf-16-be"), TEXT),
-        (f"\ufeff{TEXT}\ufeff{TEXT}".encode(), TEXT + TEXT),  # two files, one after the other
         (MAIL.encode(), INSIDE),
         (ANSWERED.encode(), INSIDE),
         (b"```json\n{}\n```\n", "{}\n"),
@@ -44,15 +39,21 @@ INSIDE = "schema: 1\r\n\n# grüße > all\n  name: 'home'\n"
     ids=str,
 )  # fmt: skip
 def test_a_text_is_unwrapped(saved: bytes, text: str, tmp_path: Path) -> None:
-    assert unwrapped(saved) == text.encode()
-    assert unwrapped(text.encode()) == text.encode()
+    assert unwrapped(saved, "file") == text.encode()
+    assert unwrapped(text.encode(), "file") == text.encode()
     (tmp_path / "file").write_bytes(saved)
     assert read_user_file(tmp_path / "file", max_bytes=1_000) == text.encode()
 
 
-@pytest.mark.parametrize("data", [b"psbt\xff\x01\x00", b"name: h\xf6me\n", b"\xff\xfea"])
+@pytest.mark.parametrize("data", [b"psbt\xff\x01\x00", b"name: h\xf6me\n", b"\x02\0\0\0\xef\xbb\xbf"])
 def test_what_is_no_text_stays_as_it_is(data: bytes) -> None:
-    assert unwrapped(data) == data
+    assert unwrapped(data, "file") == data
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be"])
+def test_utf_16_is_named_and_not_guessed_at(encoding):
+    with pytest.raises(StateError, match=r"^file: is not UTF-8 text; save it as UTF-8"):
+        unwrapped(TEXT.encode(encoding), "file")
 
 
 def test_a_dash_is_standard_input() -> None:

@@ -236,7 +236,7 @@ def test_each_fault_names_its_line_and_how_to_mend_it(case: Faulty, tmp_path: Pa
     [
         (b"", 1, "start from the examples"),
         (b"# nothing yet\n", 1, "start from the examples"),
-        (b"schema: 1\nname: h\xf6me\n", 2, "save the file as UTF-8"),
+        (b"schema: 1\nname: h\xf6me\n", 2, "save it as UTF-8"),
         (GOOD.encode() + b"#" * MAX_FILE_BYTES, 0, "file:payees.csv"),
     ],
     ids=["empty", "only remarks", "Latin-1", "too large"],
@@ -248,7 +248,7 @@ def test_a_file_that_is_none(raw: bytes, line: int, hint: str, tmp_path: Path) -
 
 
 @pytest.mark.parametrize("text", [GOOD, GOOD.replace("\n", "\r\n")], ids=["LF", "CRLF"])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_a_file_is_read_as_editors_save_it(text: str, encoding: str, tmp_path: Path) -> None:
     path = tmp_path / "node.yaml"
     path.write_bytes(text.encode(encoding))

@@ -78,7 +78,7 @@ BAD_YAML: list[tuple[str, int, str]] = [
     ("a:\n  b: 1\n  c: 2\n  b: 3\n", 4, "duplicate key (first on line 2)"),
     ("a: yes\n", 1, "true or false"),
     ("a: 1\nb: No\n", 2, "true or false"),
-    ("a: True\n", 1, "true or false"),
+    ("a: Yes\n", 1, "true or false"),
     ("on: 1\n", 1, "true or false"),
     ("a: 0.5\n", 1, "decimal whole number"),
     ("a: 1e3\n", 1, "decimal whole number"),
@@ -248,7 +248,7 @@ BAD_PROFILES: list[tuple[str, str, int, str]] = [
     ("schema: 1\n", "", 1, "schema: is missing; begin the file with `schema: 1`"),
     ("schema: 1", "schema: 2", 1, "schema: is 2; this program reads schema 1"),
     ("schema: 1", "schema: true", 1, "schema: is True"),
-    ("schema: 1", 'schema: "1"', 1, "schema: is 1 in quotes; this program reads schema 1"),
+    ("schema: 1", 'schema: "1"', 1, "schema: is a string; remove the quotes"),
     ("name: home", "name: My Home", 2, "name: `My Home` is not a name"),
     ("name: home", "name: 7", 2, "name: is a number"),
     ("network: regtest", "network: testnet", 3, "network: `testnet` is not a network; write one of mainnet"),
@@ -307,7 +307,7 @@ BAD_PROFILES: list[tuple[str, str, int, str]] = [
      "duplicate rule name `everyday`"),
     ("schema: 1\n", "- schema\n", 2, "not YAML"),
     ("name: home", 'name: "\\e[2J\\u202e"', 2, "name: has an escape"),
-    ("name: home", 'name: "h\u00f6me"', 2, "`h\\xf6me` is not a name"),
+    ("name: home", 'name: "h\u00f6me"', 2, "`höme` is not a name"),
 ]  # fmt: skip
 
 

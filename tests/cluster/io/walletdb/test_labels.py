@@ -57,3 +57,9 @@ def test_what_is_no_text_is_left_out(labels: Labels) -> None:
     result = labels.take([*lines, '{"type": "xpub", "ref": "b", "label": "good"}'])
     assert (result.taken, [note.line for note in result.left_out]) == (1, [1, 2, 3, 4, 5])
     assert labels.of("xpub") == {"b": "good"}
+
+
+@pytest.mark.parametrize(("saved", "typed"), [("Zoe\u0308", "Zo\xeb"), ("Zo\xeb", "Zoe\u0308")])
+def test_a_name_is_found_however_its_accents_are_written(labels, saved, typed):
+    labels.put("addr", "real", saved)
+    assert labels.addresses_named(typed) == ["real"]

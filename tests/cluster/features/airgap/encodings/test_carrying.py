@@ -47,7 +47,7 @@ def test_without_options_it_is_a_file_that_replaces_an_older_bundle(capfd):
 
 def test_several_ways_at_once_and_twice_give_one_json_object(capfd):
     Path("stick").mkdir()
-    Path("in").write_text(text := armour.write(bundle_of(50)), encoding="utf-16")
+    Path("in").write_text(text := armour.write(bundle_of(50)), encoding="utf-8-sig")
     for _ in range(2):
         assert run("in", "--out", "stick", "--page", "p.html", "--text", "--json") == 0
         assert json.loads(capfd.readouterr().out) == {

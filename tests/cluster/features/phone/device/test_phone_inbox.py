@@ -144,7 +144,7 @@ def test_a_consent_to_a_payee_file_needs_that_very_file(seated, tmp_path, name):
     change = pending.terms.id.hex()
 
     def review(rows):
-        data = b64encode("\r\n".join(rows).encode("utf-16")).decode()
+        data = b64encode("\r\n".join(rows).encode("utf-8-sig")).decode()
         return phone.asks("review-files", id=change, files=[{"name": "copy.csv", "data": data}])
 
     with raises_code(UsageError, "payee-list-changed"):
