@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from assent._client.books.export import Period, csv_lines
 from assent._client.books.pages import BooksPages
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.messages.tails import BOOKS_CURSOR, BOOKS_PAGED, encode, marked
+from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks
 
@@ -27,7 +27,7 @@ class BooksParts:
 
     def part(self, wallet: SyncedWallet, device: str, wish: GetBooks) -> BooksPart:
         """Return a part of the books as of the last sync. Raise ChainError if they are unknown or incomplete."""
-        cursor = BOOKS_CURSOR.get(wish)
+        cursor = wish.cursor
         is_paged = cursor is not None
         wanted = wallet.ledger.wallet_id, wish.from_s, wish.until_s, wish.with_unpaid, cursor
         kept, file, digest = self._files.pop((device, is_paged), (None, b"", b""))
@@ -37,7 +37,7 @@ class BooksParts:
         end = wish.offset + PART_BYTES
         if end < len(file):
             self._files[device, is_paged] = wanted, file, digest
-        return marked(BooksPart(file[wish.offset : end], len(file), digest), BOOKS_PAGED, is_set=is_paged)
+        return BooksPart(file[wish.offset : end], len(file), digest)
 
 
 def _export(wallet: SyncedWallet, wish: GetBooks) -> bytes:

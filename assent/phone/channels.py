@@ -66,9 +66,10 @@ def funds_shown(datadir: DataDir) -> ChannelFundsShown:
     return ChannelFundsShown(tuple(wallets))
 
 
-def unanswered(names: Iterable[str], code: str) -> ChannelsShown:
+def unanswered(names: Iterable[str], code: str) -> AbilitiesShown:
     """Return the answer for channel wallets whose hosts cannot be asked, for the reason `code`."""
-    return ChannelsShown(tuple(ChannelWalletShown(name, code) for name in names)[:MAX_CHANNEL_WALLETS])
+    wallets = tuple(ChannelWalletShown(name, code) for name in names)
+    return AbilitiesShown(ChannelsShown(wallets[:MAX_CHANNEL_WALLETS]))
 
 
 def wallet_shown(wallet: ChannelWallet) -> ChannelWalletShown:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 
 from msgspec import structs
 
-from assent._client.events import SHOWN_LABELS
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment
 from assent._client.parsing.payees import Payee as ParsedPayee
@@ -30,16 +29,15 @@ from assent._client.payments.results.results import PaymentInfo
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from assent.phone.allowance import Allowance
-from assent.phone.payee_texts import described
 from assent.phone.reports import HERE, is_own, short, shown_info, shown_payment
 from assent.phone.shared_cancelling import is_shared_withdrawal
 from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.protocol.inputs.destinations import read_destination
 from cluster.protocol.inputs.sources import linked_source, names_source, read_source
-from cluster.protocol.messages.tails import COIN_LABELS, DRAFT_DAYS, TAIL_REVISION
 from cluster.protocol.records.payments import Origin, PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import (
+    MAX_LABELS,
     Accepted,
     ConfirmDraft,
     DraftBump,
@@ -61,7 +59,6 @@ MAX_OPEN = 20
 """How many unsigned payments one device may have, so that a stolen one cannot use up the client's requests."""
 
 _DAY_MS = 24 * 3_600_000
-_LABEL_BYTES = 48
 _CANCEL_PREFIX = b"stop"
 
 
@@ -179,7 +176,8 @@ class DeviceInstructions:
         plan = draft.plan
         attempt = plan.transaction if has_transaction else None
         token = _CANCEL_PREFIX + os.urandom(12) if isinstance(draft.wish, DraftCancel) else b""
-        drafted = Drafted(
+        labels = () if attempt is None else coins_spent(wallet, attempt).labels
+        return Drafted(
             # A new payment's id is its token, so that a replay is recognised after a restart too.
             token=self._drafts.issue(wallet, device, draft, plan.payment.id if plan.is_new else token),
             psbt=b"" if attempt is None else attempt.psbt,
@@ -187,19 +185,10 @@ class DeviceInstructions:
             paid_s=_last_paid_s(wallet, draft),
             deadline_s=0 if attempt is None else attempt.deadline_ms // 1000,
             notices=tuple(short(notice.describe()) for notice in plan.notices),
+            description="" if plan.order is None else plan.order.payee_description,
+            labels=tuple(map(short, labels[:MAX_LABELS])),
+            more_labels=len(labels[MAX_LABELS:]),
         )
-        drafted = described(drafted, plan.order)
-        return drafted if attempt is None else _with_labels(drafted, coins_spent(wallet, attempt).labels)
-
-
-def _with_labels(drafted: Drafted, labels: Sequence[str]) -> Drafted:
-    """Add as much of the coins' labels as fits into the rest of a tail."""
-    starts = [label.encode()[:_LABEL_BYTES].decode(errors="ignore") for label in labels[:SHOWN_LABELS]]
-    named = tuple(start if start in labels else f"{start}…" for start in starts)
-    for count in range(len(named), 0, -1):
-        with suppress(ValueError):
-            return COIN_LABELS.put(drafted, (named[:count], len(labels) - count), [TAIL_REVISION])
-    return drafted
 
 
 def _repeats(planner: PaymentPlanner) -> bool:
@@ -290,7 +279,7 @@ def _planner_for(
         invoice = parse_invoice(wish.payees[0].to, network)
         return InvoicePayment(invoice, replace(order, kind=PaymentKind.INVOICE)).planner(wallet)
     places = [(payee, read_destination(payee.to, network, "the address")) for payee in wish.payees]
-    order = replace(order, usual_life_ms=(DRAFT_DAYS.get(wish) or 0) * _DAY_MS).paying(
+    order = replace(order, usual_life_ms=(wish.days or 0) * _DAY_MS).paying(
         [
             ParsedPayee(
                 to.script, 0 if wish.everything else p.sats, p.name, to.invoice, linked_source(p.to, network)

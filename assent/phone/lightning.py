@@ -37,7 +37,6 @@ from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import ignore
 from assent.phone.allowance import MAX_UNSIGNED_PER_HOUR
-from assent.phone.payee_texts import described, texts_shown
 from assent.phone.reports import HERE, failed, is_own, short
 from assent.phone.sources import confirmed_order, fetched_order
 from assent.phone.tokens import Tokens
@@ -46,19 +45,12 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import (
-    CHANNEL_PERHAPS_PAID,
-    HAS_PAYEE_TEXTS,
-    SHOWN_ADDRESS,
-    TAIL_REVISION,
-    marked,
-)
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.requests import invoice_payloads as payloads
 from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
-from cluster.protocol.requests.wallet_payloads import Failed, Payload
+from cluster.protocol.requests.wallet_payloads import Failed, PayeeTextsShown, Payload
 
 __all__ = [
     "DeviceLightning",
@@ -75,8 +67,8 @@ _MOST_SEARCHED = 200
 _MOST_BYTES = MAX_RELAYED_BYTES - 4096
 """What the overviews of all wallets may take of one signed answer."""
 
-_MOST_ADDRESS_CHARS = 230
-"""What a Lightning address may take of a tail. Its end has the domain."""
+_MOST_ADDRESS_CHARS = 400
+"""How much of the end of a Lightning address is sent. The end has the domain."""
 
 
 class _Quoted(NamedTuple):
@@ -99,7 +91,7 @@ class QuotedWithTexts(Payload, frozen=True, tag="quoted-with-texts"):
     """A quote with all that its server sent, because the dashboard stores its payment itself. No page gets `texts`."""
 
     found: payloads.FetchedInvoice
-    texts: payloads.PayeeTextsShown
+    texts: PayeeTextsShown
 
 
 class InvoiceAnswer(Payload, frozen=True):
@@ -118,8 +110,7 @@ def answer_dashboard(datadir: DataDir, keys: ConnectionKeys, name: str, wish_hex
     result = lightning.answer(name, wish)
     found = result.found if isinstance(result, payloads.SourceQuoted) else None
     if isinstance(found, payloads.FetchedInvoice) and (texts := lightning.texts.get(found.token)):
-        whole = payloads.PayeeTextsShown(texts.description, texts.message, texts.url)
-        return encode(InvoiceAnswer(QuotedWithTexts(found, whole)))
+        return encode(InvoiceAnswer(QuotedWithTexts(found, _texts_shown(texts))))
     return encode(InvoiceAnswer(result))
 
 
@@ -158,8 +149,6 @@ class DeviceLightning:
                 case payloads.GetChannelPayment():
                     info = payment_with_id(wallet, bytes.fromhex(wish.payment))
                     return self._payment_shown(info)
-                case payloads.GetPayeeTexts():
-                    return texts_shown(wallet, wish)
                 case payloads.MakeInvoice():
                     if theft := theft_warning(wallet):  # the answer has no place for a warning
                         raise Refused(theft, code="wallet-unsafe")
@@ -190,7 +179,11 @@ class DeviceLightning:
             sendable_msat, receivable_msat = fetched.sendable_msat, fetched.receivable_msat
         with self._opened(holder) as (_, wallet):
             newest = page_of_payments(wallet, payloads.MAX_RECENT).payments
-            payments = tuple(self._payment_shown(info) for info in newest if info.channel is not None)
+            payments = tuple(
+                self._payment_shown(replace(info, payee_texts=None))
+                for info in newest
+                if info.channel is not None
+            )
             invoices = tuple(map(_invoice_shown, list_invoices(wallet, payloads.MAX_RECENT)))
         return payloads.LightningWalletShown(holder, sendable_msat, receivable_msat, payments, invoices)
 
@@ -207,10 +200,15 @@ class DeviceLightning:
         quoted = self._quote(name, order, _Quoted(wish, text, order.payee_texts))
         if self.tokens is None:
             self.texts[quoted.token] = order.payee_texts
-        fetched = payloads.FetchedInvoice(
-            quoted.holder, quoted.token, quoted.fee_msat, quoted.max_fee_msat, text, held
+        return payloads.FetchedInvoice(
+            quoted.holder,
+            quoted.token,
+            quoted.fee_msat,
+            quoted.max_fee_msat,
+            text,
+            held,
+            order.payee_description,
         )
-        return described(fetched, order)
 
     def _check_any(self, *holders: str) -> None:
         """Raise Refused unless the device may pay from one of these wallets. No other may have a payee contacted."""
@@ -291,7 +289,8 @@ class DeviceLightning:
     def _payment_shown(self, info: PaymentInfo) -> payloads.ChannelPaymentShown:
         if info.channel is None:
             raise UsageError(f"payment {info.id[:12]} does not use channels", code="unknown-payment")
-        shown = payloads.ChannelPaymentShown(
+        address = "" if info.source is None or info.source.startswith("offer:") else info.source
+        return payloads.ChannelPaymentShown(
             id=info.id,
             invoice=info.channel.invoice,
             status=info.status.replace("_", "-"),
@@ -303,12 +302,10 @@ class DeviceLightning:
             preimage=_preimage(info),
             request_id=info.request_id,
             number=info.number if is_own(info, self.device) else None,
+            perhaps_paid=info.perhaps_paid,
+            address=address[-_MOST_ADDRESS_CHARS:],
+            payee_texts=None if info.payee_texts is None else _texts_shown(info.payee_texts),
         )
-        shown = marked(shown, CHANNEL_PERHAPS_PAID, is_set=info.perhaps_paid)
-        shown = marked(shown, HAS_PAYEE_TEXTS, is_set=info.payee_texts is not None)
-        if info.source and not info.source.startswith("offer:"):
-            return SHOWN_ADDRESS.put(shown, info.source[-_MOST_ADDRESS_CHARS:], [TAIL_REVISION])
-        return shown
 
     @contextmanager
     def _opened(self, name: str) -> Iterator[tuple[ClientSession, SyncedWallet]]:
@@ -327,6 +324,10 @@ def _quoted_texts(fetched: Fetched, wish: payloads.PaySource) -> PayeeTexts | No
     if fetched is None or (fetched.asked, fetched.invoice) != (wish.asked, wish.invoice):
         raise StalePlan("this is not the invoice that was quoted; enter the payment again")
     return fetched.texts
+
+
+def _texts_shown(texts: PayeeTexts) -> PayeeTextsShown:
+    return PayeeTextsShown(texts.description, texts.message, texts.url)
 
 
 def _fitting(shown: payloads.LightningWalletShown, most_bytes: int) -> payloads.LightningWalletShown:

@@ -11,12 +11,12 @@ from assent._client.payments.drafting.coins import Use, classify
 from assent._client.syncing.state import SyncedWallet
 from assent.phone.reports import short
 from cluster.io.walletdb.database import Utxo
-from cluster.protocol.requests.leaf_tails import with_openings
 from cluster.protocol.requests.list_payloads import (
     COINS_PER_PAGE,
     CoinShown,
     CoinsShown,
     GetCoins,
+    LeafOpeningShown,
     ListResult,
     ListWish,
     NameShown,
@@ -55,8 +55,8 @@ def _coins(wallet: SyncedWallet, skip: int) -> CoinsShown:
         label = labels.get("output", str(point)) or labels.get("addr", address)
         use = Use.FROZEN if use is Use.AVAILABLE and coins.is_refused(point) else use
         txid, sats = point.txid[::-1].hex(), held.coin.amount_sats
-        coin = CoinShown(txid, point.vout, sats, address, short(label), held.confirmations, use.value)
-        return with_openings(coin, wallet.known.wallet.charter, openings.of_coin(held))
+        leaves = tuple(LeafOpeningShown(it.leaf, it.is_open, it.opens_time) for it in openings.of_coin(held))
+        return CoinShown(txid, point.vout, sats, address, short(label), held.confirmations, use.value, leaves)
 
     found = [(use, held) for use, group in coins.by_use.items() for held in group]
     found.sort(key=lambda pair: (-pair[1].coin.amount_sats, str(pair[1].coin.outpoint)))

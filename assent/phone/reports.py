@@ -26,15 +26,12 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import CHANNEL_RESERVE, HAS_PAYEE_TEXTS, PAID_RATE, TAIL_REVISION, marked
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.payments import Origin, PaymentRecord, Role
 from cluster.protocol.records.table import read
 from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.leaf_tails import with_warnings
-from cluster.protocol.requests.payment_tails import with_condition
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
 from taproot import OutPoint
@@ -134,9 +131,6 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
     glance_at_own_node(wallet)
     balance = holdings.balance(wallet)
     funds = convert(balance, payloads.Funds, from_attributes=True)
-    if balance.channel_reserve_sats:
-        funds = CHANNEL_RESERVE.put(funds, balance.channel_reserve_sats, [TAIL_REVISION])
-    funds = with_warnings(funds, wallet.known.wallet.charter, balance.leaf_warnings)
     fresh = holdings.freshness(wallet)
     history = holdings.history(wallet, limit) if limit else History((), (), frozenset(), {})
     notes = lockup_notes(wallet) if limit else {}
@@ -185,12 +179,7 @@ def _shown(info: PaymentInfo, device: str) -> PaymentShown:
         visible = replace(visible, outputs=tuple(replace(output, address=None) for output in info.outputs))
     if info.invoice is not None:
         visible = replace(visible, invoice=replace(info.invoice, stage=info.invoice.stage.replace("_", "-")))
-    shown = convert(visible, PaymentShown, from_attributes=True)
-    rates_kvb = (attempt.paid_rate_kvb or 0 for attempt in visible.attempts)
-    attempts = (PAID_RATE.put(*pair, [TAIL_REVISION]) for pair in zip(shown.attempts, rates_kvb, strict=True))
-    shown = replace(shown, attempts=tuple(attempts))
-    shown = marked(shown, HAS_PAYEE_TEXTS, is_set=info.payee_texts is not None)
-    return with_condition(shown, info.condition, perhaps_paid=info.perhaps_paid)
+    return convert(visible, PaymentShown, from_attributes=True)
 
 
 def _with_signers(wallet: SyncedWallet, info: PaymentInfo) -> PaymentInfo:
@@ -215,7 +204,7 @@ def _with_signers(wallet: SyncedWallet, info: PaymentInfo) -> PaymentInfo:
 
 def _fitting(listed: Sequence[PaymentInfo], device: str) -> tuple[PaymentShown, ...]:
     """Convert payments, and leave out the largest if an answer cannot hold all. A batch may have 2,000 outputs."""
-    shown = [_shown(info, device) for info in listed]
+    shown = [_shown(replace(info, payee_texts=None), device) for info in listed]
     by_size = sorted((len(encode(payment)), payment.id) for payment in shown)
     totals = accumulate(size for size, _ in by_size)
     kept = {id_ for (_, id_), total in zip(by_size, totals, strict=True) if total <= _MOST_LISTED_BYTES}

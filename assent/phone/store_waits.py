@@ -8,22 +8,19 @@ from msgspec.structs import replace
 
 from assent._client.keeping import NotKept
 from assent._client.store_gate import NOT_PAID, StoreGate
-from cluster.protocol.messages.tails import BOOKS_PAGED, BOOKS_UNCONFIRMED, marked
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
-from cluster.protocol.requests.channel_payloads import GetAbilities, GetChannelFunds, GetChannels
+from cluster.protocol.requests.channel_payloads import GetAbilities, GetChannelFunds
 from cluster.protocol.requests.conditions import PaymentCondition
-from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, GetPayeeTexts, OwnInvoiceShown
+from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, OwnInvoiceShown
 from cluster.protocol.requests.list_payloads import ListWish
-from cluster.protocol.requests.payment_tails import is_perhaps_paid, with_condition
 from cluster.protocol.requests.phone_requests import Result, Wish
 
 __all__ = ["held_answer"]
 
 _NeverWaiting = (
-    payloads.GetPrice | payloads.QuoteFees | ListWish | GetNodeAlarms | GetChannels | GetAbilities | GetChannelFunds
-    | GetPayeeTexts
-)  # fmt: skip
+    payloads.GetPrice | payloads.QuoteFees | ListWish | GetNodeAlarms | GetAbilities | GetChannelFunds
+)
 """The requests whose answers acknowledge nothing. Any other waits, also one that is added later."""
 
 _CANCELLATION_OBSTACLES = frozenset(
@@ -64,8 +61,12 @@ def held_answer(gate: StoreGate, wish: Wish, result: Result) -> tuple[Result, Fu
         if _is_confirmed_soon(gate):
             return result, None
         return replace(result, payments=tuple(map(_unconfirmed, result.payments))), None
-    if isinstance(result, payloads.BooksPart) and BOOKS_PAGED.get(result):
-        return marked(result, BOOKS_UNCONFIRMED, is_set=not _is_confirmed_soon(gate)), None
+    if (
+        isinstance(result, payloads.BooksPart)
+        and isinstance(wish, payloads.GetBooks)
+        and wish.cursor is not None
+    ):
+        return replace(result, is_unconfirmed=not _is_confirmed_soon(gate)), None
     return result, gate.kept(fresh=_needs_fresh_answer(result))
 
 
@@ -101,9 +102,11 @@ def _needs_fresh_answer(result: Result) -> bool:
 
 def _unconfirmed(payment: payloads.PaymentShown) -> payloads.PaymentShown:
     if payment.status in NOT_PAID:
-        stopping = replace(payment, status="cancelling", final=False, explanation=_STOP_UNCONFIRMED)
-        return with_condition(stopping, None, perhaps_paid=is_perhaps_paid(payment))
+        return replace(
+            payment, status="cancelling", final=False, explanation=_STOP_UNCONFIRMED, condition=None
+        )
     if payment.status in ("queued", "awaiting_approval"):
-        unkept = replace(payment, explanation=_UNCONFIRMED)
-        return with_condition(unkept, PaymentCondition.NOT_KEPT, perhaps_paid=False)
+        return replace(
+            payment, explanation=_UNCONFIRMED, condition=PaymentCondition.NOT_KEPT, perhaps_paid=False
+        )
     return payment

@@ -28,7 +28,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import ADDRESS_BELOW, ADDRESS_OLD_COPY, ADDRESS_REUSED, marked
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
@@ -38,7 +37,6 @@ from cluster.protocol.requests.channel_payloads import (
     ChannelsShown,
     GetAbilities,
     GetChannelFunds,
-    GetChannels,
 )
 from cluster.protocol.requests.invoice_payloads import (
     CancelInvoice,
@@ -134,7 +132,7 @@ class PhoneWalletService:
             return reports.price(self.datadir)
         if isinstance(wish, GetNodeAlarms):
             return node_alarms(self.datadir) if self._may_look(sender) else NodeAlarms(())
-        if isinstance(wish, GetChannels | GetAbilities | GetChannelFunds):
+        if isinstance(wish, GetAbilities | GetChannelFunds):
             return self._channels(sender, wish)
         if isinstance(wish, InvoiceWishes):
             return self._lightning(sender, request.wallet_id, wish)
@@ -181,12 +179,11 @@ class PhoneWalletService:
         used = KnownWallet.of(entry).wallet.next_indexes
         return payloads.LaneGiven(lane.slot, lane.count, lane.start, *used, entry.made_ms)
 
-    def _channels(self, sender: bytes, wish: GetChannels | GetAbilities | GetChannelFunds) -> Result:
+    def _channels(self, sender: bytes, wish: GetAbilities | GetChannelFunds) -> Result:
         may_look = self._may_look(sender)
         if isinstance(wish, GetChannelFunds):
             return funds_shown(self.datadir) if may_look else ChannelFundsShown()
-        shown = abilities_shown(self.datadir, self.keys) if may_look else AbilitiesShown(ChannelsShown(()))
-        return shown if isinstance(wish, GetAbilities) else shown.listed
+        return abilities_shown(self.datadir, self.keys) if may_look else AbilitiesShown(ChannelsShown(()))
 
     def _may_look(self, sender: bytes) -> bool:
         """Return True if a device may read any wallet. It may then see the channels, of which no phone is a member."""
@@ -275,14 +272,9 @@ class PhoneWalletService:
         if (taken := self._addresses.find(wallet, device, wish.token)) is None:
             assert wallet.ledger.party is not None  # the service runs on a client
             wallet.sync()
-            new = hand_out_address(
-                wallet.ledger.party, wallet, for_device=True, below=ADDRESS_BELOW.get(wish)
-            )
+            new = hand_out_address(wallet.ledger.party, wallet, for_device=True, below=wish.below)
             warning = reports.short("; ".join(filter(None, (new.theft, new.warning))))
-            taken = marked(
-                payloads.AddressTaken(new.index, warning), ADDRESS_OLD_COPY, is_set=new.is_old_copy
-            )
-            taken = marked(taken, ADDRESS_REUSED, is_set=new.is_reused)
+            taken = payloads.AddressTaken(new.index, warning, new.is_old_copy, new.is_reused)
             self._addresses.update(wallet, device, wish.token, taken)
             if not new.is_reused:  # a new label would rename the earlier payments
                 self._handed_to(wallet, device).append(new.index)

@@ -88,8 +88,6 @@ class DeviceRequests:
             from assent._client.channels.showing import answer_listing  # imported late: it loads channel code
 
             return self._queue(lambda: answer_listing(self._datadir, self._keys, str(request.get("wallet"))))
-        if request.get("do") == "channels":
-            return self._queue(lambda: encode(abilities_shown(self._datadir, self._keys).listed))
         if request.get("do") == "abilities":
             return self._queue(lambda: encode(abilities_shown(self._datadir, self._keys)))
         if request.get("do") == "invoices":
@@ -101,13 +99,13 @@ class DeviceRequests:
         except (KeyError, ValueError):
             raise UsageError("the wallet service answers only the wallet requests of other devices") from None
         reply = Deferred()
-        self._waiting[reply] = self.submit(message, is_local=True)
+        self._waiting[reply] = self.submit(message)
         return reply
 
-    def submit(self, message: bytes, *, is_local: bool = False) -> Future[bytes]:
-        """Queue a device's request, from any thread. `is_local` means that the coordinator is on this machine."""
+    def submit(self, message: bytes) -> Future[bytes]:
+        """Queue a device's request, from any thread."""
         thread = self._thread_of({"errand": message.hex()})
-        answered = self._submit(partial(self._answer_and_hold, message, is_local=is_local), thread)
+        answered = self._submit(partial(self._answer_and_hold, message), thread)
         return once_kept(answered)
 
     def deliver(self) -> None:
@@ -145,21 +143,19 @@ class DeviceRequests:
         with self._tables:
             return self._threads[thread].submit(lambda: self._answer(task))
 
-    def _answer_and_hold(self, message: bytes, *, is_local: bool) -> HeldAnswer:
+    def _answer_and_hold(self, message: bytes) -> HeldAnswer:
         self._store.check_writer()
-        answer = self._answer_once(message, is_local=is_local)
+        answer = self._answer_once(message)
         if not self._store.is_on:
             return HeldAnswer(answer, None)
         _, request = read_phone_request(message, self._opened_service().roster)
         result, confirmation = held_answer(self._store, request.wish, own_result(answer))
         return HeldAnswer(write_result(result, message, self._keys.identity()), confirmation)
 
-    def _answer_once(self, message: bytes, *, is_local: bool) -> bytes:
+    def _answer_once(self, message: bytes) -> bytes:
         service, digest = self._opened_service(), sha256(message).digest()
         client = service.roster.client(self._keys.identity().public)
-        addressee = addressee_of(message, service.roster)
-        # In a roster of several clients, an older device names none and means the one beside its coordinator.
-        if client is None or not (addressee == client.name or (is_local and not addressee)):
+        if client is None or addressee_of(message) != client.name:
             raise StateError(
                 "the request is meant for the wallet service of another client", code="not-running"
             )

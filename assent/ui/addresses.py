@@ -17,7 +17,6 @@ from cluster.errors import ClusterError
 from cluster.features.phone.device.wallet_acts import PaymentLink
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.thefts import deposit_warning
-from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, ADDRESS_REUSED
 from cluster.protocol.requests.wallet_payloads import (
     AddressTaken,
     GetToken,
@@ -48,11 +47,11 @@ class Addresses:
             raise not_allowed()
         else:
             token = ask(self.service, name, GetToken(), Token).token
-            request = TakeAddress(token).below(process_gap_end(self.datadir, name))
+            request = TakeAddress(token, below=process_gap_end(self.datadir, name))
             taken = ask(self.service, name, request, AddressTaken)
             index = taken.index
-            is_old_copy = bool(ADDRESS_OLD_COPY.get(taken))
-            is_reused = bool(ADDRESS_REUSED.get(taken))
+            is_old_copy = taken.is_old_copy
+            is_reused = taken.is_reused
         theft = deposit_warning(known_board(self.datadir).history, self.service.wallet(name).first_charter)
         return {
             "index": index,

@@ -20,14 +20,13 @@ from msgspec.structs import replace
 from assent._client.books.cells import csv_line, escape, is_inert
 from assent._client.books.export import Period
 from assent._client.store_gate import NOT_PAID
-from assent.ui.entries import MAX_BOOKS_BYTES, Direction, Entry, entries_of, malformed
+from assent.ui.entries import MAX_BOOKS_BYTES, Direction, Entry, malformed
 from assent.ui.kept_export import export_rows
 from assent.ui.kept_rows import KeptRows
 from assent.ui.services import Service, ask
 from assent.ui.timeline import Timeline
 from cluster.errors import ClusterError, PeerError
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.tails import BOOKS_CURSOR, BOOKS_PAGED, BOOKS_UNCONFIRMED, TAIL_REVISION
 from cluster.protocol.requests.books_pages import BooksPage
 from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
@@ -45,17 +44,11 @@ PAGE = 50
 _FETCH_S = 300.0
 """After this long no further part is asked for, since a first device could send one byte at a time."""
 
-_SLOW_S = 30.0
-"""A fetch that fails after this long was accepted. A first device that is off is noticed sooner."""
-
 _QUEUE_S = 5.0
 """How long a request waits for another's fetch. A browser opens only six connections, and Freeze needs one."""
 
-_KEEP_S, _KEEP_WHOLE_S = 10.0, 600.0
-"""How long the entries are reused although the overview is unchanged, since an old label may have changed.
-
-The second applies to a first device that can only send the whole export.
-"""
+_KEEP_S = 10.0
+"""How long the entries are reused although the overview is unchanged, since an old label may have changed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,42 +83,27 @@ class _Reader:
         deadline_s = time.monotonic() + _FETCH_S
         timeline = None
         while timeline is None:
-            file, is_paged = self._fetch(GetBooks(None, None, with_unpaid=True), deadline_s)
-            timeline = self._take_page(file) if is_paged else self._take_whole(file)
+            timeline = self._take_page(self._fetch_page(deadline_s))
         if self._lacks_reasons and not self._is_unconfirmed:
             self._fetch_reasons()
-        until_s = time.monotonic() + (_KEEP_S if is_paged else _KEEP_WHOLE_S)
+        until_s = time.monotonic() + _KEEP_S
         return _Loaded(timeline, self._reasons, stamp, until_s, self._is_unconfirmed)
 
     def books(self, period: Period, *, with_unpaid: bool) -> BooksPage | bytes:
-        """Return all current groups as one page, or the export itself from a first device that has no pages."""
+        """Return all current groups as one page, or the export itself if it must wait for the state store."""
         deadline_s = time.monotonic() + _FETCH_S
-        export = GetBooks(period.from_s, period.until_s, with_unpaid)  # a page is the same for any period
         while True:
-            file, is_paged = self._fetch(export, deadline_s)
-            if not is_paged:
-                return file
-            if self._take_page(file) is not None and self._last_page is not None:
-                if with_unpaid and self._is_unconfirmed:  # the whole export waits for the state store
+            if self._take_page(self._fetch_page(deadline_s)) is not None and self._last_page is not None:
+                if with_unpaid and self._is_unconfirmed:
+                    export = GetBooks(period.from_s, period.until_s, with_unpaid)
                     return _fetch(self._service, self._name, export, deadline_s)[0]
                 return replace(self._last_page, groups=self._rows.groups())
 
-    def _fetch(self, request: GetBooks, deadline_s: float) -> tuple[bytes, bool]:
-        started_s = time.monotonic()
-        try:
-            wish = BOOKS_CURSOR.put(request, self._cursor, [TAIL_REVISION])
-            file, last = _fetch(self._service, self._name, wish, deadline_s)
-        except PeerError as error:
-            is_unanswered = error.code in ("service-busy", "first-device-unreachable")
-            if self._last_page is None and is_unanswered and time.monotonic() - started_s > _SLOW_S:
-                raise PeerError(
-                    "the first device did not send the history in time; if it runs version 0.14, upgrade Assent "
-                    "there, and otherwise try again",
-                    code="service-busy",
-                ) from None
-            raise
-        self._is_unconfirmed = bool(BOOKS_UNCONFIRMED.get(last))
-        return file, bool(BOOKS_PAGED.get(last))
+    def _fetch_page(self, deadline_s: float) -> bytes:
+        wish = GetBooks(None, None, with_unpaid=True, cursor=self._cursor)
+        file, last = _fetch(self._service, self._name, wish, deadline_s)
+        self._is_unconfirmed = last.is_unconfirmed
+        return file
 
     def _take_page(self, file: bytes) -> Timeline | None:
         try:
@@ -140,11 +118,6 @@ class _Reader:
         self._cursor = page.cursor
         self._last_page = page
         return timeline
-
-    def _take_whole(self, file: bytes) -> Timeline:
-        entries = entries_of(file.decode(errors="replace"))
-        self._note_failed(entries)
-        return Timeline().continued(0, reversed(entries))
 
     def _note_failed(self, entries: Iterable[Entry]) -> None:
         self._lacks_reasons |= any(entry.status == "failed" for entry in entries)

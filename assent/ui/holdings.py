@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from assent.phone.reports import HERE
 from assent.ui.notes import Notes
@@ -22,7 +22,6 @@ from cluster.admin.refusals import OwnView
 from cluster.errors import ClusterError, PeerError
 from cluster.features.phone.device.first_device import (
     OverviewRecord,
-    fields_of,
     leaf_facts,
     overview_facts,
     payment_facts,
@@ -30,13 +29,11 @@ from cluster.features.phone.device.first_device import (
 from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.features.phone.device.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import HAS_PAYEE_TEXTS, LEAF_WARNINGS, named_fields
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     GetAbilities,
 )
-from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, PayeeTextsShown
-from cluster.protocol.requests.leaf_tails import openings_in
+from cluster.protocol.requests.leaves_shown import openings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.wallet_payloads import (
@@ -81,7 +78,7 @@ class Holdings:
         known = self._overviews.get(name)
         if known is None:
             return {}
-        warnings = leaf_facts(known, self.service.wallet(name)) if LEAF_WARNINGS.get(known.said.funds) else {}
+        warnings = leaf_facts(known, self.service.wallet(name)) if known.said.funds.leaf_warnings else {}
         return {**overview_facts(known), **warnings, "stamp": self.stamp(name)}
 
     def stamp(self, name: str) -> str:
@@ -89,7 +86,7 @@ class Holdings:
         if name not in self._overviews:
             self.overview(name, fresh=True)
         said = replace(self._overviews[name].said, height=0, tip_s=0, synced_s=0, trouble="")
-        said = replace(said, funds=LEAF_WARNINGS.drop(said.funds))
+        said = replace(said, funds=replace(said.funds, leaf_warnings=()))
         return hashlib.sha256(encode(said)).hexdigest()[:16]
 
     def payment(self, name: str, payment_id: str) -> Facts:
@@ -100,21 +97,17 @@ class Holdings:
         payment = found[0]
         is_own = self.device == HERE or (payment.origin, payment.device) == ("device", self.device)
         wallet = self.service.wallet(name)
-        facts = {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
-        if HAS_PAYEE_TEXTS.get(payment):
-            texts = ask(self.service, name, GetPayeeTexts(wallet.charter.name, payment_id), PayeeTextsShown)
-            facts |= {"payee_texts": fields_of(texts)}
-        return facts
+        return {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
 
     def coins(self, name: str, skip: int) -> Facts:
         """Fetch one page of the coins, largest first."""
         found = ask(self.service, name, GetCoins(skip), CoinsShown)
         charter = self.service.wallet(name).charter
         coins = [
-            {**named_fields(coin), "leaves": [named_fields(opens) for opens in openings_in(coin, charter)]}
+            {**asdict(coin), "leaves": [asdict(opens) for opens in openings_in(coin, charter)]}
             for coin in found.coins
         ]
-        return {**named_fields(found), "coins": coins, "page_size": COINS_PER_PAGE}
+        return {**asdict(found), "coins": coins, "page_size": COINS_PER_PAGE}
 
     def price(self, *, fresh: bool) -> Facts:
         """Return the last price of a bitcoin, or {} if the first device has no source. With `fresh`, fetch it."""
@@ -128,7 +121,7 @@ class Holdings:
         """Return the Lightning channels that were last fetched. With `fresh`, fetch them, naming any known wallet."""
         if fresh:
             now_ms = time.time_ns() // 1_000_000
-            self._channels.note_abilities(ask(self.service, name, GetAbilities(), AbilitiesShown), now_ms)
+            self._channels.note(ask(self.service, name, GetAbilities(), AbilitiesShown), now_ms)
         return self._channels.facts()
 
     def alarms(self) -> Facts:

@@ -34,7 +34,6 @@ from assent.phone.channels import unanswered
 from assent.phone.instructions import DeviceInstructions, is_cancellation
 from assent.phone.lightning import DeviceLightning, InvoiceAnswer, InvoiceQuestion, QuotedWithTexts
 from assent.phone.lists import listed
-from assent.phone.payee_texts import texts_shown
 from assent.phone.reports import HERE
 from assent.phone.store_waits import held_answer
 from assent.phone.tokens import MAX_TOKENS
@@ -48,11 +47,9 @@ from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
-    ChannelsShown,
     GetAbilities,
-    GetChannels,
 )
-from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, InvoiceWishes, PayQuoted, SourceQuoted
+from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted, SourceQuoted
 from cluster.protocol.requests.list_payloads import GetCoins, GetNames
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.wallets.wallet import Wallet
@@ -162,13 +159,8 @@ class OwnService:
         return result
 
     def _call(self, name: str, wish: Wish, owner: Owner | None) -> tuple[bytes, Result]:
-        if isinstance(wish, GetChannels):
-            return self._channels()
         if isinstance(wish, GetAbilities):
             return self._abilities()
-        if isinstance(wish, GetPayeeTexts):  # a swap needs no running wallet service
-            with self._opened(wish.holder) as (party, wallet):
-                return party.part.identity, texts_shown(wallet, wish)
         if isinstance(wish, InvoiceWishes):
             return self._lightning(name, wish, owner)
         # The terminal shows how a long sync goes. The page says all that concerns a payment.
@@ -176,28 +168,17 @@ class OwnService:
         with self._opened(name, progress) as (party, wallet):
             return party.part.identity, self._answer(party, wallet, wish, owner)
 
-    def _channels(self) -> tuple[bytes, ChannelsShown]:
+    def _abilities(self) -> tuple[bytes, AbilitiesShown]:
         """Have the running wallet service ask the hosts, which answer only a client with its keys."""
         with opened(self.datadir, "client") as party:
             identity, names = party.part.identity, channel_wallet_ids(wallets_of_client(party))
             if party.is_viewer or not names:
                 return identity, unanswered(names, viewer_has_no_channels().code)
         try:
-            answer = control_call(self.datadir.control_socket, {"do": "channels"})["answer"]
-        except UsageError:  # it was not restarted after an upgrade
-            return identity, unanswered(names, "upgrade-needed")
+            answer = control_call(self.datadir.control_socket, {"do": "abilities"})["answer"]
         except ClusterError as error:
             return identity, unanswered(names, error.code)
-        return identity, decode(bytes.fromhex(str(answer)), ChannelsShown)
-
-    def _abilities(self) -> tuple[bytes, AbilitiesShown]:
-        try:
-            answer = control_call(self.datadir.control_socket, {"do": "abilities"})["answer"]
-        except ClusterError:  # the service is older, or the list says what is wrong
-            identity, listed = self._channels()
-            return identity, AbilitiesShown(listed)
-        with opened(self.datadir, "client") as party:
-            return party.part.identity, decode(bytes.fromhex(str(answer)), AbilitiesShown)
+        return identity, decode(bytes.fromhex(str(answer)), AbilitiesShown)
 
     def _lightning(self, name: str, wish: InvoiceWishes, owner: Owner | None) -> tuple[bytes, Result]:
         """Store a payment with the owner's keys, and leave all else to the running wallet service."""

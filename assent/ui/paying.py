@@ -8,6 +8,8 @@ import time
 from contextlib import suppress
 from dataclasses import replace
 
+from msgspec import structs
+
 from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.connection import RelayError
 from assent.phone.instructions import DraftRows
@@ -21,7 +23,7 @@ from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
 from cluster.admin.draft_needs import DraftWeighed, WeighDraft
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError
-from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts, with_days
+from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts
 from cluster.protocol.inputs.forms import form_rate, form_text
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
@@ -80,7 +82,7 @@ class Paying(Drafts):
             rows.payees(), note, rate_kvb=form_rate(act.rate), within=act.within, again=act.again
         )
         try:
-            shown = await self._fetch(wallet, with_days(wish, act.days))
+            shown = await self._fetch(wallet, structs.replace(wish, days=act.days))
         except AlreadyPaid as error:
             return repeat_facts(error, again=act.again)
         if shown.subject is None:  # an equal batch is on the network

@@ -20,7 +20,7 @@ from cluster.process.service_replies import client_beside
 from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelayReply
-from cluster.protocol.requests.phone_requests import addressee_of, answering_keys, is_harmless, unknown_device
+from cluster.protocol.requests.phone_requests import answering_keys, is_harmless, unknown_device
 
 __all__ = ["ServiceRouter"]
 
@@ -48,9 +48,8 @@ class ServiceRouter:
         if len(request) > MAX_RELAYED_BYTES:
             raise unknown_device()
         clients = answering_keys(request, self._roster)
-        is_named = bool(addressee_of(request, self._roster))
         failure: ClusterError = _not_running()
-        for service in self._awaited_services(clients, is_named=is_named):
+        for service in self._awaited_services(clients):
             try:
                 return service(request)
             except Waiting:
@@ -67,14 +66,14 @@ class ServiceRouter:
                 break
         raise failure
 
-    def _awaited_services(self, clients: list[bytes], *, is_named: bool) -> list[Callable[[bytes], bytes]]:
+    def _awaited_services(self, clients: list[bytes]) -> list[Callable[[bytes], bytes]]:
         for _ in range(OFFER_LOOKS):
-            if services := list(self._services(clients, is_named=is_named)):
+            if services := list(self._services(clients)):
                 return services
             time.sleep(_LOOK_EVERY_S)
         return []
 
-    def _services(self, clients: list[bytes], *, is_named: bool) -> Iterator[Callable[[bytes], bytes]]:
+    def _services(self, clients: list[bytes]) -> Iterator[Callable[[bytes], bytes]]:
         """Yield the services to try. One that runs elsewhere has taken over, which the local one may not know yet."""
         local = client_beside(self._datadir)
         identity = own_identity_beside(local.database)
@@ -84,8 +83,7 @@ class ServiceRouter:
             if client == identity:
                 yield partial(_call_local, local)
         # The sandbox hides the files of a client that has no node. Its service refuses another client's calls itself.
-        is_hidden = not identity and exists(local.control_socket)
-        if is_hidden or not is_named:  # an older device among several clients names none
+        if not identity and exists(local.control_socket):
             yield partial(_call_local, local)
 
     def _call_remote(self, service: RemoteService, request: bytes) -> bytes:

@@ -47,10 +47,10 @@ def channels(*listed, awake=3, fault=None):
     members = tuple(ChannelMemberShown(name, at < awake, "") for at, name in enumerate(names))
     known, wallet = KnownChannels(), ChannelWalletShown("channels", None, 3, 3, 2_000, members, listed)
     for shown in (wallet, replace(wallet, fault=fault)):
-        known.note(ChannelsShown((shown,)), int(time.time() * 1000))
+        known.note(AbilitiesShown(ChannelsShown((shown,))), int(time.time() * 1000))
     if fault is None:
         each = tuple(AWAY if one.phase == "open" and not one.is_connected else READY for one in listed)
         total = replace(READY, warnings=AWAY.warnings[: AWAY in each])
         abilities = WalletAbilities("channels", total, each, 800_000, 2_100)
-        known.note_abilities(AbilitiesShown(ChannelsShown((wallet,)), (abilities,)), int(time.time() * 1000))
+        known.note(AbilitiesShown(ChannelsShown((wallet,)), (abilities,)), int(time.time() * 1000))
     return lambda **_: known.facts()

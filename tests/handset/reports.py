@@ -7,7 +7,6 @@ from worlds.btcd import MINER
 from worlds.first_device import PAYMENT
 
 from cluster.features.phone.device.first_device import OverviewRecord, overview_facts, payment_facts
-from cluster.protocol.requests.payment_tails import with_condition
 from cluster.protocol.requests.wallet_payloads import (
     AttemptShown,
     Funds,
@@ -79,7 +78,7 @@ STATES = {
     "expired": (replace(_OVER, status="failed", reason="expired"), "Expired, not sent"),
     "rejected": (replace(BROADCAST, status="failed", reason="rejected", attempts=(SIGNED,)), "Failed, not sent"),
     "conflict": (replace(BROADCAST, status="failed", reason="conflict", final=True), "Failed, not paid"),
-    "perhaps-paid": (with_condition(REFUSED, None, perhaps_paid=True), "Perhaps paid elsewhere"),
+    "perhaps-paid": (replace(REFUSED, perhaps_paid=True), "Perhaps paid elsewhere"),
     "duplicate": (replace(_OVER, status="failed", reason="duplicate", final=True), "Not needed any more"),
     "swap-sent": (_invoice("locked"), "Sent, invoice not paid yet"),
     "swap-claimed": (_invoice("claimed"), "Probably paid"),

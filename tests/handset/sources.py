@@ -27,7 +27,9 @@ class Handset:
         self.acts = InvoiceActs(lambda name: Network.REGTEST, self._ask)
 
     async def _ask(self, name, wish, kind):
-        self.sent.append(decode(encode(PhoneRequest(bytes(32), bytes(16), wish)), PhoneRequest).wish)
+        self.sent.append(
+            decode(encode(PhoneRequest(bytes(32), bytes(16), wish, "client")), PhoneRequest).wish
+        )
         return decode(encode(expect(self.lie(self.service.answer("vault", self.sent[-1])), kind)), kind)
 
     def answer(self, act, **args):

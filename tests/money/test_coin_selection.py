@@ -1,6 +1,5 @@
 """A payment spends the coins that it needs and shows them, and only `consolidate` merges coins."""
 
-from dataclasses import replace
 from operator import attrgetter, itemgetter
 
 import pytest
@@ -8,15 +7,12 @@ from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket
 from worlds.suppliers import ACME, OTHER
 
-from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.drafting.drafting import AttemptTerms, selector_for
 from assent._client.signing.forecasts import Forecast
 from assent.phone.instructions import DeviceInstructions
-from assent.phone.payee_texts import described
 from cluster.errors import Waiting
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import COIN_LABELS, PAYEE_DESCRIPTION
 from cluster.protocol.records.payments import Role
 from cluster.protocol.requests.wallet_payloads import Drafted, DraftTransfer, Payee, QuoteFees
 from taproot import Payment, WalletPath
@@ -160,24 +156,8 @@ def test_a_device_is_told_the_first_labels_of_its_draft(make):
         wallet.sync()
         wish = DraftTransfer((Payee(ACME, 550_000),), rate_kvb=2_000)
         drafted = DeviceInstructions().draft_payment(wallet, "phone", wish)
-    labels, more = COIN_LABELS.get(decode(encode(drafted), Drafted))
-    assert (labels, more) == (tuple(f"{n}{'é' * 23}…" for n in range(4)), 2)
-
-
-@pytest.mark.parametrize(("chars", "shown"), [(60, 3), (500, 0)])
-def test_labels_leave_room_for_what_a_payee_says_it_sells(make, monkeypatch, chars, shown):
-    pocket, texts = make([(f"{n}{'é' * 200}", 100_000 - n) for n in range(6)]), PayeeTexts("x" * chars)
-    monkeypatch.setattr(
-        "assent.phone.instructions.described",
-        lambda drafted, order: described(drafted, replace(order, payee_texts=texts)),
-    )
-    with pocket.program() as (wallet, _):
-        wallet.sync()
-        wish = DraftTransfer((Payee(ACME, 550_000),), rate_kvb=2_000)
-        drafted = DeviceInstructions().draft_payment(wallet, "phone", wish)
-    labels, more = COIN_LABELS.get(decode(encode(drafted), Drafted)) or ((), 6)
-    assert (len(labels), more) == (shown, 6 - shown)
-    assert PAYEE_DESCRIPTION.get(drafted).startswith("x" * 60)
+    received = decode(encode(drafted), Drafted)
+    assert (received.labels, received.more_labels) == (tuple(f"{n}{'é' * 200}" for n in range(4)), 2)
 
 
 def test_a_slower_payment_is_cheaper(make, monkeypatch):

@@ -31,7 +31,6 @@ from cluster.protocol.requests.invoice_payloads import QuoteSource
 from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
     Result,
-    addressed_to,
     read_result,
     write_phone_request,
 )
@@ -94,8 +93,8 @@ def test_copies_of_a_call_draft_once_and_pay_once_and_are_never_refused_with_a_s
 
 def test_a_service_answers_no_call_that_is_meant_for_another_client(service):
     roster, node = service.world.roster, service.world.seats["node1"].identity
-    unnamed = PhoneRequest(service.pocket.wallet.wallet_id, bytes(16), payloads.GetOverview(5))
-    for request in (unnamed, addressed_to(unnamed, roster.clients[1].name, roster)):
+    for client in ("", roster.clients[1].name):
+        request = PhoneRequest(service.pocket.wallet.wallet_id, bytes(16), payloads.GetOverview(5), client)
         with raises_code(StateError, "not-running"):
             service.devices.submit(write_phone_request(request, node, roster)).result()
 

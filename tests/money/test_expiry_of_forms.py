@@ -4,6 +4,7 @@ import base64
 import time
 
 import pytest
+from msgspec import structs
 from worlds.counter import Counter
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket
@@ -11,7 +12,6 @@ from worlds.suppliers import ACME
 
 from assent.ui.dashboard import Dashboard
 from cluster.errors import UsageError
-from cluster.features.phone.device.drafts import with_days
 from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 
 DAY_MS = 86_400_000
@@ -37,7 +37,7 @@ def under(tmp_path, monkeypatch, capsys):
 
 def start(pocket, days):
     counter = Counter(pocket)
-    return counter(ConfirmDraft(counter(with_days(TRANSFER, days)).token)).payment.id
+    return counter(ConfirmDraft(counter(structs.replace(TRANSFER, days=days)).token)).payment.id
 
 
 def test_both_forms_of_the_dashboard_set_the_deadline_up_to_what_nodes_keep(under):

@@ -19,7 +19,6 @@ from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
-from cluster.protocol.messages.tails import ADDRESS_REUSED
 from cluster.protocol.records.journal import AddressRecord, UsedRecord
 from cluster.protocol.requests.wallet_payloads import GetToken, LaneGiven, TakeAddress
 from taproot import OWN_INDEXES, RECEIVE, Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -134,8 +133,8 @@ def test_a_device_without_a_chain_gets_an_old_address_once_the_first_thousand_ar
     counter.restart()
 
     def take(label=""):
-        taken = counter(TakeAddress(counter(GetToken()).token, label).below(OWN_INDEXES))
-        return taken.index, bool(ADDRESS_REUSED.get(taken))
+        taken = counter(TakeAddress(counter(GetToken()).token, label, OWN_INDEXES))
+        return taken.index, taken.is_reused
 
     assert pocket("receive", "--key", "order")["index"] == 0
     assert take("salary") == (1, False)

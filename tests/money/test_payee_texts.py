@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from worlds.lnurl_server import SOLD, UNPAID
 
 import assent
-from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, GetPayeeTexts, PayeeTextsShown
+from cluster.protocol.requests.wallet_payloads import PayeeTextsShown
 from cluster.signer.node.owner_commands import Answer
 
 DESCRIPTION, CODE, LINK = SOLD.values()
@@ -123,13 +123,10 @@ def test_a_phone_and_the_dashboard_get_the_code_only_once_it_is_paid(purse, lock
 
 def test_a_long_description_fits_a_quote(phone, locker):
     locker.terms["metadata"] = json.dumps([["text/plain", "謝" * 600]])
-    assert quote(phone, locker.lnurl)["description"] == "謝" * 73 + "…"
+    assert quote(phone, locker.lnurl)["description"] == "謝" * 600
 
 
-def test_a_phone_needs_the_receipt_and_asks_no_older_first_device(phone, locker):
+def test_a_phone_needs_the_receipt(phone, locker):
     paid = pay(phone, quote(phone, locker.lnurl))
-    phone.lie = lambda answer: PayeeTextsShown(**SOLD) if isinstance(answer, PayeeTextsShown) else answer
+    phone.lie = lambda answer: replace(answer, payee_texts=PayeeTextsShown(**SOLD))
     assert phone("channel-payment", wallet="vault", **paid)["payee_texts"] == UNPAID
-    phone.lie = lambda answer: replace(answer, ext=()) if isinstance(answer, ChannelPaymentShown) else answer
-    assert "payee_texts" not in phone("channel-payment", wallet="vault", **paid)
-    assert not isinstance(phone.sent[-1], GetPayeeTexts)

@@ -12,11 +12,11 @@ from worlds.seated_phone import SECRET
 
 from assent._client.datadir.held_programs import Hold, HoldReason
 from assent._client.price import Price
-from cluster.errors import AuthenticationError, PeerError, Refused
+from cluster.errors import PeerError, Refused
 from cluster.features.pairing.protocol.gateway import DONE
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.draft_checks import read_draft
-from cluster.protocol.requests.phone_requests import open_result, read_phone_request, write_result
+from cluster.protocol.requests.phone_requests import open_result, write_result
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 from taproot.uri import read_link
 
@@ -240,28 +240,6 @@ def test_the_price_is_cached_and_a_malformed_one_is_refused(app, monkeypatch):
     monkeypatch.setattr("assent.phone.reports.current_price", lambda _: Price("EUR", "1e999", 7))
     assert app.act("price", fresh=True)["code"] == "malformed-reply"
     assert app.act("price", fresh=False)["per_btc"] == "61234.5"
-
-
-@pytest.mark.parametrize(
-    "error",
-    [
-        AuthenticationError("in other words", code="unknown-device"),
-        AuthenticationError("the request is not signed by a device of this cluster"),
-    ],
-    ids=["reworded", "release-14"],
-)
-def test_a_first_device_that_cannot_read_a_request_is_told_from_one_that_rejects_the_phone(app, error):
-    honest, unread = app.answer, payloads.DraftTransfer
-
-    def answer(question):
-        if isinstance(read_phone_request(question, app.world.roster)[1].wish, unread):
-            raise error
-        return honest(question)
-
-    app.answer = answer
-    assert app.act("draft", **ALL)["code"] == "upgrade-needed"
-    unread = object
-    assert app.act("draft", **ALL)["code"] != "upgrade-needed"
 
 
 def test_a_draft_says_who_else_must_approve_and_what_the_policy_will_say(make):

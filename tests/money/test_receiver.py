@@ -195,7 +195,7 @@ def test_a_node_signs_nothing_that_a_coordinator_passes_on_for_it(unchanged, wal
 
 def test_the_wallet_service_takes_nothing_from_it_and_it_has_no_addresses(unchanged):
     roster, history = unchanged.coordinator.roster, unchanged.board(HOST).history
-    request = PhoneRequest(unchanged.wallet.wallet_id, bytes(16), wallet_payloads.GetLane())
+    request = PhoneRequest(unchanged.wallet.wallet_id, bytes(16), wallet_payloads.GetLane(), "client")
 
     def read(seat):
         return read_phone_request(

@@ -19,7 +19,7 @@ from assent.phone.reports import failed
 from assent.phone.wallet_service import PhoneWalletService
 from cluster.errors import ClusterError
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, PayeeTextsShown, SourceQuoted
+from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, SourceQuoted
 from cluster.protocol.requests.phone_requests import PhoneRequest
 from cluster.protocol.requests.wallet_payloads import Standing
 
@@ -36,7 +36,9 @@ def partner(purse, monkeypatch):
         return ServiceConnection(SimpleNamespace(datadir=datadir), wallet, cluster.roster)
 
     def call(connection, wish, proof=None):
-        request = decode(encode(PhoneRequest(connection.wallet.wallet_id, bytes(16), wish)), PhoneRequest)
+        request = decode(
+            encode(PhoneRequest(connection.wallet.wallet_id, bytes(16), wish, "client")), PhoneRequest
+        )
         try:
             answer = service._handle(cluster.seats["node0"].identity.public, request)
         except ClusterError as error:
@@ -79,15 +81,12 @@ def lost(_):
     raise RelayError("no answer", code="service-busy")
 
 
-def test_a_partner_gets_what_the_payee_delivers_or_a_warning(purse, partner, server):
+def test_a_partner_gets_what_the_payee_delivers(purse, partner, server):
     server.sell()
     assert partner(server.lnurl, AMOUNT, "--dry-run")["description"] == SOLD["description"]
     assert partner(server.lnurl, AMOUNT, "--key", "locker")["payment"]["payee_texts"] == SOLD
     assert partner(server.lnurl, AMOUNT, fails=11)["payment"]["payee_texts"] == SOLD
     assert SOLD["message"] in purse.said
-    partner.lies[PayeeTextsShown] = lost
-    assert partner(server.lnurl, AMOUNT, "--key", "locker")["outcome"] == "already_paid"
-    assert "could not be fetched" in purse.said
 
 
 def test_again_pays_anew_unless_it_repeats_a_command_that_missed_its_receipt(purse, partner, payee):

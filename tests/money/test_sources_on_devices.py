@@ -231,7 +231,7 @@ def test_a_silent_payee_delays_no_cancel_and_no_other_device(purse, server, way)
     devices = DeviceRequests(ignore, purse.datadir, purse.keys, lambda: cluster.roster)
 
     def signed(wish, node="node0"):
-        request = PhoneRequest(cluster.savings.wallet_id, bytes(16), wish)
+        request = PhoneRequest(cluster.savings.wallet_id, bytes(16), wish, "client")
         return {"errand": write_phone_request(request, cluster.seats[node].identity, cluster.roster).hex()}
 
     def start(request):

@@ -17,7 +17,6 @@ from cluster.admin.pending import InvoiceOrdered
 from cluster.errors import Refused
 from cluster.protocol.records.payments import StopReason
 from cluster.protocol.requests.conditions import PaymentCondition
-from cluster.protocol.requests.payment_tails import with_condition
 from cluster.protocol.requests.wallet_payloads import OutputShown, Status, VerdictShown
 
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}' + "x" * 150
@@ -57,7 +56,7 @@ def test_the_states_cover_all_that_a_first_device_can_report():
 def test_only_the_condition_ends_the_warning_that_a_stopped_payment_can_confirm(at, condition):
     payment, heading = STATES["rejected"]
     text = "in other words" if condition else "the backend said: a confirmed transaction has spent its coins"
-    opens(at, with_condition(replace(payment, explanation=text), condition, perhaps_paid=False), heading)
+    opens(at, replace(payment, explanation=text, condition=condition), heading)
     assert ("can still be confirmed" in at.phone.text) == (condition is None)
 
 

@@ -18,6 +18,8 @@ from assent.ui.entries import entries_of
 from assent.ui.history import PAGE, History
 from assent.ui.timeline import Timeline
 from cluster.errors import PeerError
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.requests.books_pages import BooksPage, RowGroup, Section
 from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks, PaymentList
 
 START_S, DAY_S = 1_700_000_000, 86_400
@@ -43,15 +45,32 @@ def balance_points(entries, from_s, now_s):
 
 
 class FirstDevice:
-    """Ignores a cursor and sends the whole export, as release 14 does."""
+    """Sends the rows of an export as one page. With an `export`, the state store has not confirmed that page."""
 
-    def __init__(self, text, digest=None):
-        self.file, self.calls = text if isinstance(text, bytes) else text.encode(), 0
-        self.digest = digest or hashlib.sha256(self.file).digest()
+    def __init__(self, text, digest=None, export=None):
+        self.page = text if isinstance(text, bytes) else encode(page_of(text))
+        self.digest, self.export, self.calls = digest, export, 0
 
     def call(self, name, wish, owner=None):
         self.calls += 1
-        return b"", BooksPart(self.file[wish.offset : wish.offset + 100_000], len(self.file), self.digest)
+        file = self.export.encode() if wish.cursor is None else self.page
+        digest = self.digest or hashlib.sha256(file).digest()
+        part = file[wish.offset : wish.offset + 100_000]
+        return b"", BooksPart(part, len(file), digest, is_unconfirmed=self.export is not None)
+
+
+def page_of(text):
+    rows = enumerate(text.splitlines(keepends=True)[1:])
+    unpaid = COLUMNS.index("unpaid_sats")
+    groups = (
+        RowGroup(Section.UNPAID if line.split(",")[unpaid] else Section.BLOCK, number, line)
+        for number, line in rows
+    )
+    return BooksPage(b"", True, False, books(), tuple(groups))
+
+
+def exported(text):
+    return History(FirstDevice(books(), export=text)).export("", Period(), with_unpaid=True)
 
 
 def found(history, query="", direction="", period=Period(), skip=0):  # noqa: B008
@@ -141,7 +160,7 @@ def test_entries_that_could_not_be_renewed_are_called_old():
     "cell", ["=1+1", '"=1+1"', "-1+1", "@SUM(A1)", "a;=1+1", '"a\n+1"', " \uff1d1+1", '""=1+1', "\x01=1+1"]
 )
 def test_a_hostile_first_device_gets_no_formula_into_the_export(cell):
-    text = History(FirstDevice(f"\ufeff{cell},{cell}\r\n")).export("", Period(), with_unpaid=False)
+    text = exported(f"\ufeff{cell},{cell}\r\n")
     [[sent]], [row] = csv.reader(io.StringIO(cell)), csv.reader(io.StringIO(text[1:]))
     assert row == [escape(sent)] * 2 != [sent] * 2
 
@@ -149,7 +168,7 @@ def test_a_hostile_first_device_gets_no_formula_into_the_export(cell):
 @given(strategies.text(" \t\r\n;,\"'=-+@a1\x1b\uff1d\ufeff\u202e"))
 def test_an_honest_export_is_passed_on_unchanged(name):
     text = books({"sats": 900, "name": name}, {"sats": -100, "fee": 7, "note": name})
-    assert History(FirstDevice(text)).export("", Period(), with_unpaid=False) == text
+    assert exported(text) == text
 
 
 @pytest.mark.parametrize(
@@ -212,21 +231,3 @@ def test_a_failed_payment_has_its_reason_if_the_first_device_still_lists_it():
         call=lambda name, wish: first.call(name, wish) if isinstance(wish, GetBooks) else (b"", listed)
     )
     assert [entry["reason"] for entry in found(History(service))["entries"]] == ["", "", "expired", "refused"]
-
-
-@pytest.mark.parametrize("code", ["service-busy", "first-device-unreachable"])
-@pytest.mark.parametrize("after_s", [6, 60])
-def test_a_timeout_before_any_page_advises_an_upgrade(monkeypatch, code, after_s):
-    waits_s = []
-
-    def call(name, wish):
-        waits_s.append(after_s)
-        raise PeerError("no answer", code=code)
-
-    monkeypatch.setattr("assent.ui.history.time", SimpleNamespace(monotonic=lambda: sum(waits_s)))
-    history = History(SimpleNamespace(call=call))
-    for read in (lambda: found(history), lambda: history.export("", Period(), with_unpaid=False)):
-        with pytest.raises(PeerError) as raised:
-            read()
-        assert ("upgrade" in str(raised.value)) == (after_s == 60)
-        assert raised.value.code == ("service-busy" if after_s == 60 else code)

@@ -12,7 +12,7 @@ from assent.ui.entries import search
 from assent.ui.history import History
 from assent.ui.kept_rows import KeptRows
 from cluster.errors import PeerError
-from cluster.protocol.messages.tails import BOOKS_PAGED, encode, marked
+from cluster.protocol.messages.codec import encode
 from cluster.protocol.requests.books_pages import BooksPage, RowGroup, Section
 
 
@@ -49,9 +49,6 @@ def test_updates_in_any_order_equal_one_reading(updates, day):
 
 
 class Paging(FirstDevice):
-    def call(self, name, wish, owner=None):
-        return b"", marked(super().call(name, wish)[1], BOOKS_PAGED, is_set=True)
-
     def wallet(self, name):
         return SimpleNamespace(charter=None)
 

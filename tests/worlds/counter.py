@@ -23,7 +23,6 @@ from cluster.process.party import opened
 from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
     Result,
-    addressed_to,
     read_result,
     write_phone_request,
 )
@@ -44,8 +43,7 @@ class Counter:
 
     def question(self, wish, who="node1") -> bytes:
         identity = self.world.seats[who].identity if who else STRANGER
-        request = PhoneRequest(self.pocket.wallet.wallet_id, os.urandom(16), wish)
-        request = addressed_to(request, "client", self.world.roster)
+        request = PhoneRequest(self.pocket.wallet.wallet_id, os.urandom(16), wish, "client")
         return write_phone_request(request, identity, self.world.roster)
 
     def answer(self, question: bytes):

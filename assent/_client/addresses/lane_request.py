@@ -21,7 +21,6 @@ from cluster.protocol.records.members import LaneRecord
 from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
     Result,
-    addressed_to,
     open_result,
     write_phone_request,
 )
@@ -59,11 +58,10 @@ def fetch_lanes(client: ClientSession) -> bool:
 
 
 def _ask(client: ClientSession, wallet_id: bytes) -> LaneGiven:
-
-    party, request = client.party, PhoneRequest(wallet_id, os.urandom(16), GetLane())
+    party = client.party
     roster = party.need_roster()
-    if roster.first.clients:  # lanes are parts of the first client's
-        request = addressed_to(request, roster.first.clients[0].name, roster)
+    first_client = next((entry.name for entry in roster.first.clients), "")  # lanes are parts of its indexes
+    request = PhoneRequest(wallet_id, os.urandom(16), GetLane(), first_client)
     signed = write_phone_request(request, client.keys.identity(), roster)
     with client.line() as connection:
         call, step = connection.client.call_service(signed, now(), os.urandom(32))

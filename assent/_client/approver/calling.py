@@ -62,4 +62,4 @@ def await_answer(
 def _failure(connection: PersonConnection, call: ServiceCall) -> RelayError:
     roster = connection.person.roster
     state = likeliest_failure(call.replies.values()).state if call.replies else "sent"
-    return relay_failure(state, addressee_of(call.request, roster), roster)
+    return relay_failure(state, addressee_of(call.request), roster)

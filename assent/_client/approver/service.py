@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from assent._client.approver.calling import call_service
 from assent._client.approver.reading import fetch_wallets
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.payments.wording import short_id_advice
-from assent._client.relayed.views import fetch_texts, info_of
+from assent._client.relayed.views import info_of
 from cluster.admin.facts import called
 from cluster.errors import PeerError, UsageError
 from cluster.process.device_connection import PersonConnection
@@ -41,15 +39,13 @@ def read_payments(
     known = fetch_wallets(connection)
     for each in known if name and not wallet else [called(wallet, known)]:
         wish = GetPayments(name, min(most, MAX_LISTED), sync=not name)
-        call = partial(call_service, connection, each.wallet_id)
         try:
-            said = expect(call(wish), PaymentList)
+            said = expect(call_service(connection, each.wallet_id, wish), PaymentList)
         except UsageError as error:
             if error.code != "unknown-payment":
                 raise
             continue
         if name and len(said.payments) != 1:
             raise PeerError("the first device did not answer with one payment", code="malformed-reply")
-        texts = fetch_texts(said.payments[0], each.charter.name, call) if name else None
-        return [info_of(payment, texts) for payment in said.payments], said.trouble
+        return [info_of(payment) for payment in said.payments], said.trouble
     raise unknown

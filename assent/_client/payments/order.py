@@ -163,7 +163,12 @@ class Order:
     def description(self) -> str:
         """What the payee says that `invoice` is for: in the invoice, or else through its server."""
         words = "" if self.invoice is None else self.invoice.words
-        return words or ("" if self.payee_texts is None else self.payee_texts.description)
+        return words or self.payee_description
+
+    @property
+    def payee_description(self) -> str:
+        """What an LNURL's server said that the payment is for, or ""."""
+        return "" if self.payee_texts is None else self.payee_texts.description
 
     @property
     def fingerprint(self) -> bytes:

@@ -12,7 +12,6 @@ from typing import ClassVar
 from assent._client.events import CoinsSpent, ConfirmationAwaited, report_payment
 from assent._client.pauses import pause_after
 from assent._client.payment_state.model import HOLDING, Status
-from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.commands.dry_run import Preview
 from assent._client.payments.events import InvoiceDescribed, WithdrawalPlanned
 from assent._client.payments.order import Order
@@ -21,7 +20,7 @@ from assent._client.payments.results.results import Outcome, PaymentResult, outc
 from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.checks import check_lockup, check_receipt, check_relayed_bump
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
-from assent._client.relayed.views import fetch_texts, info_of, result_of
+from assent._client.relayed.views import info_of, result_of
 from assent._client.signing.events import (
     ActsAwaited,
     ApprovalAwaited,
@@ -40,7 +39,6 @@ from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Wai
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.tails import COIN_LABELS, PAYEE_DESCRIPTION
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.protocol.requests.phone_requests import Result, Wish, expect
@@ -82,17 +80,6 @@ class FirstDeviceNotice(Event, frozen=True):
     def describe(self) -> str:
         """Return the line, escaped and marked as the first device's."""
         return f"the first device says: {one_line(self.text)}"
-
-
-class TextsNotFetched(Event, frozen=True):
-    """An invoice is paid, but the first device has not sent what its payee may have delivered."""
-
-    level: ClassVar[Level] = Level.WARNING
-    payment: str
-
-    def describe(self) -> str:
-        """Return the command that shows it."""
-        return f"the payee's message could not be fetched; see `assent payments {self.payment}` on the first device"
 
 
 @dataclass(slots=True)
@@ -140,8 +127,9 @@ class RelayedCommand:
         coins = tuple(str(coin.outpoint) for coin in spend.inputs)
         change_sats = sum(out.amount_sats for out in spend.outputs if out.path and out.path.branch == CHANGE)
         trouble = "only the first device can ask the nodes"
-        labels, _ = COIN_LABELS.get(drafted) or ((), 0)
-        return Preview(coins, spend.fee_sats, change_sats, spend.signed_vsize, (), trouble, labels=labels)
+        return Preview(
+            coins, spend.fee_sats, change_sats, spend.signed_vsize, (), trouble, labels=drafted.labels
+        )
 
     def pay(self, order: Order) -> PaymentResult:
         """Start or continue the payment `order`, and wait for it. Raises as `PaymentCommand.settle` does."""
@@ -191,7 +179,7 @@ class RelayedCommand:
         try:
             yield
         except ClusterError as error:
-            info = None if self.payment is None else info_of(self.payment, self._delivered(self.payment))
+            info = None if self.payment is None else info_of(self.payment)
             if isinstance(error, AlreadyPaid):
                 outcome: Outcome | None = Outcome.ALREADY_PAID
             elif error.code == "perhaps-paid":
@@ -271,8 +259,8 @@ class RelayedCommand:
                 check_relayed_cancel(self.service.node, subject, drafted)
             if order is None or drafted.payment is None or drafted.payment.status != "signed":
                 check_fee(subject.spend, wish.rate_kvb)
-            if description := PAYEE_DESCRIPTION.get(drafted):
-                self.progress(InvoiceDescribed(description))
+            if drafted.description:
+                self.progress(InvoiceDescribed(drafted.description))
             self._show(subject, order, drafted)
         elif drafted.payment is None:
             raise PeerError("the first device sent an empty draft", code="invalid-draft")
@@ -282,7 +270,7 @@ class RelayedCommand:
 
     def _show(self, subject: Subject, order: Order | None, drafted: Drafted) -> None:
         report_payment(self.progress, subject.spend, order)
-        self.progress(CoinsSpent(len(subject.spend.inputs), *(COIN_LABELS.get(drafted) or ((), 0))))
+        self.progress(CoinsSpent(len(subject.spend.inputs), drafted.labels, drafted.more_labels))
         if self.is_attended:
             report_needs(self.progress, self.service.node, self.service.roster, subject, drafted.psbt)
 
@@ -319,7 +307,7 @@ class RelayedCommand:
                 self._report(ConfirmationAwaited())
                 return None
             outcome = outcome_of(info_of(payment), was_broadcast=self._was_broadcast)
-            return result_of(self.service.wallet.charter.name, standing, outcome, self._delivered(payment))
+            return result_of(self.service.wallet.charter.name, standing, outcome)
         needs_people = payment.request_id and any(
             said.decision in ("ask", "wait") or wait_left(said.codes) for said in payment.approvals
         )
@@ -331,18 +319,6 @@ class RelayedCommand:
             f"`assent cancel {short_id}` stops it, on the device that started it"
         )
         raise error_of(unsent.kind, f"{unsent.text}; {advice}", unsent.code)
-
-    def _delivered(self, payment: PaymentShown) -> PayeeTexts | None:
-        """Fetch the payee's texts of a paid invoice. A failure only warns, or the payment would seem to have failed."""
-        if payment.invoice is None or not payment.invoice.preimage:
-            return None
-        try:
-            return fetch_texts(
-                payment, self.service.wallet.charter.name, lambda wish: self.service.call(wish)[1]
-            )
-        except ClusterError:
-            self._report(TextsNotFetched(payment.id[:12]))
-            return None
 
     def _report(self, *events: Event) -> None:
         for event in events:

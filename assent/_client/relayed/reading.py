@@ -5,18 +5,17 @@ from __future__ import annotations
 from typing import NamedTuple, Protocol
 
 from msgspec import convert
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from assent._client.addresses.addresses import NewAddress, process_address, process_gap_end
 from assent._client.books.channels import ChannelFunds
 from assent._client.books.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment, Utxo
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
-from assent._client.relayed.views import fetch_texts, info_of
+from assent._client.relayed.views import info_of
 from cluster.errors import PeerError, UsageError, one_line
-from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, ADDRESS_REUSED, CHANNEL_RESERVE, named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
-from cluster.protocol.requests.leaf_tails import openings_in, warnings_in
+from cluster.protocol.requests.leaves_shown import openings_in, warnings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinShown, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.wallet_payloads import (
@@ -83,17 +82,14 @@ def fetch_report(service: Reader, *, with_history: bool) -> WalletReport:
     )
     freshness = Freshness(said.height, said.tip_s or None, said.synced_s or None, said.trouble)
     charter = service.wallet.charter
-    balance = Balance(
-        charter.name,
-        **named_fields(said.funds),
-        channel_reserve_sats=CHANNEL_RESERVE.get(said.funds) or 0,
-        leaf_warnings=warnings_in(said.funds, charter),
+    balance = replace(
+        Balance(charter.name, **asdict(said.funds)), leaf_warnings=warnings_in(said.funds, charter)
     )
     return WalletReport(balance, freshness, history, said.left_out)
 
 
 def with_channels(service: Reader, report: WalletReport) -> WalletReport:
-    """Add what is ours in channels to a report. Raise RelayError if the first device is too old to tell."""
+    """Add what is ours in channels to a report."""
     said = service.ask(GetChannelFunds(), ChannelFundsShown).wallets
     funds = {one_line(each.wallet): convert(each, ChannelFunds, from_attributes=True) for each in said}
     balance = replace(report.balance, in_channels=funds.get(service.wallet.charter.name))
@@ -135,9 +131,7 @@ def fetch_payments(service: ServiceConnection, name: str, most: int) -> tuple[li
     said = service.ask(GetPayments(name, min(most, MAX_LISTED), sync=True), PaymentList)
     if name and len(said.payments) != 1:
         raise PeerError("the first device did not answer with one payment", code="malformed-reply")
-    holder = service.wallet.charter.name
-    texts = fetch_texts(said.payments[0], holder, lambda wish: service.call(wish)[1]) if name else None
-    return [info_of(payment, texts) for payment in said.payments], said.trouble
+    return [info_of(payment) for payment in said.payments], said.trouble
 
 
 def newest_signed(service: ServiceConnection) -> str:
@@ -156,14 +150,14 @@ def take_address(service: ServiceConnection, label: str) -> NewAddress:
     """Have the first device hand out an index, and return the address that this device's node derives for it."""
     token = service.ask(GetToken(), Token).token
     datadir, name = service.node.datadir, service.wallet.charter.name
-    taken = service.ask(TakeAddress(token, label).below(process_gap_end(datadir, name)), AddressTaken)
+    taken = service.ask(TakeAddress(token, label, process_gap_end(datadir, name)), AddressTaken)
     address, index = process_address(datadir, name, taken.index)
     return NewAddress(
         address,
         index,
         one_line(taken.warning),
-        is_old_copy=bool(ADDRESS_OLD_COPY.get(taken)),
-        is_reused=bool(ADDRESS_REUSED.get(taken)),
+        is_old_copy=taken.is_old_copy,
+        is_reused=taken.is_reused,
     )
 
 

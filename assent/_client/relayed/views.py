@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from msgspec import ValidationError, convert
 from msgspec.structs import replace
 
@@ -12,26 +10,12 @@ from assent._client.payments.results.results import Outcome, PaymentInfo, Paymen
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.errors import PeerError, one_line
 from cluster.io.walletdb.states import OnChain
-from cluster.protocol.messages.tails import HAS_PAYEE_TEXTS, PAID_RATE
-from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, PayeeTextsShown
-from cluster.protocol.requests.payment_tails import condition_of, is_perhaps_paid
-from cluster.protocol.requests.phone_requests import Result, expect
 from cluster.protocol.requests.wallet_payloads import PaymentShown, Standing, VerdictShown
 
-__all__ = ["fetch_texts", "info_of", "result_of"]
+__all__ = ["info_of", "result_of"]
 
 
-def fetch_texts(
-    shown: PaymentShown, wallet: str, call: Callable[[GetPayeeTexts], Result]
-) -> PayeeTexts | None:
-    """Ask the first device what an LNURL's server sent with a payment's invoice, if it has anything."""
-    if not HAS_PAYEE_TEXTS.get(shown):
-        return None
-    texts = expect(call(GetPayeeTexts(wallet, shown.id)), PayeeTextsShown)
-    return PayeeTexts(one_line(texts.description), one_line(texts.message), one_line(texts.url))
-
-
-def info_of(shown: PaymentShown, texts: PayeeTexts | None = None) -> PaymentInfo:
+def info_of(shown: PaymentShown) -> PaymentInfo:
     """Return a payment that the first device reported, with the texts that commands print unquoted escaped."""
     escaped = replace(
         shown.with_json_stage(),
@@ -41,21 +25,10 @@ def info_of(shown: PaymentShown, texts: PayeeTexts | None = None) -> PaymentInfo
         attempts=tuple(replace(attempt, leaf=one_line(attempt.leaf)) for attempt in shown.attempts),
         approvals=_escaped(shown.approvals),
     )
-    info = _converted(escaped, PaymentInfo)
-    attempts = tuple(
-        replace(attempt, paid_rate_kvb=PAID_RATE.get(sent))
-        for attempt, sent in zip(info.attempts, shown.attempts, strict=True)
-    )
-    return replace(
-        info,
-        attempts=attempts,
-        condition=condition_of(shown),
-        perhaps_paid=is_perhaps_paid(shown),
-        payee_texts=texts,
-    )
+    return replace(_converted(escaped, PaymentInfo), payee_texts=_payee_texts(shown))
 
 
-def result_of(wallet: str, standing: Standing, outcome: Outcome, texts: PayeeTexts | None) -> PaymentResult:
+def result_of(wallet: str, standing: Standing, outcome: Outcome) -> PaymentResult:
     """Return the result of a command from the first device's last report."""
     return PaymentResult(
         wallet=wallet,
@@ -64,9 +37,16 @@ def result_of(wallet: str, standing: Standing, outcome: Outcome, texts: PayeeTex
         sent_sats=standing.sent_sats,
         fee_sats=standing.fee_sats,
         verdicts=_converted(_escaped(standing.verdicts), tuple[NodeVerdict, ...]),
-        payment=info_of(standing.payment, texts),
+        payment=info_of(standing.payment),
         outcome=outcome,
     )
+
+
+def _payee_texts(shown: PaymentShown) -> PayeeTexts | None:
+    if (texts := shown.payee_texts) is None:
+        return None
+    escaped = PayeeTexts(one_line(texts.description), one_line(texts.message), one_line(texts.url))
+    return escaped.shown(is_paid=shown.invoice is not None and bool(shown.invoice.preimage))
 
 
 def _escaped(verdicts: tuple[VerdictShown, ...]) -> tuple[VerdictShown, ...]:
@@ -77,7 +57,4 @@ def _converted[T](value: object, kind: type[T]) -> T:
     try:
         return convert(value, kind, from_attributes=True)
     except ValidationError:
-        raise PeerError(
-            "the first device reports a payment that this release cannot read; upgrade Assent here",
-            code="upgrade-needed",
-        ) from None
+        raise PeerError("the first device reports an invalid payment", code="malformed-reply") from None

@@ -10,7 +10,7 @@ from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_private
 from cluster.protocol.members.device_members import client_name
-from cluster.protocol.requests.phone_requests import PhoneRequest, Wish, addressed_to
+from cluster.protocol.requests.phone_requests import PhoneRequest, Wish
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.roster.serving_client import clients_called, default_client
 from policy.profile.wording import shown
@@ -66,9 +66,7 @@ def serving_client(datadir: DataDir, roster: Roster) -> str:
 
 def request_for(datadir: DataDir, roster: Roster, wallet_id: bytes, wish: Wish) -> PhoneRequest:
     """Return a new request to the client that serves this device."""
-    return addressed_to(
-        PhoneRequest(wallet_id, os.urandom(16), wish), serving_client(datadir, roster), roster
-    )
+    return PhoneRequest(wallet_id, os.urandom(16), wish, serving_client(datadir, roster))
 
 
 def relay_failure(state: str, client: str, roster: Roster) -> RelayError:

@@ -17,7 +17,7 @@ class GetNodeAlarms(Payload, frozen=True, tag="get-node-alarms"):
 
 
 class NodeAlarm(Payload, frozen=True):
-    """An alarm's code, and the name of the device that it is about. A later release may add codes."""
+    """An alarm's code, and the name of the device that it is about."""
 
     code: Code
     about: ShortText

@@ -7,7 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.protocol.requests.wallet_payloads import Payload, ShortText
+from cluster.protocol.requests.wallet_payloads import BooksCursor, Payload, ShortText
 
 Number = Annotated[int, Meta(ge=0, le=2**62)]
 
@@ -48,7 +48,7 @@ class BooksPage(Payload, frozen=True):
     of the wallet's last sync.
     """
 
-    cursor: Annotated[bytes, Meta(max_length=128)]
+    cursor: BooksCursor
     is_first: bool
     has_more: bool
     header: ShortText = ""

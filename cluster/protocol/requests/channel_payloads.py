@@ -17,12 +17,8 @@ MAX_CHANNELS_SHOWN = 48
 _Blocks = Annotated[int, Meta(ge=0, le=2**32)]
 
 
-class GetChannels(Payload, frozen=True, tag="get-channels"):
-    """A request for the channels of all channel wallets. A phone is a member of none, so it names another wallet."""
-
-
 class ChannelShown(Payload, frozen=True):
-    """A channel, with fields of `assent channel show --json`. A later release may add phases and endings."""
+    """A channel, with fields of `assent channel show --json`."""
 
     id: HexText
     peer: Annotated[str, Meta(pattern=r"^[0-9a-f]{66}\Z")]
@@ -75,7 +71,7 @@ class ChannelsShown(Payload, frozen=True, tag="channels"):
 
 
 class GetAbilities(Payload, frozen=True, tag="get-abilities"):
-    """A request for the channels, and for what each can do now. A first device before release 14 cannot read it."""
+    """A request for all channels, and what each can do now. A phone is a member of none, so it names another wallet."""
 
 
 class AbilityShown(Payload, frozen=True):
@@ -107,7 +103,7 @@ class AbilitiesShown(Payload, frozen=True, tag="abilities"):
 
 
 class GetChannelFunds(Payload, frozen=True, tag="get-channel-funds"):
-    """A request for the stored accounts of the channels. A first device before release 14 cannot read it."""
+    """A request for the stored accounts of the channels."""
 
 
 class WalletChannelFunds(Payload, frozen=True):

@@ -17,6 +17,7 @@ from cluster.protocol.requests.wallet_payloads import (
     HexText,
     Instant,
     LongText,
+    PayeeTextsShown,
     Payload,
     PaymentId,
     Sats,
@@ -28,16 +29,12 @@ MAX_RECENT = 10
 """The most payments, and the most invoices, of one wallet in an overview."""
 
 PaidInvoice = Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
-"""Only an offer's invoice can exceed a `LongText`, and it goes only to a device that reads blinded ones."""
+"""Only an offer's invoice can exceed a `LongText`."""
 
 Msat = Annotated[int, Meta(ge=0, le=MAX_SATS * 1000)]
 
 
-class AboutPayments(Payload, frozen=True):
-    """A request for payments. Without `READS_BLINDED`, release 14 omits blinded invoices and `SHOWN_ADDRESS`."""
-
-
-class GetLightning(AboutPayments, frozen=True, tag="get-lightning"):
+class GetLightning(Payload, frozen=True, tag="get-lightning"):
     """A request for what each channel wallet can send and receive, and for its newest payments and invoices."""
 
 
@@ -75,15 +72,8 @@ class PaySource(PayQuoted, frozen=True, tag="pay-source"):
     asked: QuoteSource
 
 
-class GetChannelPayment(AboutPayments, frozen=True, tag="get-channel-payment"):
+class GetChannelPayment(Payload, frozen=True, tag="get-channel-payment"):
     """A request for one payment through channels."""
-
-    holder: ShortText
-    payment: PaymentId
-
-
-class GetPayeeTexts(Payload, frozen=True, tag="get-payee-texts"):
-    """A request for the texts of a payment with `HAS_PAYEE_TEXTS`. For a swap, `holder` is no channel wallet."""
 
     holder: ShortText
     payment: PaymentId
@@ -106,7 +96,7 @@ class GetInvoice(Payload, frozen=True, tag="get-invoice"):
 
 
 class CancelInvoice(Payload, frozen=True, tag="cancel-invoice"):
-    """A request to cancel an invoice that the sender has made. A first device before release 14 cannot read it."""
+    """A request to cancel an invoice that the sender has made."""
 
     holder: ShortText
     payment_hash: HexText
@@ -116,6 +106,8 @@ class ChannelPaymentShown(Payload, frozen=True, tag="channel-payment"):
     """A payment through channels. The device reads the payee and the amount from `invoice` itself.
 
     `status` is that of `assent payments`, with hyphens. Only the device on which it was entered gets the `number`.
+    `address` is the Lightning address, or the LNURL's host, that the first device claims to have asked.
+    An overview has no `payee_texts`.
     """
 
     id: PaymentId
@@ -129,14 +121,9 @@ class ChannelPaymentShown(Payload, frozen=True, tag="channel-payment"):
     preimage: HexText | None
     request_id: HexText | None
     number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
-
-
-class PayeeTextsShown(Payload, frozen=True, tag="payee-texts"):
-    """What an LNURL's server sent with a payment's invoice. `message` and `url` are empty until that is paid."""
-
-    description: PayeeText = ""
-    message: PayeeText = ""
-    url: PayeeText = ""
+    perhaps_paid: bool = False
+    address: ShortText = ""
+    payee_texts: PayeeTextsShown | None = None
 
 
 class InvoiceQuoted(Payload, frozen=True, tag="invoice-quoted"):
@@ -153,6 +140,7 @@ class FetchedInvoice(InvoiceQuoted, frozen=True, tag="fetched-invoice"):
 
     invoice: PaidInvoice
     is_held: bool
+    description: PayeeText = ""
 
     def confirmed(self, asked: QuoteSource, note: str) -> PaySource:
         """Return the instruction to pay this invoice."""
@@ -202,16 +190,7 @@ class LightningShown(Payload, frozen=True, tag="lightning"):
 
 
 InvoiceWishWithoutOwner = (
-    GetLightning
-    | QuoteInvoice
-    | QuoteSource
-    | GetChannelPayment
-    | MakeInvoice
-    | GetInvoice
-    | CancelInvoice
-    | GetPayeeTexts
+    GetLightning | QuoteInvoice | QuoteSource | GetChannelPayment | MakeInvoice | GetInvoice | CancelInvoice
 )
 InvoiceWishes = InvoiceWishWithoutOwner | PayQuoted | PaySource
-InvoiceResult = (
-    LightningShown | InvoiceQuoted | SourceQuoted | ChannelPaymentShown | OwnInvoiceShown | PayeeTextsShown
-)
+InvoiceResult = LightningShown | InvoiceQuoted | SourceQuoted | ChannelPaymentShown | OwnInvoiceShown

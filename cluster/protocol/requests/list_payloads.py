@@ -1,4 +1,4 @@
-"""The wallet service's lists of coins and of payees' names, since release 14. Both requests only read."""
+"""The wallet service's lists of coins and of payees' names. Both requests only read."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from typing import Annotated, Literal
 from msgspec import Meta
 
 from cluster.protocol.messages.types import Count
-from cluster.protocol.requests.wallet_payloads import MAX_LISTED, HexText, Payload, Sats, ShortText
+from cluster.protocol.requests.wallet_payloads import MAX_LISTED, HexText, LeafTime, Payload, Sats, ShortText
+from cluster.protocol.wallets.charter import MAX_RECOVERY_LEAVES
 
 COINS_PER_PAGE = 100
 
@@ -24,6 +25,14 @@ class GetNames(Payload, frozen=True, tag="get-names"):
     """A request for the names that `assent pay NAME` knows at the first device."""
 
 
+class LeafOpeningShown(Payload, frozen=True):
+    """A `LeafOpening`: when a timelocked recovery leaf opens for a coin."""
+
+    leaf: ShortText
+    is_open: bool
+    opens_time: LeafTime
+
+
 class CoinShown(Payload, frozen=True):
     """One UTXO. `use` says under which sum of the balance it counts."""
 
@@ -34,6 +43,7 @@ class CoinShown(Payload, frozen=True):
     label: ShortText
     confirmations: Count
     use: Literal["available", "reserved", "frozen", "unconfirmed"]
+    leaves: Annotated[tuple[LeafOpeningShown, ...], Meta(max_length=MAX_RECOVERY_LEAVES)] = ()
 
 
 class CoinsShown(Payload, frozen=True, tag="coins"):

@@ -8,21 +8,16 @@ from __future__ import annotations
 import re
 from collections import Counter
 
-from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
+from cluster.protocol.requests.conditions import DELAY
 
 __all__ = [
     "DISK_FULL",
     "FROZEN_BY_RULE",
     "LOST_RECORDS",
-    "UNKNOWN_DEVICE",
     "codes_in_stop",
-    "condition_in",
     "kind_of_wait",
     "why_and_advice",
 ]
-
-UNKNOWN_DEVICE = "the request is not signed by a device of this cluster"
-"""How their gateways reject a request that cannot be decoded, and what their phones look for."""
 
 LOST_RECORDS = "this node may have lost records"
 DISK_FULL = "its disk is nearly full"
@@ -37,13 +32,6 @@ def kind_of_wait(text: str) -> str:
     if text.startswith("no quorum can sign without"):
         return "refused"
     return DELAY if text.startswith("the policy's delay ends at") else "unknown"
-
-
-def condition_in(explanation: str) -> PaymentCondition | None:
-    """Return the condition of a payment that a first device has reported without one."""
-    if explanation.endswith("a confirmed transaction has spent its coins"):
-        return PaymentCondition.RULED_OUT
-    return condition_of_waits([kind_of_wait(explanation)])
 
 
 def codes_in_stop(detail: str) -> tuple[bool, Counter[str]]:

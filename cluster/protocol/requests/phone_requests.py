@@ -6,39 +6,30 @@ to its request. `wallet_payloads` has the requests and their answers.
 
 from __future__ import annotations
 
-from typing import Annotated
-
-from msgspec import Meta
 from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
-from cluster.errors import AuthenticationError, PeerError, Refused, error_of, one_line
+from cluster.errors import AuthenticationError, PeerError, error_of
 from cluster.protocol.messages.codec import Identity, decode, encode
-from cluster.protocol.messages.tails import CALLED_CLIENT, TAIL_REVISION
-from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64, Count
+from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     ChannelFundsShown,
-    ChannelsShown,
     GetAbilities,
     GetChannelFunds,
-    GetChannels,
 )
 from cluster.protocol.requests.invoice_payloads import (
     GetChannelPayment,
     GetInvoice,
     GetLightning,
-    GetPayeeTexts,
     InvoiceResult,
     InvoiceWishWithoutOwner,
     PayQuoted,
     PaySource,
 )
 from cluster.protocol.requests.list_payloads import ListResult, ListWish
-from cluster.protocol.requests.older_texts import UNKNOWN_DEVICE
 from cluster.protocol.requests.wallet_payloads import (
-    MAX_SATS,
     Accepted,
     AddressTaken,
     BooksPart,
@@ -63,15 +54,12 @@ from cluster.protocol.requests.wallet_payloads import (
     PaymentList,
     PriceShown,
     QuoteFees,
-    Sats,
-    Seconds,
-    ShortText,
     Standing,
     TakeAddress,
     Token,
 )
-from cluster.protocol.roster.roster import Roster
-from cluster.protocol.roster.serving_client import clients_called, default_client
+from cluster.protocol.roster.roster import NameOrNone, Roster
+from cluster.protocol.roster.serving_client import clients_called
 from curve import tagged_hash
 
 MAX_HISTORY = 100
@@ -81,8 +69,8 @@ _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer
 
 
 _Reading = (
-    GetBooks | GetPrice | GetChannels | GetAbilities | GetOverview | GetPayments | GetStanding
-    | ListWish | GetNodeAlarms | GetChannelFunds | GetLightning | GetChannelPayment | GetInvoice | GetPayeeTexts
+    GetBooks | GetPrice | GetAbilities | GetOverview | GetPayments | GetStanding
+    | ListWish | GetNodeAlarms | GetChannelFunds | GetLightning | GetChannelPayment | GetInvoice
 )  # fmt: skip
 _Harmless = (
     _Reading | DraftBump | QuoteFees | LabelAddress | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
@@ -102,45 +90,19 @@ def needs_owner(wish: Wish) -> bool:
 
 
 class PhoneRequest(Payload, frozen=True):
-    """A device's request about one wallet. `nonce` keeps an older reply from passing as the reply to it."""
+    """A device's request about one wallet, which only the `client` of that name may answer.
+
+    `nonce` keeps an older reply from passing as the reply to it.
+    """
 
     wallet_id: Bytes32
     nonce: Bytes16
     wish: Wish
-
-
-class Movement(Payload, frozen=True):
-    """One history entry. `state` is `confirmed`, `waiting` (unconfirmed), or the state of a payment not yet
-    broadcast.
-    """
-
-    txid: ShortText
-    sats: Annotated[int, Meta(ge=-MAX_SATS, le=MAX_SATS)]
-    at_s: Seconds
-    state: ShortText
-    words: ShortText
-
-
-class Holdings(Payload, frozen=True, tag="holdings"):
-    """The balance and history (newest first) that a phone stored up to release 3. It is no longer sent."""
-
-    ready_sats: Sats
-    waiting_sats: Sats
-    height: Count
-    tip_s: Seconds
-    trouble: ShortText
-    next_receive: Count
-    history: Annotated[tuple[Movement, ...], Meta(max_length=MAX_HISTORY)]
-
-
-class Declined(Payload, frozen=True, tag="declined"):
-    """A refusal without an error code. The wallet service now sends `Failed`."""
-
-    words: ShortText
+    client: NameOrNone
 
 
 Result = (
-    Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown | AbilitiesShown | ListResult | NodeAlarms
+    BooksPart | FeeQuotes | PriceShown | AbilitiesShown | ListResult | NodeAlarms
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
     | ChannelFundsShown
 )  # fmt: skip
@@ -156,24 +118,12 @@ class _Signed(Payload, frozen=True):
     signature: Bytes64
 
 
-def addressed_to(request: PhoneRequest, client: str, roster: Roster) -> PhoneRequest:
-    """Return `request` as one that only the client with this name may answer."""
-    is_implied = client == _implied_client(roster)
-    return request if is_implied else CALLED_CLIENT.put(request, client, [TAIL_REVISION])
-
-
-def addressee_of(question: bytes, roster: Roster) -> str:
-    """Return the name of the client that a signed request is meant for, or "". The signature is not checked.
+def addressee_of(question: bytes) -> str:
+    """Return the name of the client that a signed request is meant for. The signature is not checked.
 
     Raises AuthenticationError if the request cannot be read, since it could then be meant for any client.
     """
-    return CALLED_CLIENT.get(_unverified(question)) or _implied_client(roster)
-
-
-def _implied_client(roster: Roster) -> str:
-    """An older device names no client. Once the default one is removed, it means the one beside its coordinator."""
-    name = default_client(roster)
-    return name if clients_called(roster, name) else ""
+    return _unverified(question).client
 
 
 def answering_keys(question: bytes, roster: Roster) -> list[bytes]:
@@ -183,7 +133,7 @@ def answering_keys(question: bytes, roster: Roster) -> list[bytes]:
     confirmation, or a coordinator could show one's refusal of a payment that the other has stored.
     """
     request = _unverified(question)
-    named = [client.identity for client in clients_called(roster, addressee_of(question, roster))]
+    named = [client.identity for client in clients_called(roster, request.client)]
     counted = [key for key in named if roster.counts_in(key, request.wallet_id)]
     keys = list(dict.fromkeys(counted[:1] + named[:1]))
     return keys[:1] if needs_owner(request.wish) else keys
@@ -203,7 +153,7 @@ def _unverified(question: bytes) -> PhoneRequest:
 
 def unknown_device() -> AuthenticationError:
     """Return the error for a request that cannot be read or verified."""
-    return AuthenticationError(UNKNOWN_DEVICE, code="unknown-device")
+    return AuthenticationError("the request is not signed by a device of this cluster", code="unknown-device")
 
 
 def write_phone_request(phone_request: PhoneRequest, identity: Identity, roster: Roster) -> bytes:
@@ -264,8 +214,6 @@ def own_result(data: bytes) -> Result:
 
 def expect[Wanted: Result](result: Result, kind: type[Wanted]) -> Wanted:
     """Return `result` if it is of `kind`. Raise the error that it reports, or else PeerError."""
-    if isinstance(result, Declined):
-        raise Refused(f"the first device declined: {one_line(result.words)}", code="phone-request-declined")
     if isinstance(result, Failed):
         error = error_of(result.kind, result.text, result.code)
         error.facts = {} if result.payment is None else {"payment": result.payment}

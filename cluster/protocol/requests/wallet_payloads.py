@@ -1,4 +1,4 @@
-"""What a device can ask of the wallet service since release 4, and the answers. `phone_requests` signs them.
+"""What a device can ask of the wallet service, and the answers. `phone_requests` signs them.
 
 Whatever changes the wallet carries a single-use token that the service issued, and a restart voids all tokens.
 A replayed request therefore changes nothing, whatever the clocks say.
@@ -8,16 +8,18 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from msgspec import Meta
+from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from cluster.protocol.messages.signing import MAX_CODES
-from cluster.protocol.messages.tails import ADDRESS_BELOW, TAIL_REVISION, Extensible
-from cluster.protocol.messages.types import MAX_NODES, Bytes16, Bytes32, Code, Count, Note
+from cluster.protocol.messages.types import MAX_NODES, Bytes16, Bytes32, Code, Count, Note, PayeeText
+from cluster.protocol.requests.conditions import PaymentCondition
+from cluster.protocol.wallets.charter import MAX_RECOVERY_LEAVES
 
 MAX_SATS = 21 * 10**14
 MAX_PAYEES = 4_000
 MAX_QUOTES = 4
+MAX_LABELS = 4
 MAX_LISTED = 1_000
 """The most payments, and the most transactions, in one answer."""
 
@@ -31,6 +33,8 @@ PaymentId = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
 Instant = Annotated[int, Meta(ge=0, le=2**46)]
 Role = Literal["pay", "bump", "cancel"]
 Blocks = Annotated[int, Meta(ge=1, le=1008)]
+LeafTime = Annotated[int, Meta(gt=-(2**39), lt=2**39)]
+BooksCursor = Annotated[bytes, Meta(max_length=128)]
 Limit = Annotated[int, Meta(ge=0, le=MAX_LISTED)]
 
 Status = Literal[
@@ -39,7 +43,7 @@ Status = Literal[
 ]  # fmt: skip
 
 
-class Payload(Extensible, frozen=True):
+class Payload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The base class of the wallet service's requests and answers."""
 
 
@@ -64,12 +68,16 @@ class GetOverview(Payload, frozen=True, tag="get-overview"):
 
 
 class GetBooks(Payload, frozen=True, tag="get-books"):
-    """A request for the CSV of `assent export`, from the byte `offset` on. None leaves that end of the period open."""
+    """A request for the CSV of `assent export`, from the byte `offset` on. None leaves that end of the period open.
+
+    A `cursor`, which is empty at first, asks for a `BooksPage` in place of the CSV.
+    """
 
     from_s: Seconds | None
     until_s: Seconds | None
     with_unpaid: bool
     offset: Count = 0
+    cursor: BooksCursor | None = None
 
 
 class GetPayments(Payload, frozen=True, tag="get-payments"):
@@ -84,7 +92,8 @@ class DraftTransfer(Payload, frozen=True, tag="draft-transfer"):
     """A request to draft a payment. Nothing is stored or reserved, and no node is asked.
 
     The fields are the options of `assent pay`. If `rate_kvb` is 0, the rate is estimated for `within` blocks.
-    With `everything`, the only payee gets all available funds.
+    With `everything`, the only payee gets all available funds. `days` is how long a payment to addresses may wait
+    for its approvals, in place of one day.
     """
 
     payees: Payees
@@ -95,6 +104,7 @@ class DraftTransfer(Payload, frozen=True, tag="draft-transfer"):
     everything: bool = False
     again: bool = False
     replaces: ShortText | None = None
+    days: Count | None = None
 
 
 class DraftCancel(Payload, frozen=True, tag="draft-cancel"):
@@ -141,14 +151,14 @@ class GetToken(Payload, frozen=True, tag="get-token"):
 
 
 class TakeAddress(Payload, frozen=True, tag="take-address"):
-    """A request to hand out a new receive address, and to give it `label` unless that is empty."""
+    """A request to hand out a new receive address, and to give it `label` unless that is empty.
+
+    `below` is the first index that the asking device would not show.
+    """
 
     token: Bytes16
     label: ShortText = ""
-
-    def below(self, end: int) -> TakeAddress:
-        """Return this request for a device that shows only the indexes below `end`."""
-        return ADDRESS_BELOW.put(self, end, [TAIL_REVISION])
+    below: Count | None = None
 
 
 class LabelAddress(Payload, frozen=True, tag="label-address"):
@@ -203,6 +213,7 @@ class AttemptShown(Payload, frozen=True):
     broadcast: bool
     confirmations: Count
     stopped: Code | None
+    paid_rate_kvb: Sats | None = None
 
 
 class InvoiceShown(Payload, frozen=True):
@@ -215,10 +226,19 @@ class InvoiceShown(Payload, frozen=True):
     preimage: HexText | None
 
 
+class PayeeTextsShown(Payload, frozen=True):
+    """What an LNURL's server sent with a payment's invoice. `message` and `url` are empty until that is paid."""
+
+    description: PayeeText = ""
+    message: PayeeText = ""
+    url: PayeeText = ""
+
+
 class PaymentShown(Payload, frozen=True):
     """A payment as the first device reports it, with the fields of `assent payments --json`.
 
     Only the device on which the payment was entered gets the `number` that approvers may have to type.
+    A list of several payments has no `payee_texts`.
     """
 
     id: PaymentId
@@ -243,6 +263,9 @@ class PaymentShown(Payload, frozen=True):
     request_id: Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")] | None
     number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
     invoice: InvoiceShown | None = None
+    condition: PaymentCondition | None = None
+    perhaps_paid: bool = False
+    payee_texts: PayeeTextsShown | None = None
 
     def with_json_stage(self) -> PaymentShown:
         """Return the payment with its invoice's stage spelled as in `--json`. The result must not be sent or stored."""
@@ -254,8 +277,20 @@ class PaymentShown(Payload, frozen=True):
 PaymentsShown = Annotated[tuple[PaymentShown, ...], Meta(max_length=MAX_LISTED)]
 
 
+class LeafWarningShown(Payload, frozen=True):
+    """A `LeafWarning`, without what the device knows from the charter."""
+
+    leaf: ShortText
+    sats: Sats
+    open_sats: Sats
+    opens_time: LeafTime
+
+
 class Funds(Payload, frozen=True):
-    """A wallet's balance. The first five sums count each coin once; the last two divide it by confirmations."""
+    """A wallet's balance. The first five sums count each coin once; the next two divide it by confirmations.
+
+    `channel_reserve_sats` is the part of `reserved_sats` that must stay to close the wallet's channels by force.
+    """
 
     available_sats: Sats
     reserved_sats: Sats
@@ -264,6 +299,8 @@ class Funds(Payload, frozen=True):
     in_swaps_sats: Sats
     ready_sats: Sats
     waiting_sats: Sats
+    channel_reserve_sats: Sats = 0
+    leaf_warnings: Annotated[tuple[LeafWarningShown, ...], Meta(max_length=MAX_RECOVERY_LEAVES)] = ()
 
 
 class TransactionShown(Payload, frozen=True):
@@ -306,11 +343,15 @@ class Overview(Payload, frozen=True, tag="overview"):
 
 
 class BooksPart(Payload, frozen=True, tag="books"):
-    """A part of the CSV. `size` and the SHA-256 `digest` are those of the whole file."""
+    """A part of the CSV or of a page. `size` and the SHA-256 `digest` are those of the whole file.
+
+    If a page `is_unconfirmed` by the client's state store, its stopped payments may still be paid.
+    """
 
     data: bytes
     size: Count
     digest: Bytes32
+    is_unconfirmed: bool = False
 
 
 class PaymentList(Payload, frozen=True, tag="payments"):
@@ -325,6 +366,7 @@ class Drafted(Payload, frozen=True, tag="drafted"):
 
     `psbt` is empty if nothing would be signed. `payment` is the existing payment that would be continued or
     cancelled. `paid_s` is when an equal payment was last made, or 0. `notices` are lines for the owner.
+    `description` is from an LNURL's server. `labels` are the first of the coins' labels, which have `more_labels`.
     """
 
     token: Bytes16
@@ -333,6 +375,9 @@ class Drafted(Payload, frozen=True, tag="drafted"):
     paid_s: Seconds
     deadline_s: Seconds
     notices: Annotated[tuple[ShortText, ...], Meta(max_length=32)]
+    description: PayeeText = ""
+    labels: Annotated[tuple[ShortText, ...], Meta(max_length=MAX_LABELS)] = ()
+    more_labels: Count = 0
 
 
 class FeeQuote(Payload, frozen=True):
@@ -377,10 +422,15 @@ class Token(Payload, frozen=True, tag="token"):
 
 
 class AddressTaken(Payload, frozen=True, tag="address"):
-    """The index of a receive address that no other request gets. The device derives the address itself."""
+    """The index of a receive address, which the device derives itself. The flags are those of `NewAddress`.
+
+    No other request gets the index, unless it `is_reused` because the device would show no new one.
+    """
 
     index: Count
     warning: ShortText = ""
+    is_old_copy: bool = False
+    is_reused: bool = False
 
 
 class LaneGiven(Payload, frozen=True, tag="lane"):

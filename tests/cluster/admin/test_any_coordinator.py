@@ -32,8 +32,6 @@ from cluster.protocol.messages.wallet_relay import (
 )
 from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
-    addressed_to,
-    addressee_of,
     open_result,
     write_phone_request,
     write_result,
@@ -89,7 +87,7 @@ class Paired(MemberWorld):
         return self.remote(coordinator).offered(self.key(HOME), self.now.monotonic_ms)
 
     def question(self, wish=READ, client=HOME, device="node1", wallet_id=NO_ID):
-        request = addressed_to(PhoneRequest(wallet_id, self.entropy()[:16], wish), client, self.roster)
+        request = PhoneRequest(wallet_id, self.entropy()[:16], wish, client)
         return write_phone_request(request, self.seats[device].identity, self.roster)
 
     def pass_on(self, question, coordinator="relay"):
@@ -241,7 +239,7 @@ class Caller:
 
     def __init__(self, world, wish=READ, calls=None):
         self.world, self.calls = world, calls or NodeCalls(world.node("node1"))
-        request = StartWalletCall(encode(PhoneRequest(NO_ID, bytes(16), wish)))
+        request = StartWalletCall(encode(PhoneRequest(NO_ID, bytes(16), wish, HOME)))
         self.started = self._ask(self.calls.start, request)
         self.question = bytes.fromhex(self.started.data)
 
@@ -329,18 +327,14 @@ def test_removing_the_first_coordinator_changes_no_devices_client(world):
     assert str(relay_failure("sent", HOME, roster)).startswith("cannot reach relay;")
 
 
-def test_an_older_device_keeps_its_coordinators_client_once_the_first_is_removed(
-    world, monkeypatch, tmp_path
-):
-    older = world.question()
-    roster = changed(world, world.edits(removed=[HOME]))
+def test_no_other_client_is_asked_once_the_named_one_is_removed(world, monkeypatch, tmp_path):
+    question = world.question()
+    changed(world, world.edits(removed=[HOME]))
     router = Router(world, monkeypatch, tmp_path)
     router.local = WEB
-    assert (router.call(older), addressee_of(older, roster)) == (b"local", "")
-    newer = addressed_to(PhoneRequest(NO_ID, bytes(16), READ), HOME, roster)
     with raises_code(StateError, "not-running"):
-        router.call(write_phone_request(newer, world.seats["node1"].identity, roster))
-    assert router.asked == ["local"]
+        router.call(question)
+    assert not router.asked
 
 
 def test_a_successor_is_believed_in_place_of_the_client_that_it_replaces(world):

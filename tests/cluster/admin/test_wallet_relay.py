@@ -42,7 +42,7 @@ class Relay:
         return reply
 
     def start(self, wish=GetOverview(0), token=None, signer=None):  # noqa: B008
-        request = StartWalletCall(encode(PhoneRequest(NO_ID, bytes(16), wish)), token).to_json()
+        request = StartWalletCall(encode(PhoneRequest(NO_ID, bytes(16), wish, "client")), token).to_json()
         if signer is not None:
             request = proof_of({**request, "challenge": self.handle({"do": "challenge"}).challenge}, signer)
         return self.handle(request)

@@ -23,7 +23,6 @@ from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, one
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.swaps import Swaps
 from cluster.protocol.inputs.sources import Source
-from cluster.protocol.messages.tails import PAYEE_DESCRIPTION
 from cluster.protocol.requests import invoice_payloads as payloads
 from taproot import Invoice
 from taproot.invoices import NotProven, read_invoice
@@ -62,11 +61,11 @@ def pay_by_channels(
     source.check_fetched(invoice := _read(command, found.invoice), asked.amount_msat)
     check_not_expired(invoice)
     command.progress(InvoiceFetched(source.name, invoice.payee_name, invoice.issuer))
-    if description := PAYEE_DESCRIPTION.get(found) or "":
-        command.progress(InvoiceDescribed(description))
+    if found.description:
+        command.progress(InvoiceDescribed(found.description))
     if (minutes := int(time.time() - invoice.made_s) // 60) >= _NEW_MINUTES:
         command.progress(InvoiceIsOld(minutes))
-    words = invoice.words or description
+    words = invoice.words or found.description
     terms = one_line(found.holder), invoice.payee_name, words, invoice.amount_msat, found.fee_msat
     if dry_run:
         return ChannelQuote(*terms, found.max_fee_msat, 0, source.name)

@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from msgspec import to_builtins
+from msgspec import structs, to_builtins
 
 from cluster.admin.draft_facts import spend_facts
 from cluster.admin.draft_needs import DraftWeighed
@@ -20,7 +20,6 @@ from cluster.features.phone.device.host import Journal
 from cluster.features.phone.device.own_payments import OwnPayments
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.forms import form_rate, form_text
-from cluster.protocol.messages.tails import COIN_LABELS, DRAFT_DAYS, TAIL_REVISION, named_fields
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
@@ -30,7 +29,7 @@ from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import CHANGE, SpendOutput
 
-__all__ = ["Drafts", "Shown", "bump_unverified", "outline", "repeat_facts", "with_days"]
+__all__ = ["Drafts", "Shown", "bump_unverified", "outline", "repeat_facts"]
 
 SPEEDS = (2, 6, 144)
 """The confirmation targets, in blocks, that the owner can choose from."""
@@ -115,7 +114,7 @@ class Drafts(ABC):
             wallet, payloads.QuoteFees(payees, everything, SPEEDS), payloads.FeeQuotes
         )
         quotes = {quote.within: quote for quote in answer.quotes}
-        return {"speeds": [named_fields(quotes[within]) for within in SPEEDS if within in quotes]}
+        return {"speeds": [structs.asdict(quotes[within]) for within in SPEEDS if within in quotes]}
 
     async def _draft(self, form: wallet_acts.Draft) -> Facts:
         """Draft a payment by the repeat rules of `assent pay`, and check that it pays exactly what was typed."""
@@ -132,7 +131,7 @@ class Drafts(ABC):
             again=form.again,
         )
         try:
-            shown = await self._fetch_payment(wallet, with_days(wish, form.days))
+            shown = await self._fetch_payment(wallet, structs.replace(wish, days=form.days))
         except AlreadyPaid as error:
             return repeat_facts(error, again=form.again)
         except ClusterError as error:
@@ -236,20 +235,14 @@ class Drafts(ABC):
         if shown.subject is not None:
             known = [] if weighed is None else weighed.paid_before
             facts |= spend_facts(shown.subject.spend, paid, lambda payee: payee.hex() in known, refusals)
-            labels, more_labels = COIN_LABELS.get(shown.drafted) or ((), 0)
             facts |= {
                 "coins": len(shown.subject.spend.inputs),
-                "labels": list(labels),
-                "more_labels": more_labels,
+                "labels": list(shown.drafted.labels),
+                "more_labels": shown.drafted.more_labels,
             }
         if weighed is not None:
             facts["needs"] = to_builtins(weighed.needs)
         return {**facts, "spend": self._offer(replace(shown, refusals=refusals))}
-
-
-def with_days(wish: payloads.DraftTransfer, days: int | None) -> payloads.DraftTransfer:
-    """Return a request for a draft with the expiry that was chosen in a form, if any."""
-    return wish if days is None else DRAFT_DAYS.put(wish, days, [TAIL_REVISION])
 
 
 def bump_unverified() -> Refused:

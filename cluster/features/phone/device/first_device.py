@@ -3,33 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
+from msgspec.structs import asdict
 
 from cluster.errors import PeerError
-from cluster.features.phone.device.host import Journal, NotRead, PhoneHost
+from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.hello import too_old_text
-from cluster.protocol.messages.tails import CHANNEL_RESERVE, named_fields
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
-from cluster.protocol.requests.leaf_tails import warnings_in
-from cluster.protocol.requests.payment_tails import condition_of, is_perhaps_paid
+from cluster.protocol.requests.leaves_shown import warnings_in
 from cluster.protocol.requests.phone_requests import (
     MAX_HISTORY,
-    Holdings,
     PhoneRequest,
     Result,
     Wish,
-    addressed_to,
     read_result,
     write_phone_request,
 )
 from cluster.protocol.requests.wallet_payloads import (
     GetOverview,
     GetPrice,
-    GetToken,
     Overview,
     PaymentShown,
     PriceShown,
@@ -56,8 +52,8 @@ __all__ = [
     "payment_facts",
 ]
 
-HOLDINGS, OVERVIEW = "holdings/", "overview/"
-"""The storage key prefixes for what a first device of release 3, or a later one, last said. The wallet id follows."""
+OVERVIEW = "overview/"
+"""The storage key prefix for an `OverviewRecord`. The wallet id follows."""
 
 MOVES = "moves/"
 """The storage key prefix for the `ChannelFundsShown` that goes with a channel wallet's overview."""
@@ -69,13 +65,6 @@ CLIENT = "client"
 """The storage key of the name of the client that the owner has chosen."""
 
 Facts = dict[str, object]
-
-
-class HoldingsRecord(Struct, array_like=True, frozen=True):
-    """A wallet's cached balance and history (`said`), with the phone's time (`at_ms`) when they were fetched."""
-
-    at_ms: int
-    said: Holdings
 
 
 class OverviewRecord(Struct, array_like=True, frozen=True):
@@ -97,49 +86,34 @@ class FirstDevice:
     async def ask[Wanted: Result](
         self, wallet: Wallet, wish: Wish, kind: type[Wanted]
     ) -> tuple[bytes, Wanted]:
-        """Send a request, and return the answering client's identity key and its verified answer.
-
-        A first device cannot say that it does not know a request, but it then answers an older one.
-        """
+        """Send a request, and return the answering client's identity key and its verified answer."""
         question = self._question(wallet, wish)
-        try:
-            answer = await self.carry(question)
-        except NotRead:
-            await self.carry(self._question(wallet, GetToken()))
-            raise PeerError(too_old_text("the first device"), code="upgrade-needed") from None
+        answer = await self.carry(question)
         return read_result(answer, question, self.running.roster, kind)
 
     async def refresh(self, wallet: Wallet) -> Overview:
         """Fetch and store the wallet's balance and history."""
         _, overview = await self.ask(wallet, GetOverview(MAX_HISTORY), Overview)
         wallet_id, record = wallet.wallet_id.hex(), OverviewRecord(self.world.now().wall_ms, overview)
-        things = {HOLDINGS + wallet_id: b"", OVERVIEW + wallet_id: encode(record)}
+        things = {OVERVIEW + wallet_id: encode(record)}
         if is_channel_wallet(wallet.charter) and (
             MOVES + wallet_id not in self.journal.things or overview.history != self.history(wallet)
         ):
-            things[MOVES + wallet_id] = encode(await self._channel_funds(wallet))
+            _, funds = await self.ask(wallet, GetChannelFunds(), ChannelFundsShown)
+            things[MOVES + wallet_id] = encode(funds)
         await self.journal.commit(things=things)
         return overview
 
     def cached(self, wallet: Wallet) -> Facts:
         """Return the stored balance and history for the page, or {} if there are none."""
-        if raw := self.journal.things.get(OVERVIEW + wallet.wallet_id.hex()):
-            cached = decode(raw, OverviewRecord)
-            return overview_facts(cached, self._moves(wallet)) | leaf_facts(cached, wallet)
-        if raw := self.journal.things.get(HOLDINGS + wallet.wallet_id.hex()):
-            return _holdings_facts(decode(raw, HoldingsRecord))
-        return {}
+        if (stored := self._stored(wallet)) is None:
+            return {}
+        return overview_facts(stored, self._moves(wallet)) | leaf_facts(stored, wallet)
 
     def history(self, wallet: Wallet) -> tuple[TransactionShown, ...]:
         """Return the stored transactions that are signed, newest first."""
-        if raw := self.journal.things.get(OVERVIEW + wallet.wallet_id.hex()):
-            return decode(raw, OverviewRecord).said.history
-        raw = self.journal.things.get(HOLDINGS + wallet.wallet_id.hex())
-        return tuple(
-            TransactionShown(entry.txid, entry.sats, None, 0, entry.at_s, entry.state, entry.words, "")
-            for entry in (decode(raw, HoldingsRecord).said.history if raw else ())
-            if entry.state in ("signed", "waiting", "confirmed")
-        )
+        stored = self._stored(wallet)
+        return () if stored is None else stored.said.history
 
     async def refresh_price(self, wallet: Wallet) -> None:
         """Fetch and store the price."""
@@ -155,13 +129,13 @@ class FirstDevice:
             return {}
         return {"currency": price.currency, "per_btc": price.per_btc, "at_ms": price.at_s * 1000}
 
-    async def _channel_funds(self, wallet: Wallet) -> ChannelFundsShown:
-        try:
-            return (await self.ask(wallet, GetChannelFunds(), ChannelFundsShown))[1]
-        except PeerError as error:
-            if error.code != "upgrade-needed":
-                raise
-            return ChannelFundsShown()
+    def _stored(self, wallet: Wallet) -> OverviewRecord | None:
+        with suppress(KeyError, ValueError):
+            return decode(self.journal.things[OVERVIEW + wallet.wallet_id.hex()], OverviewRecord)
+        from assent_migrations.phone_overview import stored_overview
+
+        migrated = stored_overview(self.journal.things, wallet.charter)
+        return None if migrated is None else OverviewRecord(*migrated)
 
     def _moves(self, wallet: Wallet) -> tuple[str, ...]:
         raw = self.journal.things.get(MOVES + wallet.wallet_id.hex())
@@ -176,7 +150,7 @@ class FirstDevice:
                 "this phone does not know which computer keeps the payments; name it under Devices",
                 code="no-serving-client",
             )
-        request = addressed_to(PhoneRequest(wallet.wallet_id, self.world.random(16), wish), client, roster)
+        request = PhoneRequest(wallet.wallet_id, self.world.random(16), wish, client)
         return write_phone_request(request, self.running.identity, roster)
 
 
@@ -192,8 +166,6 @@ def payment_facts(payment: PaymentShown) -> Facts:
         **fields_of(payment.with_json_stage()),
         "sent_sats": sum(output.sats for output in payment.outputs),
         "fee_sats": fee_sats,
-        "condition": condition_of(payment),
-        "perhaps_paid": is_perhaps_paid(payment),
     }
 
 
@@ -204,12 +176,10 @@ def overview_facts(cached: OverviewRecord, moves: tuple[str, ...] = ()) -> Facts
     history = [
         fields_of(entry) | ({"is_move": True} if entry.txid in moves else {}) for entry in said.history
     ]
-    return (
-        fields_of(said)
-        | fields_of(said.funds)
-        | {"channel_reserve_sats": CHANNEL_RESERVE.get(said.funds) or 0}
-        | {"payments": payments, "history": history, "at_ms": cached.at_ms}
-    )
+    funds = fields_of(said.funds)
+    del funds["leaf_warnings"]  # `leaf_facts` has those that fit the wallet
+    listed = {"payments": payments, "history": history, "at_ms": cached.at_ms}
+    return fields_of(said) | funds | listed
 
 
 def leaf_facts(cached: OverviewRecord, wallet: Wallet) -> Facts:
@@ -217,13 +187,6 @@ def leaf_facts(cached: OverviewRecord, wallet: Wallet) -> Facts:
     warnings, name = warnings_in(cached.said.funds, wallet.charter), wallet.charter.name
     listed = [{**fields_of(warning), "commands": warning.commands(name)} for warning in warnings]
     return {"leaf_warnings": listed} if listed else {}
-
-
-def _holdings_facts(cached: HoldingsRecord) -> Facts:
-    said = cached.said
-    history = [{**fields_of(entry), "label": entry.words, "payment_id": ""} for entry in said.history]
-    funds = {"available_sats": said.ready_sats, "unconfirmed_sats": said.waiting_sats}
-    return {**fields_of(said), **funds, "payments": [], "history": history, "at_ms": cached.at_ms}
 
 
 def fields_of(payload: Struct) -> Facts:
@@ -234,4 +197,4 @@ def fields_of(payload: Struct) -> Facts:
             return [plain(item) for item in value]
         return fields_of(value) if isinstance(value, Struct) else value
 
-    return {name: plain(value) for name, value in named_fields(payload).items()}
+    return {name: plain(value) for name, value in asdict(payload).items()}

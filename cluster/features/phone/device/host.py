@@ -6,11 +6,10 @@ from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from cluster.errors import PeerError, StorageFault, one_line
-from cluster.features.pairing.protocol.gateway import DONE, NOT_READ
+from cluster.features.pairing.protocol.gateway import DONE
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.log import Record
-from cluster.protocol.requests.older_texts import UNKNOWN_DEVICE
 
 __all__ = ["ROUND_TRIP", "Journal", "PhoneHost", "called"]
 
@@ -56,17 +55,12 @@ class PhoneHost(Protocol):
         """Sleep for `ms` milliseconds, letting other tasks run."""
 
 
-class NotRead(PeerError):
-    """The first device could not decode a request, or does not know the device that signed it."""
-
-
 async def called(world: PhoneHost, where: str, path: str, message: bytes, *, greets: bool = True) -> bytes:
     """Send a request to the coordinator's WebSocket gateway and return the result. Raise PeerError if it fails."""
     reply = await world.call(where, path, message, greets=greets)
     if not reply.startswith(DONE):
         text = one_line(reply[1:300].decode(errors="replace"))
-        is_unread = reply.startswith(NOT_READ) or text == UNKNOWN_DEVICE
-        raise (NotRead if is_unread else PeerError)(f"the first device reports: {text}")
+        raise PeerError(f"the first device reports: {text}")
     return reply[1:]
 
 

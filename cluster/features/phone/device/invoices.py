@@ -12,6 +12,8 @@ from collections.abc import Callable
 from hashlib import sha256
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from cluster.errors import ClusterError, Misbehaviour, PeerError, StateError, UsageError
 from cluster.features.phone.device import wallet_acts
 from cluster.features.phone.device.first_device import Facts, fields_of
@@ -19,17 +21,10 @@ from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.destinations import parse_invoice, payee_name
 from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, form_text
 from cluster.protocol.inputs.sources import Source
-from cluster.protocol.messages.tails import (
-    CHANNEL_PERHAPS_PAID,
-    HAS_PAYEE_TEXTS,
-    PAYEE_DESCRIPTION,
-    READS_BLINDED,
-    SHOWN_ADDRESS,
-    TAIL_REVISION,
-)
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import invoice_payloads as payloads
 from cluster.protocol.requests.phone_requests import Result, Wish
+from cluster.protocol.requests.wallet_payloads import PayeeTextsShown
 from taproot import Invoice, Network
 from taproot.invoices import NotProven, read_invoice
 
@@ -73,7 +68,7 @@ class InvoiceActs:
     async def overview(self, name: str, *, fresh: bool) -> Facts:
         """Return the channel wallets that were last fetched. With `fresh`, fetch them first."""
         if fresh:
-            shown = await self._ask_payments(name, payloads.GetLightning(), payloads.LightningShown)
+            shown = await self._ask(name, payloads.GetLightning(), payloads.LightningShown)
             self.wallets = [self._wallet_facts(name, wallet) for wallet in shown.wallets]
         return {"wallets": self.wallets}
 
@@ -105,7 +100,7 @@ class InvoiceActs:
             "address": "" if source.offer else source.name,
             "price": source.offer.foreign_price if source.offer else "",
             "is_held": found.is_held,
-            "description": PAYEE_DESCRIPTION.get(found) or "",
+            "description": found.description,
         }
 
     def _offer(self, name: str, wish: payloads.PayQuoted, invoice: Invoice, fee_msat: int) -> Facts:
@@ -141,17 +136,10 @@ class InvoiceActs:
     async def payment(self, name: str, holder: str, payment_id: str) -> Facts:
         """Fetch one payment."""
         wish = payloads.GetChannelPayment(holder, payment_id)
-        payment = await self._ask_payments(name, wish, payloads.ChannelPaymentShown)
+        payment = await self._ask(name, wish, payloads.ChannelPaymentShown)
         if payment.id != payment_id:
             raise _about_another("payment")
-        facts = self._payment_facts(name, payment)
-        if HAS_PAYEE_TEXTS.get(payment):
-            texts = await self._ask(
-                name, payloads.GetPayeeTexts(holder, payment_id), payloads.PayeeTextsShown
-            )
-            shown = texts if facts["preimage"] else payloads.PayeeTextsShown(texts.description)
-            facts |= {"payee_texts": fields_of(shown)}
-        return facts
+        return self._payment_facts(name, payment)
 
     async def make(self, name: str, holder: str, amount: str, note: str) -> Facts:
         """Have an invoice created for an amount as typed, and return it with its QR code."""
@@ -177,11 +165,6 @@ class InvoiceActs:
             raise _about_another("invoice")
         return {**facts, "qr": _qr_rows(shown.invoice)}
 
-    async def _ask_payments[Wanted: Result](
-        self, name: str, wish: payloads.GetLightning | payloads.GetChannelPayment, kind: type[Wanted]
-    ) -> Wanted:
-        return await self._ask(name, READS_BLINDED.put(wish, content=True, readers=[TAIL_REVISION]), kind)
-
     def _wallet_facts(self, name: str, wallet: payloads.LightningWalletShown) -> Facts:
         return {
             **fields_of(wallet),
@@ -194,12 +177,16 @@ class InvoiceActs:
             raise _about_another("payment")
         invoice, preimage = self._read(name, payment.invoice), (payment.preimage or "").zfill(64)
         is_paid = sha256(bytes.fromhex(preimage)).digest() == invoice.payment_hash
-        receipt = {
-            "preimage": preimage if is_paid else None,
-            "perhaps_paid": bool(CHANNEL_PERHAPS_PAID.get(payment)),
-        }
-        address = "" if invoice.offer_id else SHOWN_ADDRESS.get(payment) or ""
-        return {**fields_of(payment), **_invoice_facts(invoice), **receipt, "address": address}
+        texts = payment.payee_texts
+        if texts is not None and not is_paid:
+            texts = PayeeTextsShown(texts.description)
+        checked = replace(
+            payment,
+            preimage=preimage if is_paid else None,
+            address="" if invoice.offer_id else payment.address,
+            payee_texts=texts,
+        )
+        return fields_of(checked) | _invoice_facts(invoice)
 
     def _own_facts(self, name: str, shown: payloads.OwnInvoiceShown) -> Facts:
         return {**fields_of(shown), **_invoice_facts(self._read(name, shown.invoice))}

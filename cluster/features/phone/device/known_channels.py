@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.features.phone.device.first_device import Facts, fields_of
-from cluster.protocol.requests.channel_payloads import AbilitiesShown, ChannelsShown, ChannelWalletShown
+from cluster.protocol.requests.channel_payloads import AbilitiesShown, ChannelWalletShown
 
 __all__ = ["KnownChannels"]
 
@@ -17,14 +17,9 @@ class KnownChannels:
         self._wallets: dict[str, tuple[int, ChannelWalletShown]] = {}
         self._abilities: dict[str, Facts] = {}
 
-    def note(self, shown: ChannelsShown, now_ms: int) -> None:
+    def note(self, shown: AbilitiesShown, now_ms: int) -> None:
         """Take the wallet service's answer."""
-        self._wallets = {wallet.wallet: self._newest(wallet, now_ms) for wallet in shown.wallets}
-        self._abilities = {}
-
-    def note_abilities(self, shown: AbilitiesShown, now_ms: int) -> None:
-        """Take an answer that also says what the channels can do."""
-        self.note(shown.listed, now_ms)
+        self._wallets = {wallet.wallet: self._newest(wallet, now_ms) for wallet in shown.listed.wallets}
         self._abilities = {each.wallet: fields_of(each) for each in shown.wallets}
 
     def facts(self) -> Facts:

@@ -12,7 +12,7 @@ from cluster.admin.facts import called
 from cluster.errors import ClusterError, PeerError, Refused, StateError
 from cluster.features.phone.device.drafting import Drafting
 from cluster.features.phone.device.drafts import Shown
-from cluster.features.phone.device.first_device import Facts, fields_of, payment_facts
+from cluster.features.phone.device.first_device import Facts, payment_facts
 from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.features.phone.device.invoices import InvoiceActs
 from cluster.features.phone.device.known_channels import KnownChannels
@@ -23,7 +23,6 @@ from cluster.features.phone.device.person import PhonePerson
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Request
-from cluster.protocol.messages.tails import ADDRESS_OLD_COPY, ADDRESS_REUSED, HAS_PAYEE_TEXTS
 from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
@@ -32,7 +31,6 @@ from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     GetAbilities,
 )
-from cluster.protocol.requests.invoice_payloads import GetPayeeTexts, PayeeTextsShown
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
 from cluster.protocol.requests.subject import Subject
@@ -105,25 +103,19 @@ class Paying(Drafting):
         await self._forget_stopped(found.payments)
         payment, node = found.payments[0], self.running
         is_own = (payment.origin, payment.device) == ("device", node.roster.name_of(node.identity.public))
-        facts = {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
-        if HAS_PAYEE_TEXTS.get(payment):
-            texts = await self._ask_first(
-                name, GetPayeeTexts(wallet.charter.name, payment_id), PayeeTextsShown
-            )
-            facts |= {"payee_texts": fields_of(texts)}
-        return facts
+        return {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
 
     async def new_address(self, name: str) -> Facts:
         """Have the first device hand out a receive address, and return its `index` for this phone to derive."""
         wallet = called(name, self.running.wallets)
         _, token = await self._first.ask(wallet, GetToken(), Token)
         # A phone reads no chain, so it knows of no deposit that would lead a recovery further.
-        _, taken = await self._first.ask(wallet, TakeAddress(token.token).below(OWN_INDEXES), AddressTaken)
+        _, taken = await self._first.ask(wallet, TakeAddress(token.token, below=OWN_INDEXES), AddressTaken)
         return {
             "index": taken.index,
             "is_reserved": True,
-            "is_old_copy": bool(ADDRESS_OLD_COPY.get(taken)),
-            "is_reused": bool(ADDRESS_REUSED.get(taken)),
+            "is_old_copy": taken.is_old_copy,
+            "is_reused": taken.is_reused,
         }
 
     async def payment_link(self, name: str, index: int, amount: str, label: str) -> Facts:
@@ -152,7 +144,7 @@ class Paying(Drafting):
         if fresh and self.running.wallets:
             now_ms = self.world.now().wall_ms
             _, shown = await self._first.ask(self.running.wallets[0], GetAbilities(), AbilitiesShown)
-            self._channels.note_abilities(shown, now_ms)
+            self._channels.note(shown, now_ms)
         return self._channels.facts()
 
     async def node_alarms(self, *, fresh: bool) -> Facts:

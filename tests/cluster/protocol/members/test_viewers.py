@@ -157,7 +157,7 @@ def test_the_wallet_service_reads_only_a_viewers_request_for_addresses(world, wi
     roster = world.coordinator.roster
 
     def read(seat, wish):
-        request = PhoneRequest(world.wallet.wallet_id, bytes(16), wish)
+        request = PhoneRequest(world.wallet.wallet_id, bytes(16), wish, "client")
         return read_phone_request(write_phone_request(request, world.seats[seat].identity, roster), roster)
 
     assert read("node0", wish) and read("till", payloads.GetLane())

@@ -2,15 +2,14 @@
 
 import pytest
 
-from cluster.errors import ClusterError, PeerError, Refused, UsageError
-from cluster.protocol.requests.phone_requests import Declined, expect
+from cluster.errors import ClusterError, PeerError, UsageError
+from cluster.protocol.requests.phone_requests import expect
 from cluster.protocol.requests.wallet_payloads import Drafted, Failed, Token
 
 
 @pytest.mark.parametrize(
     ("result", "error", "code"),
     [
-        (Declined("not now"), Refused, "phone-request-declined"),
         (Failed("UsageError", "invalid-amount", "too small"), UsageError, "invalid-amount"),
         (Token(bytes(16)), PeerError, "malformed-reply"),
     ],

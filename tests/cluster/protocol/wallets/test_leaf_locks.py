@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
+from msgspec import convert, structs
 from worlds.world import START_MS, World
 
 from cluster.admin.node_queries import NodeQueries
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
-from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import COIN_OPENINGS, LEAF_WARNINGS, TAIL_REVISION
-from cluster.protocol.requests.leaf_tails import (
-    openings_in,
-    warnings_in,
-    with_openings,
-    with_warnings,
-)
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests.leaves_shown import openings_in, warnings_in
 from cluster.protocol.requests.list_payloads import CoinShown
 from cluster.protocol.requests.wallet_payloads import Funds
 from cluster.protocol.roster.roster import digest
@@ -170,11 +167,23 @@ def test_the_largest_warnings_reach_another_device_and_false_ones_are_dropped():
     coin = CoinShown("ab", 0, 1, "a", "", 1, "available")
     warnings = tuple(LeafWarning(plan.name, most, most, 2**32, is_relative=True) for plan in charter.leaves)
     openings = tuple(LeafOpening(plan.name, is_open=False, opens_time=302 * 10**9) for plan in charter.leaves)
-    assert warnings_in(with_warnings(funds, charter, warnings), charter) == warnings
-    assert openings_in(with_openings(coin, charter, openings), charter) == openings
-    false = ((8, 1, 1, 1), (-1, 1, 1, 1), (0, 1, 2, 1), (0, 2**60, 1, 1), (0, 1, 1, -1), (0, 1, 1, 2**60))
-    assert not warnings_in(LEAF_WARNINGS.put(funds, false, [TAIL_REVISION]), charter)
-    assert not openings_in(COIN_OPENINGS.put(coin, ((8, True, 1), (0, True, -1)), [TAIL_REVISION]), charter)
+
+    def received(payload, **fields):
+        sent = convert(
+            SimpleNamespace(**structs.asdict(payload) | fields), type(payload), from_attributes=True
+        )
+        return decode(encode(sent), type(payload))
+
+    assert warnings_in(received(funds, leaf_warnings=warnings), charter) == warnings
+    assert openings_in(received(coin, leaves=openings), charter) == openings
+    false = [LeafWarning(*fields, True) for fields in (("l8", 1, 1, 1), ("l0", 1, 2, 1), ("l0", 1, 1, -1))]
+    assert not warnings_in(received(funds, leaf_warnings=false), charter)
+    assert not openings_in(
+        received(coin, leaves=[LeafOpening("l8", True, 1), LeafOpening("l0", True, -1)]), charter
+    )
+    for absurd in (("l0", 2**60, 1, 1), ("l0", 1, 1, 2**60)):
+        with pytest.raises(ValueError, match="Expected `int` <"):
+            received(funds, leaf_warnings=[LeafWarning(*absurd, True)])
 
 
 def test_a_proposals_holders_and_warnings_are_fields(monkeypatch):

@@ -1,4 +1,4 @@
-"""A reported payment's condition comes from its tail, and from its text only if release 14 wrote that."""
+"""A reported payment's condition is a field, and never read from its text."""
 
 from types import SimpleNamespace
 
@@ -14,34 +14,17 @@ from assent.cli.money.payments import _attempt, _status
 from assent.phone.reports import shown_info
 from cluster.features.phone.device.first_device import payment_facts
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import PAYMENT_CONDITION, TAIL_REVISION
 from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.wallet_payloads import AttemptShown, PaymentShown
 
-OF_RELEASE_14 = {
-    "the nodes refused it; a confirmed transaction has spent its coins": PaymentCondition.RULED_OUT,
-    "the policy's delay ends at 2026-01-01 10:00": PaymentCondition.ONLY_DELAY,
-    "no quorum can sign without home, which refused": PaymentCondition.NO_QUORUM,
-    "ben must approve; the policy's delay ends at 2026-01-01 10:00": None,
-}
-
 
 @pytest.mark.parametrize("condition", [*PaymentCondition, None])
-@pytest.mark.parametrize("text", ["in other words", *OF_RELEASE_14])
+@pytest.mark.parametrize("text", ["in other words", "the policy's delay ends at 10:00"])
 def test_terminals_and_pages_get_the_condition_whatever_the_explanation(condition, text):
     info = replace(info_of(PAYMENT), explanation=text, condition=condition, perhaps_paid=True)
     sent = decode(encode(shown_info(info, "phone")), PaymentShown)
     assert (info_of(sent).condition, info_of(sent).perhaps_paid) == (condition, True)
     assert (payment_facts(sent)["condition"], payment_facts(sent)["perhaps_paid"]) == (condition, True)
-
-
-@pytest.mark.parametrize(("text", "condition"), OF_RELEASE_14.items())
-def test_a_first_device_of_release_14_is_understood(text, condition):
-    assert info_of(replace(PAYMENT, explanation=text)).condition is condition
-
-
-def test_a_condition_of_a_later_release_is_none():
-    assert info_of(PAYMENT_CONDITION.put(PAYMENT, ("later", False), [TAIL_REVISION])).condition is None
 
 
 def test_verdicts_that_release_14_stored_are_understood():
@@ -61,8 +44,8 @@ def test_a_payment_that_the_store_lacks_is_listed_so_whatever_the_explanation(mo
 
 def test_another_device_shows_the_rate_that_is_paid_or_none():
     attempt = AttemptShown("ab" * 32, "pay", "", 4_359, 2_000, True, True, 0, None)
-    of_release_14, output = info_of(replace(PAYMENT, attempts=(attempt,))), SimpleNamespace(amounts=str)
-    assert "sat/vB" not in _attempt(output, of_release_14.attempts[0])
-    info = replace(of_release_14, attempts=(replace(of_release_14.attempts[0], paid_rate_kvb=44_030),))
+    unknown, output = info_of(replace(PAYMENT, attempts=(attempt,))), SimpleNamespace(amounts=str)
+    assert "sat/vB" not in _attempt(output, unknown.attempts[0])
+    info = replace(unknown, attempts=(replace(unknown.attempts[0], paid_rate_kvb=44_030),))
     [received] = info_of(decode(encode(shown_info(info, "phone")), PaymentShown)).attempts
     assert "fee 4_359sat at 44.03sat/vB" in _attempt(output, received)
