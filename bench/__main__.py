@@ -39,7 +39,7 @@ PARTS = (
     "swaps",
     "routes",
     "channels",
-    "channel_release",
+    "distant",
     "forwards",
     "offers",
     "paywall",
@@ -51,7 +51,7 @@ PARTS = (
     "joining",
     "phone",
 )
-WITH_ROWS = ("speed", "withdrawals", "channels", "channel_release")
+WITH_ROWS = ("speed", "withdrawals", "channels")
 RESULTS = Path(__file__).resolve().parent / "results.json"
 
 

@@ -15,7 +15,6 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -102,18 +101,12 @@ class Shop(Program):
                     self.successes, end_s = self.successes + 1, time.monotonic() + lnd.PATIENCE_S
 
 
-def _policy(checkout: Path) -> str:
+def _policy() -> str:
     """Return the ready policy, with a daily sum that no run reaches."""
-    rules = (checkout / "configs" / "channels.yaml").read_text().partition("\ntests:")[0]
+    rules = (ROOT / "configs" / "channels.yaml").read_text().partition("\ntests:")[0]
     raised, count = re.subn(r"window: 24h, sum: \w+", "window: 24h, sum: 100btc", rules)
     assert count == 1
     return without_cooldown(raised)
-
-
-def _without_our_code(command: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
-    """Start a program without the PYTHONPATH of `make bench`, from which another release would import this one."""
-    env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
-    return subprocess.Popen(command, env=env, cwd="/", **options)
 
 
 class _Cluster(AnchoredCluster):
@@ -203,22 +196,12 @@ def loaded(threshold: int, members: int, book_bits: int) -> Iterator[Load]:
 
 
 @contextmanager
-def wallet_beside(
-    peer: KeptLnd, name: str, threshold: int, members: int, book_bits: int, release: Path | None = None
-) -> Iterator[Load]:
-    """Start a cluster with a channel to `peer`. `release` is the `assent` of another release to run."""
-
-    class Released(AnchoredCluster):
-        def program(self, name: str) -> list[str]:
-            return [str(release)]
-
-    kind = _Cluster if release is None else partial(Released, popen=_without_our_code)
+def wallet_beside(peer: KeptLnd, name: str, threshold: int, members: int, book_bits: int) -> Iterator[Load]:
+    """Start a cluster with a channel to `peer`."""
     with ExitStack() as stack:
-        policy = _policy(ROOT if release is None else release.parents[2])
+        folder = peer.root.with_name(name)
         world = stack.enter_context(
-            channel_cluster(
-                peer.root.with_name(name), peer.btcd, threshold, members, kind=kind, policy=policy
-            )
+            channel_cluster(folder, peer.btcd, threshold, members, kind=_Cluster, policy=_policy())
         )
         peer.fund(2 * CHANNEL_SATS)
         world.run("deal", "--bits", str(book_bits)).need()

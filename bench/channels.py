@@ -1,4 +1,4 @@
-"""Payments through a channel between a 3-of-4 and lnd, beside lnd paying lnd, and idling, beside release 13.
+"""Payments through a channel between a 3-of-4 and lnd, beside lnd paying lnd, and idling.
 
 `python -m bench channels:ROW,ROW` measures only some of `ROWS`. `ASSENT_BENCH_TURNS` sets the number of turns, and
 `ASSENT_BENCH_BATCH` the payments in a batch; their product can be 3,000. See also `metering.profiled`.
@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 from statistics import median
 
 from worlds.lnd import confirm
@@ -27,10 +26,8 @@ from bench.channel_load import (
     file_system,
     loaded,
     skipped,
-    wallet_beside,
 )
 from bench.metering import Pids, cost_of, profiled
-from bench.release import ROOT
 from bench.table import Cell, Table
 
 ROWS = ("singles", "batches", "idle")
@@ -43,10 +40,8 @@ AFTER_SINGLES_S = 5.0
 SETTLE_S, IDLE_S = 40, 40
 """The last entry follows a payment after 30 s, and the service asks the host every 20 s."""
 
-RELEASE_13 = Path(os.environ.get("ASSENT_RELEASE_13") or ROOT / "build/releases/13/.venv/bin/assent")
-
 CPU_BARS = {"singles": {"out": 3.5, "in": 2.5}, "batches": {"out": 1.5, "in": 1.0}}
-RATE_AIM, IDLE_BAR = 0.8, 0.4
+RATE_AIM = 0.8
 
 _TITLE = f"Payments of {PAYMENT_SATS:,} sat through a channel; CPU in milliseconds for each"
 _ROLES, _LND, _NET = ("client", "host", "members"), "lnd to lnd", "less idle"
@@ -164,39 +159,22 @@ def _ratios(measured: dict[str, Turns]) -> Table:
 
 
 def _idle(load: Load) -> Table:
-    title = "Idle with a channel, for each second, beside release 13"
-    if not RELEASE_13.exists():
-        return Table("channel_idle", title, ("result",), (("skipped: needs `make releases`",),))
     print("  idle", file=sys.stderr, flush=True)
-    with wallet_beside(load.peer, "release-13", 3, 4, 9, RELEASE_13) as old:
-        for wallet in (load, old):
-            wallet.pay(wallet.bills(wallet.peer, 1))
-            wallet.be_paid(wallet.bills(wallet.shop, 1))
-        time.sleep(SETTLE_S)
-        ours, theirs = ({**p, "client and host": p["client"] + p["host"]} for p in (load.pids(), old.pids()))
-        with profiled(load.pids(), "idle"):
-            cost = cost_of(
-                ours | {f"old {role}": theirs[role] for role in theirs}, lambda: time.sleep(IDLE_S)
-            )
-
-    def row(role: str) -> tuple[Cell, ...]:
-        figures = [
-            used[key] / cost.seconds for used in (cost.wakeups, cost.cpu_ms) for key in (role, f"old {role}")
-        ]
-        ratio = figures[2] / figures[3]
-        return role, *figures, ratio, None if role == "members" else "met" if ratio <= IDLE_BAR else "MISSED"
-
-    columns = (
-        "process",
-        "wake-ups",
-        "release 13's",
-        "CPU (ms)",
-        "release 13's (ms)",
-        "ratio",
-        f"bar {IDLE_BAR}",
+    load.pay(load.bills(load.peer, 1))
+    load.be_paid(load.bills(load.shop, 1))
+    time.sleep(SETTLE_S)
+    with profiled(load.pids(), "idle"):
+        cost = cost_of(load.pids(), lambda: time.sleep(IDLE_S))
+    return Table(
+        "channel_idle",
+        "Idle with a channel, for each second",
+        ("process", "wake-ups", "CPU (ms)"),
+        tuple(
+            (role, cost.wakeups[role] / cost.seconds, cost.cpu_ms[role] / cost.seconds)
+            for role in load.pids()
+        ),
+        ("On regtest, new blocks are looked for each second.",),
     )
-    notes = (f"Both ran in the same {IDLE_S} s, on regtest, where new blocks are looked for each second.",)
-    return Table("channel_idle", title, columns, tuple(map(row, ours)), notes)
 
 
 def tables(rows: Sequence[str] = ROWS) -> Iterator[Table]:

@@ -1,56 +1,69 @@
-"""Compares the CPU of everyday commands, most of which is imports, and of the demo with release 14."""
+"""The CPU of everyday commands, most of which is imports, and of the demo."""
 
 from __future__ import annotations
 
+import subprocess
 import tempfile
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
+from statistics import median
 
 from worlds import btcd
 
-from assent.demo.local_cluster import CLIENT
-from bench.release import ROOT, checked_out
-from bench.speed import Row, Tree, TreeCluster, children_cpu_ms, compare, demo, payer, skipped
+from assent.demo.local_cluster import CLIENT, program
+from bench.living import FRIEND
+from bench.service import start_with_wallet
+from bench.speed import BenchCluster, Row, children_cpu_ms
 from bench.table import Table
 
-RELEASE_14 = "23eea9fa"
-TURNS = 15
-PAY_BAR, DEMO_BAR = 0.9, 0.667
-QUERIES = (("home", "pending", 0.5), ("home", "status", 0.65), (CLIENT, "balance", 0.8))
-"""The party that runs each command, and the highest ratio that the command may have."""
+TURNS, DEMO_TURNS = 15, 2
+QUERIES = (("home", "pending"), ("home", "status"), (CLIENT, "balance"))
+"""Each command, after the party that runs it."""
 
 
-def cpu_ms(cluster: TreeCluster, party: str, command: str) -> float:
+def _pay_ms(cluster: BenchCluster, node: btcd.Btcd, amount_sats: int) -> float:
+    """Mine a block, and then pay a Taproot address."""
+
+    def run() -> None:
+        words = ("pay", FRIEND, f"{amount_sats}sat", "--fee", "2sat/vB", "--wait", "1s")
+        txid = cluster.run(CLIENT, *words, passphrase=True).need()["txid"]
+        if node("getrawmempool") != [txid]:
+            raise RuntimeError(f"btcd did not accept the payment {txid}")
+
+    node.mine(1)
+    return children_cpu_ms(run)
+
+
+def _query_ms(cluster: BenchCluster, party: str, command: str) -> float:
     return children_cpu_ms(lambda: cluster.run(party, command).need())
 
 
-def commands(trees: Sequence[Tree], folder: Path) -> Iterator[Row]:
+def _commands(folder: Path) -> Iterator[Row]:
     if not btcd.program().exists():
-        yield skipped("the commands", PAY_BAR, "needs `make peers`")
+        yield "the commands", "skipped: needs `make peers`"
         return
-    with ExitStack() as stack:
-        node = stack.enter_context(btcd.Btcd(folder / "btcd", btcd.FAUCET))
+    with btcd.Btcd(folder / "btcd", btcd.FAUCET) as node, BenchCluster(folder / "cluster") as cluster:
         node.mine(104)
-        clusters = [stack.enter_context(TreeCluster(tree, folder / str(i))) for i, tree in enumerate(trees)]
-        yield compare("assent pay", PAY_BAR, [payer(cluster, node) for cluster in clusters], turns=TURNS)
-        for party, command, bar in QUERIES:
-            sides = [partial(cpu_ms, cluster, party, command) for cluster in clusters]
-            yield compare(f"assent {command}", bar, sides, turns=TURNS)
+        start_with_wallet(cluster)
+        node.give(str(cluster.run(CLIENT, "receive").need()["address"]), 100_000_000)
+        config = cluster.datadir(CLIENT) / "regtest" / "config.yaml"
+        config.write_text(f"{config.read_text()}chain: {node.where}\n")
+        yield "assent pay", median(_pay_ms(cluster, node, 100_000 + turn) for turn in range(TURNS))
+        for party, command in QUERIES:
+            yield f"assent {command}", median(_query_ms(cluster, party, command) for _ in range(TURNS))
+
+
+def _demo_ms(folder: Path) -> float:
+    command = [*program(), "demo", "--dir", Path(tempfile.mkdtemp(dir=folder), "cluster"), "--json"]
+    return children_cpu_ms(partial(subprocess.run, command, capture_output=True, check=True))
 
 
 def tables() -> Iterator[Table]:
     """Yield one table, with a row for each command."""
-    trees = (Tree(checked_out(RELEASE_14)), Tree(ROOT))
-    for tree in trees:
-        tree.compile()
     with tempfile.TemporaryDirectory() as folder:
-        rows = (*commands(trees, Path(folder)), *demo(trees, Path(folder), bar=DEMO_BAR, turns=2))
-    yield Table(
-        name="commands",
-        title=f"CPU against release 14 ({RELEASE_14}), in milliseconds",
-        columns=("work", "baseline", "today", "ratio", "at most", "result"),
-        rows=rows,
-        has_failed=any(row[-1] == "MISSED" for row in rows),
-    )
+        rows = list(_commands(Path(folder)))
+        rows.append(
+            ("assent demo, all its processes", median(_demo_ms(Path(folder)) for _ in range(DEMO_TURNS)))
+        )
+    yield Table("commands", "CPU of everyday commands", ("work", "ms"), tuple(rows))

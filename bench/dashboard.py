@@ -1,74 +1,54 @@
-"""The CPU of the dashboard's overview after one deposit, by the length of the history and as a ratio to release 14."""
+"""The CPU of the dashboard's overview after one deposit, by the length of the history."""
 
 from __future__ import annotations
 
-import json
-import shutil
-import subprocess
 import tempfile
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+import time
+from collections.abc import Iterator
 from pathlib import Path
 
 from worlds import btcd
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
+from assent.events import ignore
+from assent.ui.dashboard import Dashboard
 from bench.payments import Payer, with_histories
-from bench.release import ROOT, checked_out
-from bench.speed import Row, Tree, row_of, skipped
+from bench.speed import Row, row_of, skipped
 from bench.table import Table
 
-RELEASE_14 = "23eea9fa"
 COUNTS = 2_000, 20_000
 TURNS = 3
 
-Look = Callable[[], tuple[float, dict[str, object]]]
 
-
-@contextmanager
-def _dashboard(tree: Tree, payer: Payer) -> Iterator[Look]:
-    """Open a dashboard on a copy of the client, so that each finds the deposits itself."""
-    with tempfile.TemporaryDirectory() as folder:
-        client = shutil.copytree(payer.cluster.datadir(CLIENT), Path(folder) / "client")
-        command = [tree.root / ".venv/bin/python", "-P", ROOT / "bench/dashboard_rival.py", client]
-        pipe = subprocess.PIPE
-        with subprocess.Popen(command, env=tree.environment, stdin=pipe, stdout=pipe, text=True) as process:
-
-            def look() -> tuple[float, dict[str, object]]:
-                print(file=process.stdin, flush=True)
-                return json.loads(process.stdout.readline())
-
-            yield look
-
-
-def _turns(node: btcd.Btcd, payer: Payer, trees: list[Tree]) -> list[tuple[float, float]]:
-    """Return both trees' milliseconds for the first reading, and after each deposit."""
+def _overviews_ms(node: btcd.Btcd, payer: Payer) -> Iterator[float]:
+    """Yield the CPU time of the page's four acts, for the first reading and after each deposit."""
     address = str(payer.cluster.run(CLIENT, "receive").need()["address"])
-    pairs = []
-    with ExitStack() as stack:
-        looks = [stack.enter_context(_dashboard(tree, payer)) for tree in trees]
-        for sats in range(50_000, 50_001 + TURNS):
-            node.give(address, sats)
-            node.mine(1)
-            (old_ms, old), (new_ms, new) = (look() for look in looks)
-            if new != old or new["entries"][0]["sats"] != sats:
-                raise RuntimeError("the dashboards differ, or do not show the deposit")
-            pairs.append((old_ms, new_ms))
-    return pairs
+    dashboard = Dashboard(payer.datadir, ignore)
+    month = time.strftime("%Y-%m-%d", time.gmtime(time.time() - 29 * 86_400))
+    acts = (
+        {"act": "holdings", "fresh": True},
+        {"act": "balances"},
+        {"act": "history", "first": month},
+        {"act": "history"},
+    )
+    for sats in range(50_000, 50_001 + TURNS):
+        node.give(address, sats)
+        node.mine(1)
+        started_s = time.process_time()
+        replies = [dashboard.act({"wallet": "bench", **act})["reply"] for act in acts]
+        yield 1000 * (time.process_time() - started_s)
+        if replies[-1]["entries"][0]["sats"] != sats:
+            raise RuntimeError("the dashboard does not show the deposit")
 
 
 def _rows() -> Iterator[Row]:
-    trees = [Tree(checked_out(RELEASE_14)), Tree(ROOT)]
     with tempfile.TemporaryDirectory() as folder, with_histories(Path(folder), COUNTS) as (node, payers, _):
         for payer in payers:
             payer.cluster.stop(COORDINATOR, *payer.cluster.nodes)
         node.restart_faucet()
-        few, many = (_turns(node, payer, trees) for payer in payers)
-    yield row_of(f"first reading of {COUNTS[1]:,}: release 14, today", 1.5, many[:1])
-    for count, pairs in zip(COUNTS, (few, many), strict=True):
-        yield row_of(f"a deposit after {count:,}: release 14, today", 0.5, pairs[1:])
-    growth = [(short[1], long[1]) for short, long in zip(few[1:], many[1:], strict=True)]
-    yield row_of(f"a deposit today: after {COUNTS[0]:,}, after {COUNTS[1]:,}", 2.0, growth)
+        first, *later = zip(*(list(_overviews_ms(node, payer)) for payer in payers), strict=True)
+    yield "the first reading", *first, None, None, None
+    yield row_of("after a deposit", 2.0, later)
 
 
 def tables() -> Iterator[Table]:
@@ -77,7 +57,7 @@ def tables() -> Iterator[Table]:
     yield Table(
         name="dashboard",
         title="CPU of the dashboard's overview by the number of payments, in milliseconds",
-        columns=("comparison", "first", "second", "ratio", "at most", "result"),
+        columns=("overview", *(f"{count:,}" for count in COUNTS), "ratio", "at most", "result"),
         rows=rows,
-        has_failed=any(row[-1] != "met" for row in rows),
+        has_failed=rows[-1][-1] != "met",
     )

@@ -1,4 +1,4 @@
-"""What `assent balance` asks ElectrumX after a block while the wallet service runs, as a ratio to release 14."""
+"""What `assent balance` asks ElectrumX after a block while the wallet service runs."""
 
 from __future__ import annotations
 
@@ -13,22 +13,20 @@ from worlds.electrum_meter import ElectrumMeter
 from worlds.electrumx import ElectrumX, server
 
 from assent.demo.local_cluster import CLIENT
-from bench.dashboard import RELEASE_14
 from bench.payments import Payer
-from bench.release import ROOT, checked_out
-from bench.speed import Row, Tree, TreeCluster, row_of, skipped
+from bench.speed import BenchCluster
 from bench.table import Table
 
 TURNS = 3
 
 
-def _requests(tree: Tree, node: btcd.Btcd, core: CoreDouble) -> Iterator[int]:
+def _requests(node: btcd.Btcd, core: CoreDouble) -> Iterator[int]:
     """Yield the requests about addresses, by the command and the service, for one `balance` after each block."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         electrumx = stack.enter_context(ElectrumX(folder / "electrumx", core))
         meter = stack.enter_context(ElectrumMeter(electrumx.port))
-        cluster = stack.enter_context(TreeCluster(tree, folder / "cluster"))
+        cluster = stack.enter_context(BenchCluster(folder / "cluster"))
         payer = Payer(cluster, 0)
         payer.start()
         config = payer.datadir.config_file
@@ -44,27 +42,18 @@ def _requests(tree: Tree, node: btcd.Btcd, core: CoreDouble) -> Iterator[int]:
             yield meter.address_requests
 
 
-def _rows() -> Iterator[Row]:
-    trees = Tree(checked_out(RELEASE_14)), Tree(ROOT)
+def tables() -> Iterator[Table]:
+    """Yield the table of requests. It fails if a later `balance` causes any."""
+    title = "Requests about addresses at ElectrumX, for a new wallet"
+    if not (btcd.program().exists() and server().exists()):
+        yield Table("electrum", title, ("result",), (("skipped: needs `make peers`",),), has_failed=True)
+        return
     with (
         tempfile.TemporaryDirectory() as folder,
         btcd.Btcd(Path(folder) / "btcd") as node,
         CoreDouble(node) as core,
     ):
         node.mine(12)
-        first, *later = zip(*(list(_requests(tree, node, core)) for tree in trees), strict=True)
-    yield row_of("the first after the service's start", 1.0, [first])
-    yield row_of("the most of the later ones", 0.0, [max(later, key=lambda pair: pair[1])])
-
-
-def tables() -> Iterator[Table]:
-    """Yield the table of ratios."""
-    has_peers = btcd.program().exists() and server().exists()
-    rows = tuple(_rows()) if has_peers else (skipped("assent balance", 0.0, "needs `make peers`"),)
-    yield Table(
-        name="electrum",
-        title="Requests about addresses at ElectrumX, for a new wallet",
-        columns=("assent balance", "release 14", "today", "ratio", "at most", "result"),
-        rows=rows,
-        has_failed=any(row[-1] != "met" for row in rows),
-    )
+        first, *later = _requests(node, core)
+    rows = ("the first after the service's start", first), ("the most of the later ones", max(later))
+    yield Table("electrum", title, ("assent balance", "requests"), rows, has_failed=any(later))

@@ -1,4 +1,4 @@
-"""One end of a connection for part `links`. It runs in any checkout, and answers each line of input with a number."""
+"""One end of a connection for part `links`. It answers each line of input with a number."""
 
 from __future__ import annotations
 

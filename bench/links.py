@@ -1,23 +1,20 @@
-"""Real connections with a busy reader or a slow link, in this code and in release 14."""
+"""Real connections with a busy reader or a slow link."""
 
 from __future__ import annotations
 
-import os
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from pathlib import Path
 
 from worlds.ports import free_port
 from worlds.slow_link import SlowLink
 
-from bench.release import ROOT, checked_out
-from bench.table import Cell, Table
+from bench.table import Table
 
-AGAINST = "23eea9fa"
 PATIENCE_S = 35
 BUSY_S = 5
 BUSY_READERS = ("node", "coordinator") * 4
@@ -33,22 +30,15 @@ SLOW_LINKS = (
 
 
 class End:
-    """A process of `bench/link_end.py` in one checkout."""
+    """A process of `bench/link_end.py`."""
 
-    def __init__(self, stack: ExitStack, tree: Path, role: str, port: int) -> None:
-        command = [
-            tree / ".venv/bin/python",
-            "-P",
-            ROOT / "bench/link_end.py",
-            role,
-            f"tcp://127.0.0.1:{port}",
-        ]
-        env = {**os.environ, "PYTHONPATH": str(tree), "PYTHONDONTWRITEBYTECODE": ""}
+    def __init__(self, stack: ExitStack, role: str, port: int) -> None:
+        command = [sys.executable, "-m", "bench.link_end", role, f"tcp://127.0.0.1:{port}"]
         self.process = stack.enter_context(
-            subprocess.Popen(command, bufsize=0, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            subprocess.Popen(command, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         )
         if not self.process.stdout.readline():
-            raise RuntimeError(f"the {role} of {tree} did not start")
+            raise RuntimeError(f"the {role} did not start")
 
     def do(self, line: str) -> int:
         """Return the answer to a line, or 0 if the process has ended."""
@@ -66,14 +56,11 @@ def delivers(sender: End, reader: End, size: int = 200) -> bool:
     return bool(sender.do(f"send 1 {size} {PATIENCE_S}") and reader.do(f"receive 1 {PATIENCE_S}"))
 
 
-def aborts(reader_tree: Path, sender_tree: Path, role: str) -> bool:
+def aborts(role: str) -> bool:
     """Return True if a reader aborts that is busy while 100 messages wait and their sender ends."""
     port = free_port()
     with ExitStack() as stack:
-        coordinator, node = (
-            End(stack, reader_tree if name == role else sender_tree, name, port)
-            for name in ("coordinator", "node")
-        )
+        coordinator, node = (End(stack, name, port) for name in ("coordinator", "node"))
         reader, sender = (node, coordinator) if role == "node" else (coordinator, node)
         if not delivers(node, coordinator) or sender.do(f"send 100 200 {PATIENCE_S}") < 100:
             raise RuntimeError("the messages could not be sent")
@@ -83,12 +70,12 @@ def aborts(reader_tree: Path, sender_tree: Path, role: str) -> bool:
         return reader.finish() == -signal.SIGABRT
 
 
-def seconds(tree: Path, round_trip_s: float, size: int) -> float | None:
+def seconds(round_trip_s: float, size: int) -> float | None:
     """Return the time for a message of this size, or for connecting if it is 0. Return None if that failed."""
     port = free_port()
     with ExitStack() as stack:
         link = stack.enter_context(SlowLink(port, round_trip_s, 50_000))
-        coordinator, node = End(stack, tree, "coordinator", port), End(stack, tree, "node", link.port)
+        coordinator, node = End(stack, "coordinator", port), End(stack, "node", link.port)
         began_s = time.monotonic()
         is_done = delivers(node, coordinator)
         if is_done and size:
@@ -97,39 +84,31 @@ def seconds(tree: Path, round_trip_s: float, size: int) -> float | None:
         return time.monotonic() - began_s if is_done else None
 
 
-def busy_readers(old: Path, pool: ThreadPoolExecutor) -> Table:
-    pairs = (("release 14", old, old), ("this code", ROOT, ROOT), ("this code, from release 14", ROOT, old))
-    rows = []
-    for name, reader, sender in pairs:
-        runs = [pool.submit(aborts, reader, sender, role) for role in BUSY_READERS]
-        rows.append((name, len(runs), sum(run.result() for run in runs)))
+def busy_readers(pool: ThreadPoolExecutor) -> Table:
+    aborted = sum(pool.map(aborts, BUSY_READERS))
     return Table(
         "links_busy",
         f"100 messages wait, their sender ends, and the reader is busy for {BUSY_S} s",
-        ("reader", "runs", "aborted"),
-        tuple(rows),
-        has_failed=any(aborted for *_, aborted in rows[1:]),
+        ("runs", "aborted"),
+        ((len(BUSY_READERS), aborted),),
+        has_failed=aborted > 0,
     )
 
 
-def slow_links(old: Path, pool: ThreadPoolExecutor) -> Table:
-    runs = {name: [pool.submit(seconds, tree, *link) for tree in (old, ROOT)] for name, *link in SLOW_LINKS}
-    rows: list[tuple[Cell, ...]] = []
-    for name, pair in runs.items():
-        before, after = (run.result() for run in pair)
-        rows.append((name, before, after, after / before if before and after else None))
+def slow_links(pool: ThreadPoolExecutor) -> Table:
+    runs = {name: pool.submit(seconds, *link) for name, *link in SLOW_LINKS}
+    rows = [(name, run.result()) for name, run in runs.items()]
     return Table(
         "links_slow",
         "A link of 50 kB/s",
-        ("step", "release 14, s", "this code, s", "ratio"),
+        ("step", "seconds"),
         tuple(rows),
         (f"A dash means that nothing arrived within {PATIENCE_S} s.",),
-        has_failed=any(row[2] is None for row in rows),
+        has_failed=any(taken_s is None for _, taken_s in rows),
     )
 
 
 def tables() -> Iterator[Table]:
-    old = checked_out(AGAINST)
     with ThreadPoolExecutor(4) as pool:  # the runs mostly wait
-        yield busy_readers(old, pool)
-        yield slow_links(old, pool)
+        yield busy_readers(pool)
+        yield slow_links(pool)

@@ -27,8 +27,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR
 from bench.blocks import Blocks
 from bench.history import RENT_SATS, History, Template
 from bench.living import FRIEND, THRESHOLD
-from bench.release import ROOT
-from bench.speed import Row, Tree, TreeCluster, children_cpu_ms, compare, skipped
+from bench.speed import BenchCluster, Row, children_cpu_ms, compare, skipped
 from bench.table import Table
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
@@ -63,7 +62,7 @@ print(usage.ru_utime + usage.ru_stime, usage.ru_maxrss)
 class Payer:
     """A running cluster whose client has made `count` payments."""
 
-    cluster: TreeCluster
+    cluster: BenchCluster
     count: int
     template: Template | None = None
     paid: int = 0
@@ -147,7 +146,7 @@ def _pay_once(payers: Sequence[Payer], folder: Path) -> tuple[bytes, str]:
 
 
 @contextmanager
-def _stopped(cluster: TreeCluster) -> Iterator[None]:
+def _stopped(cluster: BenchCluster) -> Iterator[None]:
     cluster.stop(COORDINATOR, *cluster.nodes)
     yield
     cluster.start(COORDINATOR, *cluster.nodes)
@@ -204,7 +203,7 @@ def _append(store: Store, steps: Sequence[Sequence[Body]], wallet_id: bytes) -> 
     store.append(records)
 
 
-def _tell_used_addresses(cluster: TreeCluster, history: History, wallet_id: bytes) -> None:
+def _tell_used_addresses(cluster: BenchCluster, history: History, wallet_id: bytes) -> None:
     """Let the nodes and the coordinator know the addresses that signing the history would have shown them."""
     used = UsedRecord(time.time_ns() // 1_000_000, history.next_receive, history.next_change)
     with _stopped(cluster):
@@ -213,10 +212,10 @@ def _tell_used_addresses(cluster: TreeCluster, history: History, wallet_id: byte
                 store.append([note(used, wallet_id)])
 
 
-def cost_of(cluster: TreeCluster, command: Sequence[str]) -> tuple[float, float, int]:
+def cost_of(command: Sequence[str]) -> tuple[float, float, int]:
     """Run a command, and return its CPU seconds, its peak MiB and its number of lines of progress."""
     measured = [sys.executable, "-c", _MEASURED, *command]
-    done = subprocess.run(measured, env=cluster.tree.environment, capture_output=True, text=True, check=False)
+    done = subprocess.run(measured, capture_output=True, text=True, check=False)
     if done.returncode:
         raise RuntimeError(f"the measured command failed: {done.stderr}")
     cpu_s, peak_kib = map(float, done.stdout.splitlines()[-1].split())
@@ -225,7 +224,7 @@ def cost_of(cluster: TreeCluster, command: Sequence[str]) -> tuple[float, float,
 
 def _rebuild(payer: Payer) -> Row:
     """Have `assent balance` build the wallet database from the record log and the chain. Return what that took."""
-    return f"{payer.count:,}", *cost_of(payer.cluster, payer.cluster.words(CLIENT, "balance"))
+    return f"{payer.count:,}", *cost_of(payer.cluster.words(CLIENT, "balance"))
 
 
 def _complete_database(payer: Payer, history: History, evidence: tuple[bytes, str]) -> None:
@@ -252,7 +251,7 @@ def with_histories(
     `prepare` is called for each payer while it has no history yet.
     """
     with ExitStack() as stack:
-        clusters = [stack.enter_context(TreeCluster(Tree(ROOT), folder / name)) for name in ("few", "many")]
+        clusters = [stack.enter_context(BenchCluster(folder / name)) for name in ("few", "many")]
         payers = [Payer(cluster, count) for cluster, count in zip(clusters, counts, strict=True)]
         for payer in payers:
             payer.start()

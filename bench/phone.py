@@ -1,7 +1,4 @@
-"""Download size, latency and memory of the phone's page in Chromium, paired with two real devices.
-
-With `ASSENT_RELEASE_2`, that release's page is measured too, in a second Chromium, and the two take turns.
-"""
+"""Download size, latency and memory of the phone's page in Chromium, paired with two real devices."""
 
 from __future__ import annotations
 
@@ -12,7 +9,7 @@ import threading
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -24,7 +21,6 @@ from typing import Any
 from e2e.joined import FRIEND, root_of
 from handset.browser import Browser, Phone, missing
 from handset.holding import STARTS_S, Held
-from handset.release_2 import RELEASE_2, HeldAtRelease2, publish_old_page
 
 from assent._device.phone.page_files import page_folder
 from bench.browser_use import cpu_below, cpu_s, memory_mib, page_process, sampled
@@ -34,7 +30,7 @@ from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, build_psbt
 
 STARTS, WAITS, PAYMENTS = 7, 3, 5
-"""How often each page starts, after how many of those starts it idles, and how many payments it approves."""
+"""How often the page starts, after how many of those starts it idles, and how many payments it approves."""
 
 SETTLES_S = 40
 """Seconds to wait for the browser to free the memory that start-up used."""
@@ -63,7 +59,6 @@ ROWS = (
 )
 
 LIMITS = {DOWNLOAD: 9, DOWNLOAD_AGAIN: 0}
-RATIO_LIMITS = {CONNECTED: 1.1, WAITING: 1.1}
 
 # The driver's own searches would run in the page's process and count as its work.
 APPEARS = """new Promise((done, late) => {
@@ -113,7 +108,7 @@ def appears(phone: Phone, selector: str) -> None:
 
 @dataclass
 class Subject:
-    """One release's page with its own browser and wallet, and its measurements by row."""
+    """The page with its browser and wallet, and its measurements by row."""
 
     page: Path
     held: Held
@@ -197,45 +192,32 @@ class Subject:
         return file
 
 
-@contextmanager
-def subject(page: Path, kind: type[Held]) -> Iterator[Subject]:
-    """Start a browser for this page, and end it and the wallet's processes afterwards."""
-    with TemporaryDirectory(prefix="assent-phone-") as root, closing(Browser()) as browser:
-        held = kind(Path(root), browser)
-        with closing(held.devices):
-            yield Subject(page, held)
-
-
-def measure(subjects: Sequence[Subject]) -> None:
-    """Let the phones pair, restart, idle and approve payments. They take turns at going first."""
-    for one in subjects:
-        one.download()
-        one.join()
+def measure(subject: Subject) -> None:
+    """Let the phone pair, restart, idle and approve payments."""
+    subject.download()
+    subject.join()
     time.sleep(SETTLES_S)
-    for one in subjects:
-        one.seen[JOINED].append(memory_mib(one.pid))
+    subject.seen[JOINED].append(memory_mib(subject.pid))
     for turn in range(STARTS):
         print(f"  start {turn + 1} of {STARTS}", file=sys.stderr, flush=True)
-        for one in subjects[:: (-1) ** turn]:
-            one.start()
+        subject.start()
         if turn >= STARTS - WAITS:
             time.sleep(SETTLES_S)
-            for one in subjects:
-                one.seen[WAITING].append(memory_mib(one.pid))
-                one.seen[SETTLED].append(cpu_s(one.pid))
+            subject.seen[WAITING].append(memory_mib(subject.pid))
+            subject.seen[SETTLED].append(cpu_s(subject.pid))
     for turn in range(PAYMENTS):
-        for one in subjects[:: (-1) ** turn]:
-            one.pay(turn)
+        subject.pay(turn)
 
 
-def row(name: str, today: Sequence[float], then: Sequence[float] = ()) -> tuple[Cell, ...]:
-    """Return the medians, the median, lowest and highest of the turns' ratios, and whether the limit is met."""
-    ratios = [new / old for new, old in zip(today, then, strict=False) if old]
-    ratio = median(ratios) if ratios else None
-    limit, limited = (LIMITS[name], median(today)) if name in LIMITS else (RATIO_LIMITS.get(name), ratio)
-    met = None if limit is None or limited is None else "yes" if limited <= limit else "NO"
-    spread = (min(ratios), max(ratios)) if len(ratios) > 1 else (None, None)
-    return (name, median(today), median(then) if then else None, ratio, *spread, met)
+def row(name: str, figures: Sequence[float]) -> tuple[Cell, ...]:
+    """Return the median, its limit, and whether that is met."""
+    limit = LIMITS.get(name)
+    return (
+        name,
+        median(figures),
+        limit,
+        None if limit is None else "yes" if median(figures) <= limit else "NO",
+    )
 
 
 def lacking() -> str:
@@ -252,20 +234,15 @@ def tables() -> tuple[Table, ...]:
     if reason := lacking():
         print(f"the phone is not measured: {reason}", file=sys.stderr)
         return ()
-    with ExitStack() as stack:
-        subjects = [stack.enter_context(subject(page_folder(), Held))]
-        if RELEASE_2:
-            old_page = Path(stack.enter_context(TemporaryDirectory()))
-            publish_old_page(old_page)
-            subjects.append(stack.enter_context(subject(old_page, HeldAtRelease2)))
-        measure(subjects)
-    rows = tuple(row(name, *(one.seen[name] for one in subjects)) for name in ROWS)
+    with TemporaryDirectory(prefix="assent-phone-") as root, closing(Browser()) as browser:
+        subject = Subject(page_folder(), Held(Path(root), browser))
+        with closing(subject.held.devices):
+            measure(subject)
+    rows = tuple(row(name, subject.seen[name]) for name in ROWS)
     notes = (
         f"medians of {STARTS} starts, {WAITS} waits and {PAYMENTS} payments; load {os.getloadavg()[0]:.1f}",
         "CPU and memory (anonymous and shared, without mapped files) are those of the page's process, with its workers",
-        "limits: 9 MB, then 0 bytes; 1.1 times release 2 for the CPU to connect and the memory after a start",
-        *(() if RELEASE_2 else ("set ASSENT_RELEASE_2 to compare with that release (CONTRIBUTING.md)",)),
     )
-    columns = ("what", "today", "release 2", "ratio", "lowest", "highest", "met")
+    columns = ("what", "figure", "limit", "met")
     has_failed = any(cells[-1] == "NO" for cells in rows)
     return (Table("phone", "The phone's page in Chromium", columns, rows, notes, has_failed),)

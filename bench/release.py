@@ -1,6 +1,6 @@
-"""Compares this checkout's cluster with that of an earlier commit. Both run at once and sign alternately.
+"""Compares this checkout's cluster with that of another commit. Both run at once and sign alternately.
 
-`ASSENT_BENCH_AGAINST` names the commit (default: the first release), which gets its own cached environment.
+`ASSENT_BENCH_AGAINST` names the commit (default: HEAD), which gets its own cached environment.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ def one_pair(trees: tuple[Path, Path]) -> dict[str, list[list[dict[str, float]]]
 
 def tables() -> Iterator[Table]:
     """Yield the comparison table, with one row per measurement."""
-    commit = os.environ.get("ASSENT_BENCH_AGAINST", "b1f5fbc")
+    commit = os.environ.get("ASSENT_BENCH_AGAINST", "HEAD")
     trees = (checked_out(commit), ROOT)
     pairs = [one_pair(trees) for _ in range(PAIRS)]
     rows = []

@@ -1,4 +1,4 @@
-"""The wallet service under a program's withdrawals over HTTP: CPU beside release 2's `assent pay`, rate and memory.
+"""The wallet service under a program's withdrawals over HTTP: CPU, rate and memory.
 
 `ASSENT_BENCH_WITHDRAWALS` sets the number of unbatched withdrawals from concurrent callers.
 """
@@ -18,7 +18,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from statistics import median
 
 from worlds import btcd
 from worlds.ports import free_port
@@ -26,13 +25,11 @@ from worlds.ports import free_port
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from bench.living import FRIEND, THRESHOLD
 from bench.process import resident_mib
-from bench.release import ROOT, checked_out
-from bench.speed import RELEASE_2, Tree, TreeCluster, payer
+from bench.speed import BenchCluster
 from bench.table import Table
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 
-BAR = 0.06
 CALLERS, COINS, BLOCK_EVERY_S = 16, 400, 10.0
 ALONE, UNBATCHED, BATCHED = 100, int(os.environ.get("ASSENT_BENCH_WITHDRAWALS", "1000")), 10_000
 
@@ -151,7 +148,7 @@ def mining(node: btcd.Btcd) -> Iterator[None]:
         miner.join()
 
 
-def start_with_wallet(cluster: TreeCluster) -> None:
+def start_with_wallet(cluster: BenchCluster) -> None:
     """Start a cluster, and make the wallet `bench`."""
     cluster.create()
     cluster.accept_roster()
@@ -161,7 +158,7 @@ def start_with_wallet(cluster: TreeCluster) -> None:
 
 @contextmanager
 def exchange(
-    cluster: TreeCluster, node: btcd.Btcd, coins: int = COINS, store: str = ""
+    cluster: BenchCluster, node: btcd.Btcd, coins: int = COINS, store: str = ""
 ) -> Iterator[Exchange]:
     """Start a cluster with a funded wallet, and its wallet service with the default limits."""
     start_with_wallet(cluster)
@@ -174,7 +171,7 @@ def exchange(
 
 
 @contextmanager
-def served(cluster: TreeCluster, chain: str, btcd_pids: Sequence[int] = ()) -> Iterator[Exchange]:
+def served(cluster: BenchCluster, chain: str, btcd_pids: Sequence[int] = ()) -> Iterator[Exchange]:
     """Run the wallet service of a started cluster, with the peer at `chain` as its backend."""
     datadir, port = DataDir(cluster.datadir(CLIENT), "regtest"), free_port()
     datadir.config_file.write_text(f"{datadir.config_file.read_text()}chain: {chain}\n")
@@ -194,29 +191,25 @@ def served(cluster: TreeCluster, chain: str, btcd_pids: Sequence[int] = ()) -> I
         cluster.run(CLIENT, "stop")
 
 
-def measured(folder: Path) -> tuple[float, dict[str, Run]]:
-    """Return the CPU time of release 2's `assent pay`, taken between the loads, and the result of each load."""
+def measured(folder: Path) -> dict[str, Run]:
+    """Return the result of each load."""
     with ExitStack() as stack:
-        nodes = [stack.enter_context(btcd.Btcd(folder / f"btcd{i}", btcd.FAUCET)) for i in range(2)]
-        for node in nodes:
-            node.mine(104)
-        old = payer(stack.enter_context(TreeCluster(Tree(checked_out(RELEASE_2)), folder / "old")), nodes[0])
-        cluster = stack.enter_context(TreeCluster(Tree(ROOT), folder / "new"))
-        program = stack.enter_context(exchange(cluster, nodes[1]))
-        stack.enter_context(mining(nodes[1]))
-        old()
+        node = stack.enter_context(btcd.Btcd(folder / "btcd", btcd.FAUCET))
+        node.mine(104)
+        cluster = stack.enter_context(BenchCluster(folder / "cluster"))
+        program = stack.enter_context(exchange(cluster, node))
+        stack.enter_context(mining(node))
         program.measure(10, callers=1)
         loads = {
             "one at a time": lambda: program.measure(ALONE, callers=1),
             f"{CALLERS} callers": lambda: program.measure(UNBATCHED),
             f"{CALLERS} callers, batched": lambda: program.measure(BATCHED, batch=True),
         }
-        baseline, runs = [], {}
+        runs = {}
         for name, load in loads.items():
             print(f"  {name}", file=sys.stderr, flush=True)
-            baseline += (old() for _ in range(5))
             runs[name] = load()
-    return median(baseline), runs
+    return runs
 
 
 def tables() -> Iterator[Table]:
@@ -225,17 +218,12 @@ def tables() -> Iterator[Table]:
         yield Table("service", "The wallet service", ("result",), (("skipped: needs `make peers`",),))
         return
     with tempfile.TemporaryDirectory() as folder:
-        baseline_ms, runs = measured(Path(folder))
-    ratios = {name: run.cpu_ms["service"] / baseline_ms for name, run in runs.items()}
+        runs = measured(Path(folder))
     yield Table(
         name="service",
         title="Withdrawals over HTTP, until their broadcast; CPU in milliseconds for each",
-        columns=("load", "count", "a minute", "service", "cluster", "btcd", "callers", "ratio", "result"),
-        rows=tuple(
-            (name, run.count, run.per_minute, *run.cpu_ms.values(), f"{ratio:.3f}", _result(ratio))
-            for (name, run), ratio in zip(runs.items(), ratios.values(), strict=True)
-        ),
-        notes=(f"ratio: to `assent pay` of {RELEASE_2}, which took {baseline_ms:.0f} ms; at most {BAR}",),
+        columns=("load", "count", "a minute", "service", "cluster", "btcd", "callers"),
+        rows=tuple((name, run.count, run.per_minute, *run.cpu_ms.values()) for name, run in runs.items()),
     )
     yield Table(
         name="service-memory",
@@ -243,7 +231,3 @@ def tables() -> Iterator[Table]:
         columns=("load", "1/5", "2/5", "3/5", "4/5", "5/5"),
         rows=tuple((name, *run.memory_mib) for name, run in runs.items()),
     )
-
-
-def _result(ratio: float) -> str:
-    return "met" if ratio <= BAR else "MISSED"

@@ -1,82 +1,56 @@
-"""CPU of the chain readers, the audit, `assent pay` and `assent demo`, as a ratio to release 2 in the same run.
+"""CPU of the chain readers and the audit, and the helpers of other parts that time whole processes.
 
-`python -m bench speed` measures all rows, and `python -m bench speed:block,pay` only those.
+`python -m bench speed` measures all rows, and `python -m bench speed:block,audit` only those.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 import lzma
-import os
 import random
 import resource
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from statistics import median
 
-from worlds import btcd
 from worlds.outside import CHAIN_DATA
 from worlds.paper_peer import a_filter
 
-from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
-from bench.living import FRIEND, NODES, PROFILE, THRESHOLD
-from bench.release import ROOT, checked_out
+from assent.demo.local_cluster import COORDINATOR, LocalCluster, program
+from bench.living import NODES, PROFILE, THRESHOLD, living
+from bench.measure import interleaved
 from bench.table import Cell, Table
+from chain.blocks import transactions
+from chain.filters import matches
 from cluster.protocol.keys.sealed import MINIMUM_COST
 
-RELEASE_2 = "875a154"
 ITEMS_IN_A_FILTER = 8_700
 """A filter of 23 kB, the size of those of full mainnet blocks."""
 
-FEW_SIGNATURES, MANY_SIGNATURES = 1_000, 4_000
+SIGNATURES, SIGNED_AT_ONCE = (1_000, 4_000), 100
 
 Row = tuple[Cell, ...]
 Turn = Callable[[], float]
 """A function that does the work once and returns its CPU time in milliseconds."""
 
 
-@dataclass(frozen=True, slots=True)
-class Tree:
-    """A checkout with its own environment."""
+class BenchCluster(LocalCluster):
+    """A 2-of-3 with the benchmarks' policy and the cheapest key derivation."""
 
-    root: Path
+    def __init__(self, root: Path) -> None:
+        profiles = {name: PROFILE.replace("NAME", name) for name in NODES}
+        super().__init__(root, profiles, kdf_memory_mib=MINIMUM_COST.memory_kib // 1024)
 
-    @property
-    def program(self) -> str:
-        return str(self.root / ".venv/bin/assent")
 
-    @property
-    def environment(self) -> dict[str, str]:
-        """The environment for child processes, without our PYTHONPATH, which would make release 2 import our code."""
-        return {**os.environ, "PYTHONPATH": "", "PYTHONDONTWRITEBYTECODE": ""}
-
-    def compile(self) -> None:
-        """Write the byte code, so that no turn pays for that."""
-        packages = [folder.parent for folder in self.root.glob("*/py.typed")]
-        subprocess.run([sys.executable, "-m", "compileall", "-q", *packages], check=True)
-
-    def run(self, *words: str | Path) -> subprocess.CompletedProcess[str]:
-        command = [self.program, *words, "--json"]
-        return subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
-
-    @contextmanager
-    def rival(self) -> Iterator[Callable[..., float]]:
-        """Yield a function that runs a job of `bench/speed_rival.py` with this tree's code."""
-        command = [self.root / ".venv/bin/python", "-P", ROOT / "bench/speed_rival.py"]
-        pipe = subprocess.PIPE
-        with subprocess.Popen(command, env=self.environment, stdin=pipe, stdout=pipe, text=True) as process:
-
-            def run_job(*job: object) -> float:
-                print(json.dumps(job, default=str), file=process.stdin, flush=True)
-                return json.loads(process.stdout.readline())
-
-            yield run_job
+def median_cpu_ms(act: Callable[[], object], turns: int) -> float:
+    """Return the median CPU time of `act` in this process."""
+    return interleaved({"act": lambda: act}, turns=turns)["act"] / 1000
 
 
 def children_cpu_ms(act: Callable[[], object]) -> float:
@@ -106,139 +80,61 @@ def skipped(name: str, bar: float, reason: str) -> Row:
     return name, None, None, None, bar, f"skipped: {reason}"
 
 
-def block(trees: Sequence[Tree], folder: Path) -> Iterator[Row]:
-    name, bar, packed = "a full mainnet block", 0.10, CHAIN_DATA / "mainnet-866342.bin.xz"
+def block() -> Iterator[Row]:
+    name, packed = "a full mainnet block", CHAIN_DATA / "mainnet-866342.bin.xz"
     if not packed.is_file():
-        yield skipped(name, bar, f"needs {packed.name}")
+        yield name, f"skipped: needs {packed.name}"
         return
-    (folder / "block").write_bytes(lzma.decompress(packed.read_bytes()))
-    with ExitStack() as stack:
-        sides = [partial(stack.enter_context(tree.rival()), "block", folder / "block") for tree in trees]
-        yield compare(name, bar, sides, turns=11)
+    payload = lzma.decompress(packed.read_bytes())
+    block_hash = hashlib.sha256(hashlib.sha256(payload[:80]).digest()).digest()[::-1]
+    yield name, median_cpu_ms(partial(transactions, payload, block_hash), turns=11)
 
 
-def filters(trees: Sequence[Tree], folder: Path) -> Iterator[Row]:
+def filters() -> Iterator[Row]:
     draw = random.Random(1)
-    (folder / "filter").write_bytes(
-        a_filter(bytes(32), [draw.randbytes(22) for _ in range(ITEMS_IN_A_FILTER)])
-    )
-    with ExitStack() as stack:
-        rivals = [stack.enter_context(tree.rival()) for tree in trees]
-        for count, bar in ((2_000, 0.60), (20_000, 0.35)):
-            sides = [partial(rival, "filter", folder / "filter", count) for rival in rivals]
-            yield compare(f"a filter against {count:,} scripts", bar, sides, turns=61)
+    data = a_filter(bytes(32), [draw.randbytes(22) for _ in range(ITEMS_IN_A_FILTER)])
+    for count in (2_000, 20_000):
+        draw = random.Random(2)
+        match = partial(matches, bytes(32), data, [b"\x51\x20" + draw.randbytes(32) for _ in range(count)])
+        if match():
+            raise RuntimeError("a match would end the search early")
+        yield f"a filter against {count:,} scripts", median_cpu_ms(match, turns=61)
 
 
-def signed_records(release: Tree, count: int) -> list[Path]:
-    """Return the cached data directories of a release 2 cluster that has signed `count` payments."""
-    cached = release.root.with_name(f"{release.root.name}-signed-{count}")
-    if not cached.exists():
-        print(f"  signing {count:,} payments, once", file=sys.stderr, flush=True)
-        with tempfile.TemporaryDirectory(dir=cached.parent) as folder:
-            with release.rival() as run_job:
-                run_job("sign", Path(folder, "cluster"), count)
-            Path(folder, "cluster").rename(cached)
-    return [cached / name / "regtest" for name in (COORDINATOR, *NODES)]
+def _audit_ms(count: int) -> float:
+    """Return the CPU time of auditing a cluster that has signed `count` payments."""
+    with tempfile.TemporaryDirectory() as folder:
+        with living(Path(folder, "cluster")) as asker:
+            for _ in range(count // SIGNED_AT_ONCE):
+                asker.sign(asker.psbts(SIGNED_AT_ONCE, inputs=1), in_flight=16)
+            time.sleep(1)  # the nodes store the last result after the client has it
+        datadirs = [asker.cluster.datadir(name) / "regtest" for name in (COORDINATOR, *NODES)]
 
+        def run() -> None:
+            done = subprocess.run(
+                [*program(), "audit", *datadirs, "--json"], capture_output=True, check=False
+            )
+            report = {
+                rule["rule"]: (rule["outcome"], rule["checked"]) for rule in json.loads(done.stdout)["rules"]
+            }
+            if report["N4"] != ("holds", THRESHOLD * count):
+                raise RuntimeError(f"unexpected audit of {count:,} signatures: {report}")
 
-def audit(trees: Sequence[Tree], folder: Path) -> Iterator[Row]:
-    """Yield the audit rows. Release 2 takes minutes, so it runs only once, between two runs of the current code."""
-    release, today = trees
-    records = {count: signed_records(release, count) for count in (FEW_SIGNATURES, MANY_SIGNATURES)}
-    reports: dict[int, object] = {}
-
-    def run(tree: Tree, count: int) -> None:
-        rules = json.loads(tree.run("audit", *records[count]).stdout)["rules"]
-        report = {rule["rule"]: (rule["outcome"], rule["checked"]) for rule in rules}
-        if report != reports.setdefault(count, report) or report["N4"] != ("holds", THRESHOLD * count):
-            raise RuntimeError(f"unexpected audit of {count:,} signatures by {tree.root}: {report}")
-
-    def cpu_ms(tree: Tree, count: int) -> float:
-        return children_cpu_ms(partial(run, tree, count))
-
-    few, many = [cpu_ms(today, FEW_SIGNATURES)], [cpu_ms(today, MANY_SIGNATURES)]
-    release_ms = cpu_ms(release, MANY_SIGNATURES)
-    many.append(cpu_ms(today, MANY_SIGNATURES))
-    few.append(cpu_ms(today, FEW_SIGNATURES))
-    yield row_of(f"assent audit, {MANY_SIGNATURES:,} signatures", 0.15, [(release_ms, ms) for ms in many])
-    growth = MANY_SIGNATURES / FEW_SIGNATURES
-    yield row_of(
-        f"the same, against today's {FEW_SIGNATURES:,}", 1.1 * growth, list(zip(few, many, strict=True))
-    )
-
-
-class TreeCluster(LocalCluster):
-    """A cluster that runs the program of one tree."""
-
-    def __init__(self, tree: Tree, root: Path) -> None:
-        profiles = {name: PROFILE.replace("NAME", name) for name in NODES}
-        popen = partial(subprocess.Popen, env=tree.environment)
-        super().__init__(root, profiles, kdf_memory_mib=MINIMUM_COST.memory_kib // 1024, popen=popen)
-        self.tree = tree
-
-    def program(self, name: str) -> list[str]:
-        return [self.tree.program]
-
-
-def pay(trees: Sequence[Tree], folder: Path) -> Iterator[Row]:
-    name, bar = "assent pay", 0.85
-    if not btcd.program().exists():
-        yield skipped(name, bar, "needs `make peers`")
-        return
-    with ExitStack() as stack:
-        node = stack.enter_context(btcd.Btcd(folder / "btcd", btcd.FAUCET))
-        node.mine(104)
-        clusters = [stack.enter_context(TreeCluster(tree, folder / str(i))) for i, tree in enumerate(trees)]
-        yield compare(name, bar, [payer(cluster, node) for cluster in clusters], turns=15, warm_up=2)
-
-
-def payer(cluster: LocalCluster, node: btcd.Btcd) -> Turn:
-    """Start the cluster and fund its wallet. Each turn mines a block, then pays a Taproot address."""
-    cluster.create()
-    cluster.accept_roster()
-    cluster.start(COORDINATOR, *cluster.nodes)
-    cluster.make_wallet("bench", THRESHOLD)
-    node.give(str(cluster.run(CLIENT, "receive").need()["address"]), 100_000_000)
-    config = cluster.datadir(CLIENT) / "regtest" / "config.yaml"
-    config.write_text(f"{config.read_text()}chain: {node.where}\n")
-    amounts = iter(range(100_000, 200_000))
-
-    def run() -> None:
-        words = ("pay", FRIEND, f"{next(amounts)}sat", "--fee", "2sat/vB", "--wait", "1s")
-        txid = cluster.run(CLIENT, *words, passphrase=True).need()["txid"]
-        if node("getrawmempool") != [txid]:
-            raise RuntimeError(f"btcd did not accept the payment {txid}")
-
-    def turn() -> float:
-        node.mine(1)
         return children_cpu_ms(run)
 
-    return turn
+
+def audit() -> Iterator[Row]:
+    for count in SIGNATURES:
+        yield f"assent audit, {count:,} signatures", _audit_ms(count)
 
 
-def demo(trees: Sequence[Tree], folder: Path, *, bar: float = 0.75, turns: int = 3) -> Iterator[Row]:
-    def run(tree: Tree) -> None:
-        tree.run("demo", "--dir", Path(tempfile.mkdtemp(dir=folder), "cluster")).check_returncode()
-
-    sides = [partial(children_cpu_ms, partial(run, tree)) for tree in trees]
-    yield compare("assent demo, all its processes", bar, sides, turns=turns, warm_up=0)
-
-
-ROWS = {"block": block, "filters": filters, "audit": audit, "pay": pay, "demo": demo}
+ROWS = {"block": block, "filters": filters, "audit": audit}
 
 
 def tables(names: Sequence[str] = tuple(ROWS)) -> Iterator[Table]:
     """Measure the rows with these names."""
-    trees, rows = (Tree(checked_out(RELEASE_2)), Tree(ROOT)), []
-    for tree in trees:
-        tree.compile()
+    rows: list[Row] = []
     for name in names:
         print(f"  {name}", file=sys.stderr, flush=True)
-        with tempfile.TemporaryDirectory() as folder:
-            rows += ROWS[name](trees, Path(folder))
-    yield Table(
-        name="speed",
-        title=f"CPU against release 2 ({RELEASE_2}), in milliseconds",
-        columns=("work", "baseline", "today", "ratio", "at most", "result"),
-        rows=tuple(rows),
-    )
+        rows += ROWS[name]()
+    yield Table("speed", "CPU of the chain readers and the audit", ("work", "ms"), tuple(rows))

@@ -9,15 +9,14 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
+from statistics import median
 
 from worlds import btcd
 from worlds.postgres import PROGRAMS, postgres
 
-from bench.release import ROOT
 from bench.service import CALLERS, Exchange, Run, exchange
-from bench.speed import Row, Tree, TreeCluster
+from bench.speed import BenchCluster, Row
 from bench.table import Table
-from bench.withdrawals import row
 
 BAR = "ratio >= 0.8"
 TURNS, COUNT = 5, 200
@@ -39,7 +38,7 @@ def start_side(stack: ExitStack, root: Path, store: str) -> Side:
     """Start a cluster with its wallet service, and warm it up."""
     node = stack.enter_context(btcd.Btcd(root.with_suffix(".btcd"), btcd.FAUCET))
     node.mine(104)
-    cluster = stack.enter_context(TreeCluster(Tree(ROOT), root))
+    cluster = stack.enter_context(BenchCluster(root))
     side = stack.enter_context(exchange(cluster, node, store=store)), node
     turn(side, 20, CALLERS)
     return side
@@ -53,6 +52,17 @@ def turn(side: Side, count: int, callers: int) -> Run:
     while count > 0:
         count -= sum(event["type"] == "payment.final" for event in program.events())
     return run
+
+
+def row(name: str, sides: Sequence[Sequence[float]], bar: str = "") -> Row:
+    """Return the medians of both sides and of their ratios. `bar` is like `ratio >= 4`."""
+    ratios = [second / first for first, second in zip(*sides, strict=True) if first]
+    ratio = median(ratios) if ratios else None
+    if not bar:
+        return name, *map(median, sides), ratio, None, None
+    _, relation, limit = bar.split()
+    is_met = ratio >= float(limit) if relation == ">=" else ratio <= float(limit)
+    return name, *map(median, sides), ratio, bar, "met" if is_met else "MISSED"
 
 
 def compare(name: str, sides: Sequence[Side], count: int, callers: int, bar: str = "") -> Iterator[Row]:

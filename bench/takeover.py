@@ -24,9 +24,8 @@ from worlds.postgres import Postgres, postgres
 from assent.demo.local_cluster import CLIENT
 from bench.living import FRIEND
 from bench.payments import MANY, Payer, cost_of, with_histories
-from bench.store import DISK, without_peers
+from bench.store import DISK, row, without_peers
 from bench.table import Table
-from bench.withdrawals import row
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.control_socket import process_at
@@ -84,7 +83,7 @@ def measure(payer: Payer, program: ApiClient, name: str) -> dict[str, float]:
     """Take over on the machine `name`, start its service and pay. All elapsed times count from the beginning."""
     print(f"  {name} takes over {payer.count:,} payments", file=sys.stderr, flush=True)
     cluster, began_s = payer.cluster, time.monotonic()
-    cpu_s, command_mib, _ = cost_of(cluster, cluster.words(name, "client", "take-over", passphrase=True))
+    cpu_s, command_mib, _ = cost_of(cluster.words(name, "client", "take-over", passphrase=True))
     figures = {"the command's CPU, s": cpu_s, "until the command ends, s": time.monotonic() - began_s}
     try:
         cluster.run(name, "service", "run", "--background", passphrase=True, timeout_s=_PATIENCE_S).need()

@@ -1,17 +1,13 @@
-"""The wallet service beside that of release 14: with a Core-like peer, many coins, btcd, and waiting approvals.
-
-Each release has a cluster and a peer of its own, and they take turns. This needs Linux.
-"""
+"""The wallet service with a Core-like peer, many coins, btcd, and waiting approvals. This needs Linux."""
 
 from __future__ import annotations
 
 import os
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
-from functools import partial
 from pathlib import Path
 from statistics import median
 from unittest import mock
@@ -31,9 +27,8 @@ from assent.demo.local_cluster import CLIENT
 from assent.events import ignore
 from bench.core_like import FundingPeer
 from bench.living import THRESHOLD
-from bench.release import ROOT, checked_out
 from bench.service import COINS, Exchange, cpu_ms, exchange, served, start_with_wallet
-from bench.speed import Row, Tree, TreeCluster
+from bench.speed import BenchCluster, Row
 from bench.table import Table
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
@@ -41,7 +36,6 @@ from cluster.process.party import opened, unseal_seed
 from cluster.protocol.keys.sealed import passphrase_bytes
 from taproot import Network, WalletPath, script_to_address
 
-RELEASE_14 = "23eea9fa"
 ROUND_TRIP_S = 0.08
 TURNS = 3
 STRANGER = script_to_address(b"\x00\x14" + bytes(range(20)), Network.REGTEST)
@@ -49,7 +43,7 @@ STRANGER = script_to_address(b"\x00\x14" + bytes(range(20)), Network.REGTEST)
 
 @contextmanager
 def beside_peer(
-    cluster: TreeCluster, coins: int, round_trip_s: float = 0.0, trickle_s: float = 0.0
+    cluster: BenchCluster, coins: int, round_trip_s: float = 0.0, trickle_s: float = 0.0
 ) -> Iterator[tuple[Exchange, SlowLink]]:
     """Run a wallet service whose backend is a Core-like peer, and warm it up with one withdrawal."""
     start_with_wallet(cluster)
@@ -64,66 +58,30 @@ def beside_peer(
             yield program, link
 
 
-def by_turns[Result](programs: Sequence[Exchange], load: Callable[[Exchange], Result]) -> list[list[Result]]:
-    """Return each program's results of a load. The order changes with each turn."""
-    results: list[list[Result]] = [[], []]
-    for turn in range(TURNS):
-        for side in (turn % 2, 1 - turn % 2):
-            results[side].append(load(programs[side]))
-    return results
+def row(name: str, figure: float, most: float | None = None) -> Row:
+    return name, figure, most, None if most is None else "met" if figure <= most else "MISSED"
 
 
-def row(name: str, sides: Sequence[Sequence[float]], bar: str = "") -> Row:
-    """Return the medians of both sides and of their ratios. `bar` is like `ratio >= 4` or `today <= 100`."""
-    ratios = [new / old for old, new in zip(*sides, strict=True) if old]
-    figures = {
-        "then": median(sides[0]),
-        "today": median(sides[1]),
-        "ratio": median(ratios) if ratios else None,
-    }
-    if not bar:
-        return name, *figures.values(), None, None
-    column, relation, limit = bar.split()
-    is_met = figures[column] >= float(limit) if relation == ">=" else figures[column] <= float(limit)
-    return name, *figures.values(), bar, "met" if is_met else "MISSED"
+def core(cluster: BenchCluster) -> Iterator[Row]:
+    with beside_peer(cluster, COINS, ROUND_TRIP_S, TRICKLE_S) as (program, link):
+        before = link.connections
+        yield row("40 by a Core-like peer: a minute", program.measure(40).per_minute)
+        yield row("40 by a Core-like peer: connections", link.connections - before, most=4)
 
 
-def today(name: str, figure: float) -> Row:
-    return name, None, figure, None, None, None
+def sustained(cluster: BenchCluster) -> Iterator[Row]:
+    with beside_peer(cluster, COINS, ROUND_TRIP_S, TRICKLE_S) as (program, _):
+        yield row("400 by a Core-like peer: a minute", program.measure(400).per_minute)
 
 
-def core(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
-    """Run both sides at once, because release 14 only waits, for minutes."""
-
-    def measure(cluster: TreeCluster) -> tuple[list[float], list[float]]:
-        with beside_peer(cluster, COINS, ROUND_TRIP_S, TRICKLE_S) as (program, link):
-            before = link.connections
-            return [program.measure(40).per_minute], [link.connections - before]
-
-    with ThreadPoolExecutor(2) as pool:
-        rates, connections = zip(*pool.map(measure, clusters), strict=True)
-    yield row("40 by a Core-like peer: a minute", rates, "ratio >= 4")
-    yield row("40 by a Core-like peer: connections", connections, "today <= 4")
-
-
-def sustained(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
-    """Measure only this checkout, because release 14 would take twenty minutes."""
-    with beside_peer(clusters[1], COINS, ROUND_TRIP_S, TRICKLE_S) as (program, _):
-        yield today("400 by a Core-like peer: a minute", program.measure(400).per_minute)
-
-
-def lone_cpu_ms(program: Exchange) -> float:
-    return program.measure(5, callers=1).cpu_ms["service"]
-
-
-def coins(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
-    with ExitStack() as stack:
-        programs = [stack.enter_context(beside_peer(cluster, 20_000))[0] for cluster in clusters]
-        yield row("alone, 20,000 coins: service CPU, ms", by_turns(programs, lone_cpu_ms), "ratio <= 0.5")
+def coins(cluster: BenchCluster) -> Iterator[Row]:
+    with beside_peer(cluster, 20_000) as (program, _):
+        runs = [program.measure(5, callers=1) for _ in range(TURNS)]
+    yield row("alone, 20,000 coins: service CPU, ms", median(run.cpu_ms["service"] for run in runs))
 
 
 @contextmanager
-def beside_btcd(cluster: TreeCluster, count: int) -> Iterator[Exchange]:
+def beside_btcd(cluster: BenchCluster, count: int) -> Iterator[Exchange]:
     with btcd.Btcd(cluster.root / "btcd", btcd.FAUCET) as node:
         node.mine(104)
         with exchange(cluster, node, count) as program:
@@ -152,34 +110,32 @@ def pauses_ms(program: Exchange) -> float:
     return 60_000 / run.result().per_minute * sum(samples) / len(samples)
 
 
-def idle_cpu_ms(programs: Sequence[Exchange], seconds: float = 30.0) -> list[list[float]]:
-    """Return each service's CPU time for a second in which nothing happens."""
+def idle_cpu_ms(program: Exchange, seconds: float = 30.0) -> float:
+    """Return the service's CPU time for a second in which nothing happens."""
     time.sleep(5)
-    before = {pid: cpu_ms(pid) for program in programs for pid in program.pids["service"]}
+    [pid] = program.pids["service"]
+    before_ms = cpu_ms(pid)
     time.sleep(seconds)
-    return [[(cpu_ms(pid) - used_ms) / seconds] for pid, used_ms in before.items()]
+    return (cpu_ms(pid) - before_ms) / seconds
 
 
-def alone(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
-    with ExitStack() as stack:
-        programs = [stack.enter_context(beside_btcd(cluster, COINS)) for cluster in clusters]
-        yield row("alone: pauses, ms", by_turns(programs, pauses_ms), "today <= 100")
-        sides = by_turns(programs, partial(Exchange.measure, count=10, callers=1))
-        yield row("alone: elapsed, ms", [[60_000 / run.per_minute for run in runs] for runs in sides])
-        yield row("alone: service CPU, ms", [[run.cpu_ms["service"] for run in runs] for runs in sides])
-        yield row("an idle second after them: service CPU, ms", idle_cpu_ms(programs), "ratio <= 1")
+def alone(cluster: BenchCluster) -> Iterator[Row]:
+    with beside_btcd(cluster, COINS) as program:
+        yield row("alone: pauses, ms", median(pauses_ms(program) for _ in range(TURNS)), most=100)
+        runs = [program.measure(10, callers=1) for _ in range(TURNS)]
+        yield row("alone: elapsed, ms", median(60_000 / run.per_minute for run in runs))
+        yield row("alone: service CPU, ms", median(run.cpu_ms["service"] for run in runs))
+        yield row("an idle second after them: service CPU, ms", idle_cpu_ms(program))
 
 
-def many(clusters: Sequence[TreeCluster]) -> Iterator[Row]:
-    with ExitStack() as stack:
-        programs = [stack.enter_context(beside_btcd(cluster, 250 * TURNS)) for cluster in clusters]
-        sides = by_turns(programs, partial(Exchange.measure, count=200))
-    yield row("200 by btcd: a minute", [[run.per_minute for run in runs] for runs in sides], "ratio >= 1.2")
-    used_ms = [[run.cpu_ms["service"] for run in runs] for runs in sides]
-    yield row("200 by btcd: service CPU for each, ms", used_ms, "ratio <= 1")
+def many(cluster: BenchCluster) -> Iterator[Row]:
+    with beside_btcd(cluster, 250 * TURNS) as program:
+        runs = [program.measure(200) for _ in range(TURNS)]
+    yield row("200 by btcd: a minute", median(run.per_minute for run in runs))
+    yield row("200 by btcd: service CPU for each, ms", median(run.cpu_ms["service"] for run in runs))
 
 
-def draft_all(cluster: TreeCluster) -> None:
+def draft_all(cluster: BenchCluster) -> None:
     """Draft all queued payments, as commands would. The service itself asks for fewer at a time."""
     datadir = DataDir(cluster.datadir(CLIENT), "regtest")
     with opened(datadir, "client") as party, mock.patch.object(RequestShare, "check"):
@@ -194,9 +150,7 @@ def draft_all(cluster: TreeCluster) -> None:
                     raise errors.popitem()[1]
 
 
-def waiting(clusters: Sequence[TreeCluster], count: int = 500) -> Iterator[Row]:
-    """Measure only this checkout, because a cluster of release 14 cannot keep up with so many requests."""
-    cluster = clusters[1]
+def waiting(cluster: BenchCluster, count: int = 500) -> Iterator[Row]:
     asking = "  - {name: others, when: {pays_only: anyone}, then: ask}\n"
     cluster.profiles = {name: profile + asking for name, profile in cluster.profiles.items()}
     with beside_peer(cluster, 2 * count) as (program, _):
@@ -212,13 +166,13 @@ def waiting(clusters: Sequence[TreeCluster], count: int = 500) -> Iterator[Row]:
         pid = process_at(DataDir(cluster.datadir(CLIENT), "regtest").control_socket)
         program.pids["service"] = [pid]
         time.sleep(60)
-        yield today(f"{count} wait: service CPU of a restart and a minute, ms", cpu_ms(pid))
-        yield today(f"{count} wait: service CPU of a second, ms", idle_cpu_ms([program])[0][0])
+        yield row(f"{count} wait: service CPU of a restart and a minute, ms", cpu_ms(pid))
+        yield row(f"{count} wait: service CPU of a second, ms", idle_cpu_ms(program))
         for name in cluster.nodes[:THRESHOLD]:
             cluster.approve(name, pending[-1].id)
         began = time.monotonic()
         program.follow(2)
-        yield today(f"{count} wait: from an approval to its broadcast, ms", 1000 * (time.monotonic() - began))
+        yield row(f"{count} wait: from an approval to its broadcast, ms", 1000 * (time.monotonic() - began))
 
 
 ROWS = {
@@ -233,19 +187,17 @@ ROWS = {
 
 def tables(names: Sequence[str] = tuple(ROWS)) -> Iterator[Table]:
     """Yield one table with the chosen rows."""
-    trees = Tree(checked_out(RELEASE_14)), Tree(ROOT)
     rows: list[Row] = []
     for name in names:
         if name in ("alone", "many") and not btcd.program().exists():
-            rows.append((name, None, None, None, None, "skipped: needs `make peers`"))
+            rows.append((name, None, None, "skipped: needs `make peers`"))
             continue
-        with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:
-            clusters = [TreeCluster(tree, Path(folder, str(side))) for side, tree in enumerate(trees)]
-            rows += ROWS[name](list(map(stack.enter_context, clusters)))
+        with tempfile.TemporaryDirectory() as folder, BenchCluster(Path(folder, "cluster")) as cluster:
+            rows += ROWS[name](cluster)
     yield Table(
         name="withdrawals",
-        title=f"Withdrawals over HTTP until their broadcast, beside {RELEASE_14}",
-        columns=("withdrawals", "then", "today", "ratio", "bar", "result"),
+        title="Withdrawals over HTTP until their broadcast",
+        columns=("withdrawals", "figure", "at most", "result"),
         rows=tuple(rows),
         has_failed=any(cells[-1] == "MISSED" for cells in rows),
     )

@@ -1,7 +1,5 @@
 """The in-process channel cluster on links that take time. The client stays beside the host."""
 
-import json
-import sys
 from collections import deque
 from dataclasses import replace
 from statistics import median
@@ -80,7 +78,3 @@ def measure(links):
                 waits_ms.append(world.timed_payment(way))
                 entries.append(records.state.height - height)
             yield f"{name}, {way}", (median(waits_ms), median(entries))
-
-
-if __name__ == "__main__":  # bench/channel_release.py runs this with the code of two releases
-    print(json.dumps(dict(measure(json.loads(sys.argv[1])))))
