@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Annotated, Any, get_args, get_origin
 
@@ -24,16 +24,34 @@ class Layout:
     """How a struct was stored: with `count` fields, and perhaps a tail. Today's further fields get their defaults.
 
     `tail` has today's name for each number. `convert` turns the old fields, as plain values, into today's first ones.
+    With `ignores_odd`, an odd number may be unknown or malformed, because a peer wrote it.
     """
 
     count: int
     tail: Mapping[int, str] = field(default_factory=dict)
     convert: Callable[[list[Any]], list[Any]] | None = None
+    ignores_odd: bool = False
 
 
 LAYOUTS: dict[str, Layout] = {
+    "AddressKeyRecord": Layout(3, {21: "token"}),
+    "AttemptRecord": Layout(17, {45: "life_ms"}),
+    "ChannelResultRecord": Layout(7, {523: "reported_ms"}),
+    "CharterAnswered": Layout(3, {80: "terms"}),
     "DeviceNote": Layout(6),
     "FreezeReceipt": Layout(4),
+    "InvoicePaidRecord": Layout(4, {521: "reported_ms"}),
+    "InvoiceRecord": Layout(7, {101: "token", 103: "description_hash", 201: "route", 281: "lock"}),
+    "LaneRecord": Layout(4),
+    "Member": Layout(8, {500: "receives_for"}),
+    "PaymentBooked": Layout(15, {3: "asked", 215: "lent"}),
+    "PaymentRecord": Layout(14, {41: "life_ms", 43: "front_end", 111: "overdue_height", 181: "source"}),
+    "PaymentsRolledUp": Layout(2, {5: "asked"}),
+    "Seat": Layout(6, {502: "receives_for"}),
+    "SignedRecord": Layout(19, {1: "asked"}),
+    "StopRecord": Layout(5, {345: "codes"}),
+    "TokenRecord": Layout(9, {20: "expires_ms", 22: "max_unpaid", 206: "app"}),
+    "UsedRecord": Layout(3),
 }
 """The stored layouts by class name, since this module may not import the classes. A record's count includes `at_ms`."""
 
@@ -56,8 +74,20 @@ def upgraded(data: bytes, kind: object) -> bytes:
 def upgraded_body(data: bytes, kind: type[Struct]) -> bytes:
     """Act as `upgraded` for the body of a signed message, to which any sender could add a tail of odd numbers."""
     with suppress(*_MALFORMED):
-        return bytes(_struct(Raw(data), kind, LAYOUTS.get(kind.__name__) or Layout(len(_fields(kind)))))
+        layout = LAYOUTS.get(kind.__name__) or Layout(len(_fields(kind)))
+        return bytes(_struct(Raw(data), kind, replace(layout, ignores_odd=True)))
     return data
+
+
+def as_stored(value: Struct) -> bytes:
+    """Encode an untagged record in its old layout, as it was signed, or in today's if the old one cannot hold it."""
+    plain = {it.name: getattr(value, it.name) for it in _fields(type(value))}
+    layout = LAYOUTS.get(type(value).__name__) or Layout(len(plain))
+    added = {it.name for it in _fields(type(value))[layout.count :] if plain[it.name] != it.default}
+    if not added <= set(layout.tail.values()):
+        return msgpack.encode(value)
+    tail = [(number, msgpack.encode(plain[name])) for number, name in layout.tail.items() if name in added]
+    return msgpack.encode([*list(plain.values())[: layout.count], *([sorted(tail)] if tail else [])])
 
 
 def _upgraded(data: Raw, kind: object) -> Raw:
@@ -120,7 +150,7 @@ def _tail_values(tail: list[tuple[int, bytes]], kind: type[Struct], layout: Layo
         name = layout.tail.get(number)
         if name is not None and _is_valid(data, _field_decoder(kind, name)):
             values[name] = data
-        elif number % 2 == 0:
+        elif number % 2 == 0 or not layout.ignores_odd:
             raise ValueError(f"field {number} of {kind.__name__} is unknown or malformed")
     return values
 
@@ -161,6 +191,8 @@ def _nested(kind: type[Struct]) -> tuple[tuple[int, object], ...]:
 def _holds_old_layout(kind: object, within: tuple[object, ...] = ()) -> bool:
     if not (isinstance(kind, type) and issubclass(kind, Struct)):
         return any(_holds_old_layout(part, within) for part in get_args(kind))
+    if not kind.__struct_config__.array_like:
+        return False
     if kind.__name__ in LAYOUTS:
         return True
     return kind not in within and any(_holds_old_layout(it.type, (*within, kind)) for it in _fields(kind))

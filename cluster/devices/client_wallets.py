@@ -9,7 +9,6 @@ from cluster.protocol.machine.restoring import replaying
 from cluster.protocol.members.board import later_roster
 from cluster.protocol.messages.codec import decode, encode, open_inner
 from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.messages.tails import LANE_UNANNOUNCED
 from cluster.protocol.records.channels import HostNamed
 from cluster.protocol.records.drills import DrillPassed
 from cluster.protocol.records.held import WalletHeld
@@ -43,7 +42,7 @@ from cluster.protocol.wallets.origin import as_in
 from cluster.protocol.wallets.scheme import Known
 from cluster.protocol.wallets.wallet import Wallet, known_keys, read_wallet
 
-__all__ = ["NO_REQUEST", "Proposed", "ClientWallets", "full_name"]
+__all__ = ["NO_REQUEST", "ClientWallets", "Proposed", "full_name"]
 
 NO_REQUEST = SignedMessage(b"", bytes(64))
 """The placeholder request of a wallet that this client imported from a backup instead of proposing it."""
@@ -103,7 +102,7 @@ class Proposed:
                 self.next_address = max(self.next_address, index + 1)
             case LaneRecord(slot=slot, count=count, start=start):
                 self.lane = Lane(slot, count, start)
-                self.is_lane_unannounced = bool(LANE_UNANNOUNCED.get(entry))
+                self.is_lane_unannounced = entry.is_unannounced
             case MoveRecord(successor=successor, is_finished=is_finished):
                 self.successors += (successor,)
                 self.is_moved |= is_finished

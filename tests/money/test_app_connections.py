@@ -32,7 +32,6 @@ from cluster.features.channels.protocol.payments import Progress
 from cluster.io.storage.files import write_private
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import IdentityKey
-from cluster.protocol.messages.tails import TAIL_REVISION, TOKEN_APP
 from curve import SecretScalar
 
 OVER, HOUR_MS = "daily-sum-exceeded", 3_600_000
@@ -192,7 +191,7 @@ def test_neither_an_older_log_nor_an_added_record_brings_a_link_back(purse, tmp_
     purse("token", "revoke", "app")
     shutil.copytree(tmp_path / "old", "client", dirs_exist_ok=True)
     with opened(purse.datadir) as party:
-        party.append_records(TOKEN_APP.put(replace(token, id=bytes(16)), (bytes(32), 9, 9), [TAIL_REVISION]))
+        party.append_records(replace(token, id=bytes(16), app=(bytes(32), 9, 9)))
     assert live(purse) == []
 
 

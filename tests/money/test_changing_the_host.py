@@ -17,7 +17,6 @@ from assent.service.channels import ChannelWorker
 from cluster.errors import Refused, UsageError, Waiting
 from cluster.features.channels.protocol.hosts import Appointment, approve
 from cluster.features.channels.protocol.payments import AskInvoices
-from cluster.protocol.messages.tails import INVOICE_LOCK
 
 
 @pytest.fixture
@@ -92,5 +91,5 @@ def test_the_locks_in_the_file_of_release_14_are_recorded_once(purse, monkeypatc
             assert not file.exists()
     strip(purse.datadir)
     with purse.opened() as (_, wallet):
-        assert INVOICE_LOCK.get(wallet.ledger.index.invoices.with_hash(payment_hash).record) == b"1" * 129
+        assert wallet.ledger.index.invoices.with_hash(payment_hash).record.lock == b"1" * 129
     assert count_records(purse.datadir, "invoice") == 2

@@ -13,7 +13,6 @@ from cluster.io.settings.strict_yaml import SettingsError
 from cluster.process.config import parse_config, read_config, write_config
 from cluster.process.config_edit import store_keep_history
 from cluster.process.device_snapshots import NEEDED, write_snapshot
-from cluster.protocol.messages.tails import INVOICE_LOCK
 from lightning.log import deltas
 
 # ruff: noqa: F811 -- fixtures
@@ -51,7 +50,7 @@ def test_only_final_requests_and_expired_unpaid_invoices_go(purse, cluster, monk
         sweep(purse, 31)
     assert sweep(purse, 31) == ["invoice", "payment-channel-request"]
     with purse.opened() as (_, wallet):
-        locked = [key for key in lives if INVOICE_LOCK.get(wallet.ledger.index.invoices.with_key(key).record)]
+        locked = [key for key in lives if wallet.ledger.index.invoices.with_key(key).record.lock]
     assert locked == ["paid", "open"]
     shown["unpaid"]["invoice"], balances = "", cluster.peer.balances
     for _ in ("as it is", "rebuilt"):

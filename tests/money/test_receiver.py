@@ -29,7 +29,6 @@ from cluster.protocol.messages import codec
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import KINDS, NO_ID, Kind, Propose, SignedMessage, StatusQuery
 from cluster.protocol.messages.kinds import Request as Spending
-from cluster.protocol.messages.tails import MEMBER_RECEIVES
 from cluster.protocol.requests import wallet_payloads
 from cluster.protocol.requests.phone_requests import PhoneRequest, read_phone_request, write_phone_request
 from cluster.protocol.requests.subject import read_once
@@ -260,9 +259,7 @@ def test_no_link_hides_a_field_or_changes_what_a_seat_may_do(unchanged):
     shop, receiver = unchanged, unchanged.receiver("blog")
     invalid = [
         replace(receiver, kind="client"),
-        replace(receiver, ext=(*receiver.ext, (501, b"\1"))),
-        replace(receiver, ext=((501, b"\1"),)),
-        replace(receiver, ext=((MEMBER_RECEIVES.number, b"\1"),)),
+        replace(receiver, receives_for=("channels", b"short")),
         shop.receiver("blog", called="channels\nand savings"),
         shop.receiver("blog", name="till", replaces="till"),
         shop.newcomer("blog", "viewer", name="web", replaces="web"),

@@ -10,7 +10,7 @@ from worlds.paper_money import Pocket, a_home
 from worlds.started import RESCUE
 
 from chain.source import NotTaken
-from cluster.protocol.messages.tails import Field
+from cluster.protocol.records.payments import PaymentRecord
 
 
 @pytest.fixture
@@ -61,8 +61,7 @@ def test_a_rescue_takes_the_coins_of_an_overdue_funding(pocket):
 
 
 def test_a_funding_without_a_stored_height_is_overdue_after_three_weeks(pocket, monkeypatch):
-    absent = Field(0, "PaymentRecord", "overdue_height", int)
-    monkeypatch.setattr("assent._client.payment_state.overdue.FUNDING_OVERDUE", absent)
+    monkeypatch.setattr(PaymentRecord, "overdue_height", property(lambda _: None))
     cancel, now_ns = ("cancel", "--fee", "9sat/vB", "--wait", "0s", *PASS), time.time_ns
     assert "21 days" in pocket(*cancel, fails=2)["error"]["text"]
     monkeypatch.setattr(time, "time_ns", lambda: now_ns() + 21 * 86_400 * 10**9)

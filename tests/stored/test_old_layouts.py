@@ -27,7 +27,6 @@ def layout(monkeypatch):
     [
         (["a"], Grown("a")),
         (["a", [[2, b"\x07"], [3, b"\xc3"]]], Grown("a", 7, is_marked=True)),
-        (["a", [[3, b"malformed"], [5, b"unknown"]]], Grown("a")),
     ],
 )
 def test_an_old_layout_reads_as_todays_also_inside_another_struct(stored, value):
@@ -44,12 +43,12 @@ def test_an_old_layout_reads_as_todays_also_inside_another_struct(stored, value)
         msgpack.encode(["a", [[2, b"\xc0"]]]),
         msgpack.encode(["a", [[2, b"\xcc\x07"]]]),
         msgpack.encode(["a", [[3, b"\xc3"], [2, b"\x07"]]]),
-        msgpack.encode(["a", [[5, bytes(256)]]]),
+        msgpack.encode(["a", [[5, b"\x07"]]]),
         b"\xdc\x00\x01\xa1a",
         b"\x91\xd9\x01a",
         b"\x91\xa1a\x00",
     ],
 )
-def test_an_old_layout_must_be_canonical_and_have_no_unknown_even_field(data):
+def test_an_old_layout_must_be_canonical_and_have_no_unknown_field(data):
     with pytest.raises(ValueError, match="Grown"):
         decode(data, Grown)

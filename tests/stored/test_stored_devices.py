@@ -25,7 +25,6 @@ from cluster.io.storage.reading import read_chain
 from cluster.main.offline_node import premises
 from cluster.process import party as parties
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.tails import INVOICE_ROUTE
 from cluster.protocol.records.offline import PoolRecord
 from cluster.protocol.wallets.backup import read_backup
 from curve import SecretScalar
@@ -101,7 +100,7 @@ def test_a_connection_and_a_public_receipt_are_kept(stored, request):
         receipt = public_receipt(keys, wallet)
         assert receipt.metadata.hex() == public["metadata"] and not books_receipt(keys, wallet)
         booked = wallet.ledger.index.invoices.with_hash(receipt.payment_hash)
-    assert (INVOICE_ROUTE.get(booked.record), booked.paid.preimage) == ("l402:/paid", receipt.preimage)
+    assert (booked.record.route, booked.paid.preimage) == ("l402:/paid", receipt.preimage)
 
 
 def test_the_budgets_are_the_same(stored):

@@ -4,18 +4,18 @@ from contextlib import contextmanager
 from unittest.mock import patch
 
 from msgspec import inspect
+from msgspec.structs import replace
 from worlds.channel_changes import Changing
 from worlds.channel_members import HOST
 from worlds.forwarding import send_terms
 
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import MEMBER_RECEIVES, TAIL_REVISION
 from cluster.protocol.roster.roster import digest
 
 
 def for_wallet(member, charter, name=None):
     """Return a viewer as a receiver of the wallet with this charter."""
-    return MEMBER_RECEIVES.put(member, (name or charter.name, digest(encode(charter))), [TAIL_REVISION])
+    return replace(member, receives_for=(name or charter.name, digest(encode(charter))))
 
 
 class Shop(Changing):

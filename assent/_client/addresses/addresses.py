@@ -30,7 +30,6 @@ from cluster.io.walletdb.labels import MAX_LABEL_CHARS
 from cluster.process.device_connection import check_member
 from cluster.process.party import Party, opened
 from cluster.protocol.members.thefts import deposit_warning
-from cluster.protocol.messages.tails import ADDRESS_TOKEN, TAIL_REVISION, TOKEN_MAX_UNPAID
 from cluster.protocol.records.journal import AddressRecord, UsedRecord
 from cluster.protocol.records.payments import MAX_KEY_CHARS, AddressKeyRecord
 from cluster.protocol.records.tokens import TokenRecord
@@ -333,10 +332,9 @@ def _hand_out_for_key(
         wallet.ledger.now_ms(),
     )
     address = _address_within_gap(complete, index, gap_start(entry, book))
-    keyed = AddressKeyRecord(now_ms, key, index)
+    keyed = AddressKeyRecord(now_ms, key, index, token.id if token else None)
     if token is not None:
         _check_token_has_some_left(party, entry, book, token)
-        keyed = ADDRESS_TOKEN.put(keyed, token.id, [TAIL_REVISION])
     wallet.ledger.append([AddressRecord(now_ms, index), keyed])
     why_unsynced = wallet.trouble or ("`assent balance` syncs it" if never_synced else "")
     return NewAddress(address, index, _warning(book, why_unsynced), _theft(party, entry))
@@ -363,7 +361,7 @@ def _check_some_are_left(party: Party, entry: Proposed, book: WalletDb, advice: 
 
 def _check_token_has_some_left(party: Party, entry: Proposed, book: WalletDb, token: TokenRecord) -> None:
     """Count only the addresses above the last paid one, so that a shop's abandoned orders do not add up."""
-    if (limit := TOKEN_MAX_UNPAID.get(token)) is None:
+    if (limit := token.max_unpaid) is None:
         return
     limit = limit or max(1, book.wallet.gap_limit * 3 // 4 // receiving_lane(party, entry).count)
     if count_of_token(book, token.id, gap_start(entry, book)) >= limit:

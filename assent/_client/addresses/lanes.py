@@ -11,7 +11,6 @@ from cluster.process.party import Party
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.history import History
 from cluster.protocol.members.lanes import is_first_client, is_reserve, kept_lane, newcomer_lane, own_lane
-from cluster.protocol.messages.tails import LANE_UNANNOUNCED, marked
 from cluster.protocol.records.members import LaneRecord
 from cluster.protocol.wallets.lanes import Lane
 
@@ -81,10 +80,8 @@ def start_lane(party: Party, entry: Proposed, start: int, at_ms: int) -> Lane | 
     history, me = stored_history(party), party.part.identity
     if _lane(history, me, entry) or (lane := newcomer_lane(history, me, start)) is None:
         return entry.lane
-    record = LaneRecord(at_ms, lane.slot, lane.count, start)
-    party.append_records(
-        marked(record, LANE_UNANNOUNCED, is_set=is_reserve(history, me)), wallet_id=entry.charter.wallet_id
-    )
+    record = LaneRecord(at_ms, lane.slot, lane.count, start, is_unannounced=is_reserve(history, me))
+    party.append_records(record, wallet_id=entry.charter.wallet_id)
     return lane
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from msgspec import msgpack
 from msgspec.structs import replace
 
 from assent._client.books.channels import Position, Positions
@@ -17,6 +16,7 @@ from assent._client.payment_state.forwards import all_forwards, pending_forwards
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Status
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelSumRecord, ForwardRecord
 from cluster.protocol.records.payments import AttemptRecord, PaymentKind, PaymentRecord
 from policy.profile.wording import msats
@@ -132,12 +132,12 @@ class ChannelRows:
     def _fundings(self, ledger: Ledger) -> Iterator[tuple[bytes, Transfer]]:
         accounts = {position.account.funding: position.account for position in self._positions.channels}
         for txid, payment_body, attempt_body in ledger.book.rows(_SPENDS):
-            payment = msgpack.decode(payment_body, type=PaymentRecord)
+            payment = decode(payment_body, PaymentRecord)
             is_funding = (
                 payment.kind is PaymentKind.PAY and len(payment.reference) == _FUNDING_REFERENCE_BYTES
             )
             payees = {output.script for output in payment.outputs}
-            for vout, (script, sats) in enumerate(msgpack.decode(attempt_body, type=AttemptRecord).outputs):
+            for vout, (script, sats) in enumerate(decode(attempt_body, AttemptRecord).outputs):
                 account = accounts.get((txid, vout))
                 if script in payees and (is_funding or (account is not None and account.we_fund)):
                     yield (

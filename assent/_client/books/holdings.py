@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from msgspec import Struct, msgpack
+from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._client.books.channels import ChannelFunds, channel_funds
@@ -18,6 +18,7 @@ from assent._client.payments.results.output_info import OutputInfo
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError
+from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.payments import PaymentKind, PaymentRecord
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.leaf_locks import LeafOpening
@@ -318,7 +319,7 @@ def _with_payment(wallet: SyncedWallet, body: bytes | None, entry: HistoryEntry)
     if body is None:
         return entry
     # The record was checked when it was indexed, and checking thousands again would be slow.
-    record, network = msgpack.decode(body, type=PaymentRecord), wallet.book.wallet.network
+    record, network = decode(body, PaymentRecord), wallet.book.wallet.network
     first = next(
         (OutputInfo(script_to_address(o.script, network), o.sats, o.name) for o in record.outputs), None
     )

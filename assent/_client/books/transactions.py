@@ -18,7 +18,6 @@ from assent._client.payment_state.model import SWEEPING, Attempt, Payment, Statu
 from assent._client.payments.wording import node_text
 from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
-from cluster.protocol.messages.tails import FRONT_END
 from cluster.protocol.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
 from taproot import RECEIVE, WalletPath, script_to_address
 
@@ -212,7 +211,7 @@ class RowMaker:
             note=record.note or payment_label(self._labels, payment) or row.note,
             origin=f"{record.origin}: {record.device}"
             if record.device
-            else FRONT_END.get(record) or record.origin,
+            else record.front_end or record.origin,
         )
 
     def _to_payee(self, row: Row, output: PaymentOutput) -> Row:

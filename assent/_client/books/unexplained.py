@@ -10,10 +10,9 @@ from bisect import bisect_left
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from msgspec import msgpack
-
 from assent._client.payment_state.forwards import all_forwards
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.payments import InvoicePaidRecord
 
 __all__ = ["Amount", "Differences", "differences", "newer_receipts_msat"]
@@ -57,7 +56,7 @@ def newer_receipts_msat(book: WalletDb, as_of_ms: int) -> int:
     """Return the sum of the receipts that the channels' next figures will include."""
     own = book.rows("SELECT paid FROM own_invoice WHERE moved_ms > ?", as_of_ms)
     others = book.rows("SELECT msat FROM movement WHERE moved_ms > ? AND msat > 0", as_of_ms)
-    own_msat = sum(msgpack.decode(paid, type=InvoicePaidRecord).received_msat for (paid,) in own)
+    own_msat = sum(decode(paid, InvoicePaidRecord).received_msat for (paid,) in own)
     return own_msat + sum(int(msat) for (msat,) in others)
 
 

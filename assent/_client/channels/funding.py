@@ -12,6 +12,8 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from heapq import nlargest
 
+from msgspec import structs
+
 from assent._client.channels.reserve import Choice, Reserve
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, life_ms
@@ -25,7 +27,6 @@ from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats.repeats import was_broadcast
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError
-from cluster.protocol.messages.tails import FUNDING_OVERDUE, TAIL_REVISION
 from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from curve import tagged_hash
 from lightning.duties import FUNDING_WAIT_BLOCKS
@@ -216,9 +217,7 @@ class Funding:
             terms = AttemptTerms(Role.PAY, rate_kvb, state.now_ms + life_ms(offline=False), coins=coins)
             order = replace(self.order, outputs=(output_of(script, self.amount_sats, "channel"),))
             payment = order.record(payment_id, state.now_ms, rate_kvb, terms.deadline_ms, replaced)
-            payment = FUNDING_OVERDUE.put(
-                payment, proposal.birth_height + FUNDING_WAIT_BLOCKS, [TAIL_REVISION]
-            )
+            payment = structs.replace(payment, overdue_height=proposal.birth_height + FUNDING_WAIT_BLOCKS)
             wallet.ledger.append([payment, record_of(wallet, payment_id, draft.psbt, terms)])
 
     def _replaced(self) -> bytes:

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 from assent._client.payment_state.ledger import Ledger
 from cluster.features.channels.protocol.payments import MAX_BATCH, News, OldInvoice, RestoreInvoices
-from cluster.protocol.messages.tails import INVOICE_LOCK
 from frost.locks import LOCK_SIZE
 from lightning.preimages import InvoiceLock
 
@@ -28,6 +27,6 @@ def forgotten_invoices(ledger: Ledger, arrived: Sequence[News]) -> RestoreInvoic
     old = [
         OldInvoice(InvoiceLock(record.payment_hash, record.amount_msat, lock), record.invoice)
         for record in records
-        if len(lock := INVOICE_LOCK.get(record) or b"") == LOCK_SIZE
+        if len(lock := record.lock or b"") == LOCK_SIZE
     ]
     return RestoreInvoices(tuple(old[:MAX_BATCH])) if old else None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from cluster.features.channels.protocol.payments import InvoiceNews
-from cluster.protocol.messages.tails import RECEIVED_AT, TAIL_REVISION
 from cluster.protocol.records.payments import InvoicePaidRecord, InvoiceRecord
 from lightning.preimages import hash_of
 
@@ -23,10 +22,11 @@ def paid_record(item: InvoiceNews, invoice: InvoiceRecord, now_ms: int) -> Invoi
     if item.preimage is None or not proves_payment(item):
         return None
     msat = received_msat(invoice.amount_msat, item.received_msat)
-    paid = InvoicePaidRecord(now_ms, item.payment_hash, item.preimage, msat)
     is_too_late = item.paid_at_ms > invoice.expires_ms + LATE_MS
     paid_ms = invoice.expires_ms if is_too_late else max(item.paid_at_ms, invoice.at_ms)
-    return RECEIVED_AT.put(paid, paid_ms, [TAIL_REVISION]) if paid_ms < now_ms else paid
+    return InvoicePaidRecord(
+        now_ms, item.payment_hash, item.preimage, msat, paid_ms if paid_ms < now_ms else None
+    )
 
 
 def received_msat(amount_msat: int, claimed_msat: int) -> int:

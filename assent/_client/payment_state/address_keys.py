@@ -8,7 +8,6 @@ from __future__ import annotations
 from sqlite3 import Connection
 
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.messages.tails import ADDRESS_TOKEN
 from cluster.protocol.records.payments import AddressKeyRecord
 
 __all__ = ["ADDRESS_KEY_TABLE", "count_of_token", "index_address_key", "index_of_key", "key_of_address"]
@@ -22,7 +21,7 @@ CREATE TABLE IF NOT EXISTS token_address (place INTEGER PRIMARY KEY, token BLOB)
 def index_address_key(db: Connection, entry: AddressKeyRecord) -> None:
     """Apply a record of the log. A later record changes neither a key's address nor an address's key."""
     db.execute("INSERT OR IGNORE INTO address_key VALUES (?, ?)", (entry.index, entry.key))
-    if (token_id := ADDRESS_TOKEN.get(entry)) is not None:
+    if (token_id := entry.token) is not None:
         db.execute("INSERT OR IGNORE INTO token_address VALUES (?, ?)", (entry.index, token_id))
 
 

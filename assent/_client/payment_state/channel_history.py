@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from msgspec import Struct, msgpack
+from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._client.payment_state.ledger import Ledger
@@ -38,8 +38,6 @@ _RECEIVED = (
 _LISTED = "SELECT moved_ms, (1 << 41) + number, NULL, body, NULL FROM movement WHERE true"
 
 _PAGE = 2_000
-_ORDER, _RESULT = msgpack.Decoder(ChannelOrderRecord), msgpack.Decoder(ChannelResultRecord)
-_PAID = msgpack.Decoder(InvoicePaidRecord)
 
 
 class LightningEntry(Struct, frozen=True):
@@ -107,11 +105,11 @@ def moved_amounts(ledger: Ledger) -> Iterator[tuple[int, int]]:
     """Yield the Unix ms and the `change_msat` of each movement, in no order. This is much faster than `movements`."""
     back_msat = {loop.payment: _back_msat(loop) for loop in all_loops(ledger.book)}
     for _, moved_ms, payment_id, order, result in _moved(ledger, "channel_payment", "payment, body, result"):
-        sent_msat = _RESULT.decode(result).sent_msat
-        sent_msat = _ORDER.decode(order).amount_msat if sent_msat is None else sent_msat
+        sent_msat = decode(result, ChannelResultRecord).sent_msat
+        sent_msat = decode(order, ChannelOrderRecord).amount_msat if sent_msat is None else sent_msat
         yield moved_ms, back_msat.get(payment_id, 0) - sent_msat
     for _, moved_ms, paid in _moved(ledger, "own_invoice", "paid"):
-        yield moved_ms, _PAID.decode(paid).received_msat
+        yield moved_ms, decode(paid, InvoicePaidRecord).received_msat
     loops = _listed_loops(ledger)
     for _, moved_ms, key, msat in _moved(ledger, "movement", "id, msat"):
         yield moved_ms, msat + (_back_msat(loops[key]) if key in loops else 0)

@@ -9,7 +9,6 @@ from enum import IntEnum
 from sqlite3 import Connection
 
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.tails import INVOICE_LOCK, INVOICE_TOKEN
 from cluster.protocol.records.channel_accounts import (
     ChannelAccountRecord,
     ChannelSumRecord,
@@ -251,10 +250,10 @@ def _index_invoice(db: Connection, entry: InvoiceRecord, body: bytes) -> None:
     db.execute(
         "INSERT INTO own_invoice (hash, key, expires_ms, body) VALUES (?1, ?2, ?3, ?4)"
         " ON CONFLICT (hash) DO UPDATE SET body = ?4 WHERE ?5",  # a second record only adds the lock
-        (entry.payment_hash, entry.key, entry.expires_ms, body, INVOICE_LOCK.get(entry) is not None),
+        (entry.payment_hash, entry.key, entry.expires_ms, body, entry.lock is not None),
     )
     if entry.invoice:
-        db.execute(_LIST_FOR_APP, (entry.payment_hash, 0, None, entry.at_ms, INVOICE_TOKEN.get(entry)))
+        db.execute(_LIST_FOR_APP, (entry.payment_hash, 0, None, entry.at_ms, entry.token))
 
 
 def _index_paid_invoice(db: Connection, entry: InvoicePaidRecord, body: bytes, *, is_restored: bool) -> None:

@@ -13,7 +13,6 @@ from assent._client.payment_state.by_channel import ByChannel
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.offline import ROUND_TRIP_MS
-from cluster.protocol.messages.tails import ATTEMPT_LIFE, PAYMENT_LIFE
 from cluster.protocol.records.payments import (
     AttemptRecord,
     Origin,
@@ -202,7 +201,7 @@ class Attempt:
     @property
     def life_ms(self) -> int | None:
         """How long the user chose to let it wait, or None. No policy's delay extends a chosen deadline."""
-        return ATTEMPT_LIFE.get(self.record)
+        return self.record.life_ms
 
     @property
     def deadline_ms(self) -> int:
@@ -290,7 +289,7 @@ class Payment:
     @property
     def life_ms(self) -> int | None:
         """How long the user chose to let the payment wait when it was started, or None."""
-        return PAYMENT_LIFE.get(self.record)
+        return self.record.life_ms
 
     @property
     def deadline_ms(self) -> int:

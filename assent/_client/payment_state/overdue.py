@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
-from cluster.protocol.messages.tails import FUNDING_OVERDUE
 from cluster.protocol.records.payments import StopReason
 
 __all__ = ["is_overdue", "overdue_when"]
@@ -22,12 +21,12 @@ def is_overdue(state: PaymentState, payment: Payment) -> bool:
         return False
     if payment.stop is not None and payment.stop.reason is StopReason.CANCEL:
         return True
-    if (height := FUNDING_OVERDUE.get(payment.record)) is None:
+    if (height := payment.record.overdue_height) is None:
         return state.now_ms >= payment.record.at_ms + _DAYS * 86_400_000
     return state.graph.height >= height
 
 
 def overdue_when(funding: Payment) -> str:
     """Return the words that complete "if it is not mined"."""
-    height = FUNDING_OVERDUE.get(funding.record)
+    height = funding.record.overdue_height
     return f"within {_DAYS} days of its start" if height is None else f"by block {height:,}"

@@ -15,7 +15,6 @@ from assent._client.payment_state.channel_tables import open_of_token
 from assent._client.payment_state.doubts import NOT_DOUBTED
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.tails import TOKEN_APP
 from cluster.protocol.records.payments import (
     AttemptRecord,
     PaymentRecord,
@@ -192,7 +191,7 @@ def note_stopped(db: Connection, entry: StopRecord, body: bytes) -> None:
 def index_token(db: Connection, entry: TokenRecord) -> None:
     """Store a token's limit. A second record with its id changes nothing."""
     db.execute("INSERT OR IGNORE INTO payment_token VALUES (?, ?, 0)", (entry.id, entry.max_unsigned))
-    if TOKEN_APP.get(entry):
+    if entry.app:
         db.execute("INSERT OR IGNORE INTO app_token VALUES (?)", (entry.id,))
 
 

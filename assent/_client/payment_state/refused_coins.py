@@ -6,11 +6,12 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from enum import IntEnum
 
+from msgspec.structs import replace
+
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from cluster.errors import Refused
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.messages.tails import STOP_CODES, TAIL_REVISION
 from cluster.protocol.records.payments import StopReason, StopRecord
 from cluster.protocol.requests.older_texts import codes_in_stop
 from cluster.protocol.wallets.wallet import Wallet
@@ -65,11 +66,11 @@ def with_refusal(stop: StopRecord, refusal: Refused) -> StopRecord:
     codes.sort(key=lambda item: item[0] not in {*_ABOUT_COINS, INVOICE_TWICE})
     while sum(len(code) + 4 for code, _ in codes) > _MAX_CODE_BYTES:
         codes.pop()
-    return STOP_CODES.put(stop, (refusal.code == "refused-by-nodes", tuple(codes)), [TAIL_REVISION])
+    return replace(stop, codes=(refusal.code == "refused-by-nodes", tuple(codes)))
 
 
 def _recorded_codes(stop: StopRecord) -> tuple[bool, Counter[str]]:
-    field = STOP_CODES.get(stop)
+    field = stop.codes
     return codes_in_stop(stop.detail) if field is None else (field[0], Counter(dict(field[1])))
 
 

@@ -27,7 +27,6 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, Payment
 from assent._client.payment_state.payment_events import payment_updates, store_updates
 from assent._client.payment_state.queue import Stage
-from cluster.protocol.messages.tails import INVOICE_ROUTE
 from cluster.protocol.records.channel_accounts import ForwardRecord
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from taproot import Network
@@ -164,7 +163,7 @@ class Reporter:
 def _invoice_ended(invoice: StoredInvoice) -> Change:
     record, preimage = invoice.record, b"" if invoice.paid is None else invoice.paid.preimage
     facts = record.payment_hash.hex(), record.key or None, record.note, record.amount_msat, preimage.hex()
-    ended = EventInvoice(*facts, INVOICE_ROUTE.get(record))
+    ended = EventInvoice(*facts, record.route)
     if invoice.paid is None:
         return Change(EventType.INVOICE_CANCELLED, cancelled_invoice=ended)
     return Change(EventType.INVOICE_PAID, invoice=ended)

@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.tails import PAYMENT_SOURCE
 from cluster.protocol.records.payments import PaymentKind, PaymentRecord
 
 __all__ = [
@@ -57,7 +56,7 @@ class SourceBill(NamedTuple):
 
 def source_of(record: PaymentRecord) -> SourceBill | None:
     """Return the source of a payment or of its link, or None."""
-    if (stored := PAYMENT_SOURCE.get(record)) is None:
+    if (stored := record.source) is None:
         return None
     return SourceBill(*stored, record.outputs[0].name if record.kind is PaymentKind.INVOICE else "")
 

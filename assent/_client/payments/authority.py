@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from assent._client.payment_state.model import SWEEPING, Payment
 from assent._client.session import ClientSession
 from cluster.errors import StateError
-from cluster.protocol.messages.codec import Identity, encode
+from cluster.protocol.messages.codec import Encoder, Identity, encode, stored_encoders
 from cluster.protocol.records.payments import (
     AttemptRecord,
     ChannelOrderRecord,
@@ -73,8 +73,11 @@ class Authority:
         return RenewedRecord(time.time_ns() // 1_000_000, payment.id, txid, signed)
 
     def _is_signed_by(self, key: bytes, payment: PaymentRecord, step: _Step) -> bool:
-        return step.instruction is not None and is_instruction(
-            step.instruction, key, self.cluster_id, self.wallet_id, _digest(payment, step)
+        return step.instruction is not None and any(
+            is_instruction(
+                step.instruction, key, self.cluster_id, self.wallet_id, _digest(payment, step, encoder)
+            )
+            for encoder in stored_encoders()
         )
 
     def check(self, payment: Payment, step: _Step) -> None:
@@ -87,8 +90,8 @@ class Authority:
             )
 
 
-def _digest(payment: PaymentRecord, step: _Step) -> bytes:
-    parts = (encode(payment), encode(replace(step, instruction=None)))
+def _digest(payment: PaymentRecord, step: _Step, encoder: Encoder = encode) -> bytes:
+    parts = (encoder(payment), encoder(replace(step, instruction=None)))
     return tagged_hash(_TAGS[type(step)], *(tagged_hash("assent/payment/record", p) for p in parts))
 
 

@@ -14,7 +14,6 @@ from assent._client.payments.fees import Fee
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import parse_invoice, read_destination
 from cluster.protocol.inputs.sources import Source, linked_source
-from cluster.protocol.messages.tails import FRONT_END, PAYMENT_LIFE, PAYMENT_SOURCE, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS, SignedMessage
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import (
@@ -225,7 +224,7 @@ class Order:
         self, payment_id: bytes, at_ms: int, rate_kvb: int, deadline_ms: int, replaces: bytes = b""
     ) -> PaymentRecord:
         """Return the record of a new payment for this order. `replaces` is the id of the payment that it retries."""
-        record = PaymentRecord(
+        return PaymentRecord(
             at_ms,
             id=payment_id,
             key=self.key or "",
@@ -240,12 +239,10 @@ class Order:
             replaces=replaces,
             deadline_ms=deadline_ms,
             is_named_retry=self.replaces is not None,
+            life_ms=self.life_ms,
+            front_end=self.front_end,
+            source=None if self.source is None else self.source[:4],
         )
-        if self.source is not None:
-            record = PAYMENT_SOURCE.put(record, self.source[:4], [TAIL_REVISION])
-        if self.life_ms is not None:
-            record = PAYMENT_LIFE.put(record, self.life_ms, [TAIL_REVISION])
-        return FRONT_END.put(record, self.front_end, [TAIL_REVISION]) if self.front_end else record
 
 
 def output_of(script: bytes, sats: int, name: str = "") -> PaymentOutput:

@@ -18,7 +18,6 @@ from assent._client.tokens.tokens import (
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.messages.tails import TOKEN_APP
 from cluster.protocol.records.tokens import TokenRecord
 from curve import SecretScalar, tagged_hash
 
@@ -78,7 +77,7 @@ class Connections(TokenStore):
         source, connections = self._derived
         if source is not tokens:
             records = (token.record for token in tokens.values() if token.revoked_ms is None)
-            connections = [_connection(self._keys, r, app[0]) for r in records if (app := TOKEN_APP.get(r))]
+            connections = [_connection(self._keys, r, app[0]) for r in records if (app := r.app)]
             self._derived = tokens, connections
         return {each.ticket: each for each in connections if not has_expired(each.record)}
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from assent._client.payment_state.ledger import Ledger
-from cluster.protocol.messages.tails import TOKEN_APP
 from cluster.protocol.records.tokens import TokenRecord
 
 __all__ = ["left_today_msat", "renewal_trouble"]
@@ -24,7 +23,7 @@ def left_today_msat(ledger: Ledger, token: TokenRecord) -> int:
 
     An open payment counts with its fee cap, however old it is. What it cost counts for 24 hours from its proven end.
     """
-    app, now_ms = TOKEN_APP.get(token), ledger.now_ms()
+    app, now_ms = token.app, ledger.now_ms()
     if (tip_s := ledger.synced_s) != 0:  # a clock that jumps ahead must not start a new day
         now_ms = min(now_ms, 1000 * ((tip_s or 0) + _AFTER_TIP_S))
     return max(0, 1000 * app[1] - ledger.book.scalar(_USED, token.id, now_ms - _DAY_MS)) if app else 0

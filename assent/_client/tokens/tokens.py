@@ -31,8 +31,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import TAIL_REVISION, TOKEN_APP, TOKEN_EXPIRES, TOKEN_MAX_UNPAID
+from cluster.protocol.messages.codec import Encoder, decode, encode, stored_encoders
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.tokens import Scope, TokenRecord, TokenRevokedRecord
 from cluster.protocol.requests.instructions import is_instruction, sign_instruction
@@ -148,8 +147,9 @@ def create_token(
     """
     wallet_id = check_token_order(party, order)
     token_id, secret = os.urandom(_ID_BYTES), os.urandom(32)
+    now_ms = _now_ms()
     unsigned = TokenRecord(
-        _now_ms(),
+        now_ms,
         id=token_id,
         name=order.name,
         secret_hash=bytes(32) if app else _secret_hash(token_id, secret),
@@ -158,11 +158,11 @@ def create_token(
         max_unsigned=order.max_unsigned,
         max_queued=order.max_queued,
         instruction=None,
+        expires_ms=None if order.life_s is None else now_ms + order.life_s * 1000,
+        max_unpaid=order.max_unpaid or 0,
+        app=app,
     )
-    unsigned = TOKEN_MAX_UNPAID.put(unsigned, order.max_unpaid or 0, [TAIL_REVISION])
-    if order.life_s is not None:
-        unsigned = TOKEN_EXPIRES.put(unsigned, unsigned.at_ms + order.life_s * 1000, [TAIL_REVISION])
-    record = _signed(party, keys, TOKEN_APP.put(unsigned, app, [TAIL_REVISION]) if app else unsigned)
+    record = _signed(party, keys, unsigned)
     _write_stamp(party.datadir, _stamped_revocations(party.datadir))
     party.append_records(record)
     try:
@@ -180,7 +180,7 @@ def reissue_tokens(party: Party, keys: ConnectionKeys) -> None:
     Connections are revoked, because their links name a key of the old seed.
     """
     valid = [token.record for token in read_tokens(party) if token.revoked_ms is None]
-    ended = [TokenRevokedRecord(_now_ms(), record.id) for record in valid if TOKEN_APP.get(record)]
+    ended = [TokenRevokedRecord(_now_ms(), record.id) for record in valid if record.app]
     party.append_records(*[_signed(party, keys, record) for record in valid], *ended)
 
 
@@ -286,8 +286,7 @@ def read_tokens(party: Party, client: bytes = b"") -> list[StoredToken]:
 
 def has_expired(record: TokenRecord) -> bool:
     """Return True if a token's time is over. The payments that it has started go on."""
-    expires_ms = TOKEN_EXPIRES.get(record)
-    return expires_ms is not None and _now_ms() >= expires_ms
+    return record.expires_ms is not None and _now_ms() >= record.expires_ms
 
 
 def _valid(token: StoredToken) -> TokenRecord:
@@ -304,7 +303,7 @@ def _find(tokens: list[StoredToken], name: str) -> StoredToken:
         name = whole[1]
     if link := _LINK.match(name):
         app_key = SecretScalar.from_bytes(bytes.fromhex(link[1])).point().xonly()
-        matches = [token for token in tokens if app_key in (TOKEN_APP.get(token.record) or ())]
+        matches = [token for token in tokens if app_key in (token.record.app or ())]
     elif _ID_PREFIX.fullmatch(name):
         matches = [token for token in tokens if token.record.id.hex().startswith(name)]
     else:
@@ -317,7 +316,7 @@ def _find(tokens: list[StoredToken], name: str) -> StoredToken:
 
 
 def _signed(party: Party, keys: ConnectionKeys, record: TokenRecord) -> TokenRecord:
-    cluster_id, digest = party.need_roster().cluster_id, _digest(party, record)
+    cluster_id, digest = party.need_roster().cluster_id, _digest(party, record, encode)
     return replace(
         record, instruction=sign_instruction(keys.identity(), cluster_id, NO_WALLET, digest, lasting=True)
     )
@@ -325,16 +324,16 @@ def _signed(party: Party, keys: ConnectionKeys, record: TokenRecord) -> TokenRec
 
 def _is_signed(party: Party, record: TokenRecord, client: bytes) -> bool:
     signed, cluster_id = record.instruction, party.need_roster().cluster_id
-    return signed is not None and is_instruction(
-        signed, client, cluster_id, NO_WALLET, _digest(party, record), lasting=True
+    return signed is not None and any(
+        is_instruction(signed, client, cluster_id, NO_WALLET, _digest(party, record, encoder), lasting=True)
+        for encoder in stored_encoders()
     )
 
 
-def _digest(party: Party, record: TokenRecord) -> bytes:
+def _digest(party: Party, record: TokenRecord, encoder: Encoder) -> bytes:
     # The first record's hash ties the token to this log: a recovered client has the same key, but no revocations.
-    return tagged_hash(
-        "assent/token/instruction", party.store.hash_at(1), encode(replace(record, instruction=None))
-    )
+    unsigned = encoder(replace(record, instruction=None))
+    return tagged_hash("assent/token/instruction", party.store.hash_at(1), unsigned)
 
 
 def _secret_hash(token_id: bytes, secret: bytes) -> bytes:

@@ -20,7 +20,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.protocol.messages.tails import TOKEN_APP, TOKEN_EXPIRES, TOKEN_MAX_UNPAID
 from cluster.protocol.records.tokens import Scope, TokenRecord
 
 __all__ = ["PayingTokens", "TokenInfo", "list_tokens", "paying_tokens", "token_info"]
@@ -67,7 +66,7 @@ def token_info(token: StoredToken, wallets: ClientWallets, party: Party | None =
     """Describe a token of the client that has these wallets."""
     record = token.record
     names = {entry.charter.wallet_id: name for name, entry in wallets.wallets.items()}
-    app, left_sats, trouble = TOKEN_APP.get(record), None, ""
+    app, left_sats, trouble = record.app, None, ""
     _, daily_sats, max_fee_sats = app if app and Scope.PAY in record.scopes else (b"", None, None)
     if party and daily_sats and token.revoked_ms is None and not has_expired(record):
         left_sats, trouble = _daily_sum(party, wallets, record)
@@ -80,9 +79,9 @@ def token_info(token: StoredToken, wallets: ClientWallets, party: Party | None =
         record.max_queued,
         record.at_ms,
         token.revoked_ms,
-        TOKEN_EXPIRES.get(record),
+        record.expires_ms,
         has_expired(record),
-        TOKEN_MAX_UNPAID.get(record) or None,
+        record.max_unpaid or None,
         app is not None,
         daily_sats,
         max_fee_sats,
@@ -119,7 +118,7 @@ def paying_tokens(datadir: DataDir) -> PayingTokens | None:
             for token in read_tokens(party)
             if token.revoked_ms is None and not has_expired(token.record)
         )
-        paying = {record.name: TOKEN_APP.get(record) for record in valid if Scope.PAY in record.scopes}
+        paying = {record.name: record.app for record in valid if Scope.PAY in record.scopes}
         if not paying and read_service_config(datadir).public is None:
             return None
         roster, identity = party.need_roster(), party.part.identity

@@ -98,7 +98,7 @@ def applicant_at(datadir: DataDir) -> Applicant | None:
         datadir,
         config.name,
         role,
-        plan.proposal_id.hex(),
+        pending.proposal_id.hex(),
         tuple(lines(plan.proposal.edits, board)),
         pending.fingerprint(),
         pending.proposal is not None,

@@ -5,6 +5,8 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterator
 
+from msgspec import structs
+
 from assent._device.members.vacancies import check_names
 from assent._device.members.voters import NodeVoter, Voter
 from assent._device.policies.noted import notes_of_node
@@ -13,9 +15,8 @@ from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.vacancies import Vacancy
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.quorum import majority, quorum_of
-from cluster.protocol.members.statements import Edits
+from cluster.protocol.members.statements import Edits, OneWallet
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import SEAT_RECEIVES, TAIL_REVISION, OneWallet
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
@@ -26,7 +27,7 @@ __all__ = ["check_nodes_read", "check_proposer", "keeping_wallet", "receiver_add
 def receiver_addition(name: str, wallet: str, board: Board) -> Vacancy:
     """Return the vacancy for a receiver of this channel wallet, or of the only one. Raise UsageError if none fits."""
     check_names(name)
-    return Vacancy((_for_wallet(Seat("viewer", name), _channel_wallet(wallet, board)),))
+    return Vacancy((Seat("viewer", name, receives_for=_channel_wallet(wallet, board)),))
 
 
 def keeping_wallet(vacancy: Vacancy, board: Board) -> Vacancy:
@@ -36,7 +37,7 @@ def keeping_wallet(vacancy: Vacancy, board: Board) -> Vacancy:
 
     def inherited(seat: Seat) -> Seat:
         wallet = known[seat.replaces].receives_for if seat.replaces in known else None
-        return seat if wallet is None else _for_wallet(seat, wallet)
+        return seat if wallet is None else structs.replace(seat, receives_for=wallet)
 
     return dataclasses.replace(vacancy, seats=tuple(map(inherited, vacancy.seats)))
 
@@ -116,7 +117,3 @@ def _channel_wallet(name: str, board: Board) -> OneWallet:
     if len(fitting) > 1:
         raise UsageError(f"choose the receiver's wallet with --wallet: {names}", code="ambiguous-wallet")
     return fitting[0].name, digest(encode(fitting[0]))
-
-
-def _for_wallet(seat: Seat, wallet: OneWallet) -> Seat:
-    return SEAT_RECEIVES.put(seat, wallet, [TAIL_REVISION])

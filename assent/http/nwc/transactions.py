@@ -11,7 +11,6 @@ from assent._client.payment_state.invoices import is_channel_final
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payments.wording import PERHAPS_PAID
-from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_TOKEN
 
 __all__ = ["Listing", "Transaction", "concerned", "own_invoice", "own_payment", "page"]
 
@@ -94,7 +93,7 @@ def own_payment(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
 def own_invoice(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transaction | None:
     """Return the connection's invoice with this hash, or None."""
     stored = ledger.index.invoices.with_hash(payment_hash)
-    if stored is None or INVOICE_TOKEN.get(record := stored.record) != token_id:
+    if stored is None or (record := stored.record).token != token_id:
         return None
     paid, end_ms = stored.paid, record.at_ms if stored.cancelled else record.expires_ms
     # Its expiry alone proves nothing: it may have been paid while we could not ask the host.
@@ -109,7 +108,7 @@ def own_invoice(ledger: Ledger, token_id: bytes, payment_hash: bytes) -> Transac
         created_at=record.at_ms // 1000,
         expires_at=end_ms // 1000,
         fees_paid=0,
-        description_hash=(DESCRIPTION_HASH.get(record) or b"").hex(),
+        description_hash=(record.description_hash or b"").hex(),
         preimage=paid.preimage.hex() if paid else "",
         settled_at=paid.moved_ms // 1000 if paid else None,
     )

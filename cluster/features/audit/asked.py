@@ -9,7 +9,6 @@ from cluster.features.audit.record_logs import RecordLog
 from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import Finding
 from cluster.features.audit.run import Run
-from cluster.protocol.messages.tails import PAYMENT_ASKED, SIGNED_ASKED
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import (
     PolicyRecord,
@@ -29,7 +28,7 @@ def false_marks(run: Run, chain: RecordLog) -> Iterator[Finding]:
         match body := entry.body:
             case PolicyRecord():
                 policies[entry.wallet_id] = body
-            case SignedRecord() | PaymentBooked() if SIGNED_ASKED.get(body) or PAYMENT_ASKED.get(body):
+            case SignedRecord() | PaymentBooked() if body.asked:
                 policy = policies.get(entry.wallet_id) or policies.get(NO_WALLET)
                 profile = None if policy is None or body.grant else run.profile(policy)
                 if not _was_asked(profile, replies, body.spend_id):

@@ -29,7 +29,6 @@ from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run
 from cluster.features.audit.tiers import ways_to_approve
 from cluster.features.audit.wallet_totals import check_wallet_limits
-from cluster.protocol.messages.tails import SIGNED_ASKED
 from cluster.protocol.records.heads import LineageRecord
 from cluster.protocol.records.journal import AnswerRecord, PolicyRecord, SignedRecord
 from cluster.protocol.records.log import NO_WALLET
@@ -157,7 +156,7 @@ def _check_signed(
         spend = _from_record(record)
     elif record.is_proof:  # the signed request says so too, since it matches the record
         return
-    for text in _breaches(run, chain, entry, replace(spend, is_asked=bool(SIGNED_ASKED.get(record))), book):
+    for text in _breaches(run, chain, entry, replace(spend, is_asked=record.asked), book):
         broken(text)
 
 

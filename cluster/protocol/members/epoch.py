@@ -197,15 +197,10 @@ def _check_fields(member: Member) -> None:
     owners = {"person": member.roles, "client": member.person, "coordinator": member.endpoint}
     if any(value and kind != member.kind for kind, value in owners.items()):
         raise RosterError(f"{member.name} has a field that a {member.kind} cannot have")
-    if member.ext and not _is_plain_receiver(member):
-        raise RosterError(f"{member.name} has a field that this release does not allow for a {member.kind}")
-
-
-def _is_plain_receiver(member: Member) -> bool:
-    # An approver would not see any further field, and release 14 cannot read a link that has one.
-    name, charter_digest = member.receives_for or ("", b"")
-    is_wallet = NAME.fullmatch(name) is not None and len(charter_digest) == 32
-    return member.kind == "viewer" and len(member.ext) == 1 and is_wallet
+    if member.receives_for is not None:
+        name, charter_digest = member.receives_for
+        if member.kind != "viewer" or not NAME.fullmatch(name) or len(charter_digest) != 32:
+            raise RosterError(f"{member.name} must be a viewer and name a valid wallet to be a receiver")
 
 
 def _check_successor(successor: Member, predecessor: Member) -> None:

@@ -16,7 +16,7 @@ from nacl.exceptions import BadSignatureError
 from cluster.protocol.members.dealing_statements import Dealing
 from cluster.protocol.messages.codec import Identity, encode
 from cluster.protocol.messages.members import NodeSignature, Statement
-from cluster.protocol.messages.tails import MEMBER_RECEIVES, Extensible, OneWallet
+from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes64, Count, Millis
 from cluster.protocol.roster.roster import MAX_ROLES, Name, NameOrNone, NodeEntry
 from cluster.protocol.wallets.origin import Origin
@@ -47,13 +47,17 @@ ACKNOWLEDGEMENT = b"assent/members/acknowledgement/v1\x00"
 
 MemberKind = Literal["person", "client", "viewer", "coordinator"]
 
+OneWallet = tuple[str, bytes]
+"""A channel wallet's name, and the digest of its first charter."""
+
 Keys = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_EDITS)]
 
 
 class Member(Extensible, frozen=True):
     """A party that holds no share. Only a person has `roles`, a client a `person`, and a coordinator an `endpoint`.
 
-    `replaces` is the identity key of the party whose place it takes, or None.
+    `replaces` is the identity key of the party whose place it takes, or None. `receives_for` makes a viewer a receiver,
+    which sees only that wallet and may ask its host for unstored invoices.
     """
 
     kind: MemberKind
@@ -64,11 +68,7 @@ class Member(Extensible, frozen=True):
     person: NameOrNone = ""
     endpoint: Annotated[str, Meta(max_length=255)] = ""
     replaces: Bytes32 | None = None
-
-    @property
-    def receives_for(self) -> OneWallet | None:
-        """The only wallet of a receiver, which is a viewer that may ask for invoices. None for any other member."""
-        return MEMBER_RECEIVES.get(self)
+    receives_for: OneWallet | None = None
 
     @property
     def role(self) -> str:
@@ -159,7 +159,7 @@ class Proposal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True,
 
 
 class NodeProposal(Proposal, frozen=True, tag=3):
-    """A proposal that concerns nodes. Release 6 cannot read it."""
+    """A proposal that concerns nodes."""
 
     edits: NodeEdits
 
@@ -214,7 +214,7 @@ _Missing = Annotated[str, Meta(max_length=MAX_MISSING_LETTERS)]
 
 
 class Countdown(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=10):
-    """A node's forecast of its own delay for a proposal, for display only. Releases before 14 cannot read it.
+    """A node's forecast of its own delay for a proposal, for display only.
 
     Attributes:
         at_ms: the wall time at which the proposal had the age `age_ms` there, or 0 if the node knows no date.
@@ -261,10 +261,21 @@ _decoder: msgspec.msgpack.Decoder[Body] = msgspec.msgpack.Decoder(Body | NodePro
 def read_statement(statement: Statement) -> Body:
     """Decode a statement without checking its signature. Raise ValueError unless it is canonically encoded."""
     try:
-        body = _decoder.decode(statement.body)
+        return _read_body(statement.body)
+    except ValueError:
+        from assent_migrations.layouts import upgraded
+
+        if (current := upgraded(statement.body, Proposal | NodeProposal)) == statement.body:
+            raise
+    return _read_body(current)
+
+
+def _read_body(data: bytes) -> Body:
+    try:
+        body = _decoder.decode(data)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, OverflowError):
         raise ValueError("not a valid proposal or vote") from None
-    if encode(body) != statement.body:
+    if encode(body) != data:
         raise ValueError("not the canonical encoding of a proposal or vote")
     return body
 

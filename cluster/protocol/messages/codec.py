@@ -6,7 +6,7 @@ fields. Every failure raises `BadMessage` with a code. No input raises any other
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import Any, Protocol
@@ -108,6 +108,17 @@ def _decode_exactly[S](data: bytes, kind: type[S], table: Sequence[Field[Any]]) 
     if encode_checked(value, table) != data:
         raise ValueError(f"not the canonical encoding of a {kind.__name__}")
     return value
+
+
+Encoder = Callable[[Struct], bytes]
+
+
+def stored_encoders() -> Iterator[Encoder]:
+    """Yield `encode`, and then the encoder of stored layouts, for a signature that covers a record's encoding."""
+    yield encode
+    from assent_migrations.layouts import as_stored
+
+    yield as_stored
 
 
 def seal_message(header: Header, body: Body, identity: Identity) -> SignedMessage:

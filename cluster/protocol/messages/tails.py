@@ -78,54 +78,20 @@ class Field[T]:
         return replace(value, ext=tuple(it for it in value.ext if it[0] != self.number))
 
 
-SIGNED_ASKED = Field(1, "SignedRecord", "asked", bool)
-PAYMENT_ASKED = Field(3, "PaymentBooked", "asked", bool)
-ROWS_ASKED = Field(5, "PaymentsRolledUp", "asked", bool)
-"""These three mark what windows with `counts: unasked` leave out. A reader that ignores them is only stricter."""
-
-TOKEN_EXPIRES = Field(20, "TokenRecord", "expires_ms", int)
-ADDRESS_TOKEN = Field(21, "AddressKeyRecord", "token", bytes)
-TOKEN_MAX_UNPAID = Field(22, "TokenRecord", "max_unpaid", int)
-"""A token without it has no limit of its own. With 0, the limit follows from the wallet's gap limit."""
-
 OLDER_VOTERS = Field(23, "Beats", "older_voters", bytes)
 """The first four bytes of the key of each node and approver that a coordinator of release 14 saw with 12 or 13."""
 
-PAYMENT_LIFE = Field(41, "PaymentRecord", "life_ms", int)
-FRONT_END = Field(43, "PaymentRecord", "front_end", str)
-ATTEMPT_LIFE = Field(45, "AttemptRecord", "life_ms", int)
 
 AirGap = tuple[tuple[int, ...], bool]
 """The participant indexes of a request's air-gapped signers, and whether the request was made for them. For display."""
 STATUS_AIR_GAP: Field[AirGap] = Field(71, "Status", "air_gap", tuple[tuple[int, ...], bool])
 VOTES_AIR_GAP: Field[AirGap] = Field(73, "Activity", "air_gap", STATUS_AIR_GAP.type)
 
-ChannelTerms = tuple[int, str, tuple[bytes, ...] | None]
-"""For a channel wallet's first policy: the cap in satoshis, the dealer or "", and the peers, or None for anyone."""
-CHANNEL_TERMS: Field[ChannelTerms] = Field(
-    80, "CharterAnswered", "terms", tuple[int, str, tuple[bytes, ...] | None]
-)
-
-INVOICE_TOKEN = Field(101, "InvoiceRecord", "token", bytes)
-DESCRIPTION_HASH = Field(103, "InvoiceRecord", "description_hash", bytes)
-
-FUNDING_OVERDUE = Field(111, "PaymentRecord", "overdue_height", int)
-
-PAYMENT_SOURCE: Field[tuple[bytes, int, bytes, bool]] = Field(
-    181, "PaymentRecord", "source", tuple[bytes, int, bytes, bool]
-)
 
 READS_BLINDED = Field(191, "AboutPayments", "reads_blinded", bool)
 SHOWN_ADDRESS = Field(193, "ChannelPaymentShown", "address", str)
 """The Lightning address, or the host of the LNURL, that the first device claims to have asked for the invoice."""
 
-INVOICE_ROUTE = Field(201, "InvoiceRecord", "route", str)
-
-TOKEN_APP: Field[tuple[bytes, int, int]] = Field(206, "TokenRecord", "app", tuple[bytes, int, int])
-"""Makes a token an NWC connection: the app's public key, its daily sum and its fee cap, both in satoshis."""
-
-PAYMENT_LENT = Field(215, "PaymentBooked", "lent", bool)
-"""Marks a loop out that counts against `channels.loop_out`, and against no budget."""
 
 BOOKS_CURSOR = Field(241, "GetBooks", "cursor", bytes)
 BOOKS_PAGED = Field(243, "BooksPart", "is_paged", bool)
@@ -147,8 +113,6 @@ ADDRESS_OLD_COPY = Field(259, "AddressTaken", "is_old_copy", bool)
 CALLED_CLIENT = Field(261, "PhoneRequest", "client", str)
 """The name of the only client that may answer, if that is not the roster's default."""
 
-INVOICE_LOCK = Field(281, "InvoiceRecord", "lock", bytes)
-"""The invoice's locked preimage, with which a new host can serve it."""
 
 LEAF_WARNINGS: Field[tuple[tuple[int, int, int, int], ...]] = Field(
     331, "Funds", "leaf_warnings", tuple[tuple[int, int, int, int], ...]
@@ -163,10 +127,6 @@ PAYMENT_CONDITION: Field[tuple[str, bool]] = Field(341, "PaymentShown", "conditi
 """The payment's `condition` or "", and its `perhaps_paid`."""
 CHANNEL_PERHAPS_PAID = Field(343, "ChannelPaymentShown", "perhaps_paid", bool)
 
-STOP_CODES: Field[tuple[bool, tuple[tuple[str, int], ...]]] = Field(
-    345, "StopRecord", "codes", tuple[bool, tuple[tuple[str, int], ...]]
-)
-"""Whether nodes refused an attempt, and how many of them, or the coordinator, gave each code."""
 
 PAID_RATE = Field(347, "AttemptShown", "paid_rate_kvb", int)
 
@@ -184,54 +144,24 @@ READS_RECEIVABLE = Field(421, "ChannelPayload", "reads_receivable", bool)
 Its revision would not tell, since a client's processes and its standby greet under one key.
 """
 
-OneWallet = tuple[str, bytes]
-"""A channel wallet's name, and the digest of its first charter."""
-MEMBER_RECEIVES: Field[OneWallet] = Field(500, "Member", "receives_for", tuple[str, bytes])
-SEAT_RECEIVES: Field[OneWallet] = Field(502, "Seat", "receives_for", MEMBER_RECEIVES.type)
-"""These make a viewer a receiver, which sees only that wallet and may ask its host for unstored invoices."""
-
-RECEIVED_AT = Field(521, "InvoicePaidRecord", "moved_ms", int)
-SENT_AT = Field(523, "ChannelResultRecord", "moved_ms", int)
-"""When the money moved, by the host's account, if that was before the client learned of it."""
 
 CHANNEL_RESERVE = Field(561, "Funds", "channel_reserve_sats", int)
 """The part of `reserved_sats` that must stay to close the wallet's channels by force."""
 COIN_LABELS = Field(563, "Drafted", "coin_labels", tuple[tuple[str, ...], int])
 """The start of the first labels of a draft's coins, and how many other labels they have."""
 
-USED_BY_OWNER = Field(601, "UsedRecord", "by_owner", bool)
-"""Marks indexes that this device's owner gave. Others come from peers, and only widen the scan."""
 
 ADDRESS_BELOW = Field(603, "TakeAddress", "below", int)
 ADDRESS_REUSED = Field(605, "AddressTaken", "is_reused", bool)
 """The first index that the asking device would not show, and the mark of an old address that it gets instead."""
 
-LANE_UNANNOUNCED = Field(607, "LaneRecord", "is_unannounced", bool)
-"""Marks a lane that an owner gave to a reserve client, which the first client does not know yet."""
 
 FIELDS: tuple[Field[Any], ...] = (
-    SIGNED_ASKED,
-    PAYMENT_ASKED,
-    ROWS_ASKED,
-    TOKEN_EXPIRES,
-    ADDRESS_TOKEN,
-    TOKEN_MAX_UNPAID,
     OLDER_VOTERS,
-    PAYMENT_LIFE,
-    FRONT_END,
-    ATTEMPT_LIFE,
     STATUS_AIR_GAP,
     VOTES_AIR_GAP,
-    CHANNEL_TERMS,
-    INVOICE_TOKEN,
-    DESCRIPTION_HASH,
-    FUNDING_OVERDUE,
-    PAYMENT_SOURCE,
     READS_BLINDED,
     SHOWN_ADDRESS,
-    INVOICE_ROUTE,
-    TOKEN_APP,
-    PAYMENT_LENT,
     BOOKS_CURSOR,
     BOOKS_PAGED,
     BOOKS_UNCONFIRMED,
@@ -241,27 +171,19 @@ FIELDS: tuple[Field[Any], ...] = (
     OPEN_REQUESTS,
     ADDRESS_OLD_COPY,
     CALLED_CLIENT,
-    INVOICE_LOCK,
     LEAF_WARNINGS,
     COIN_OPENINGS,
     PAYMENT_CONDITION,
     CHANNEL_PERHAPS_PAID,
-    STOP_CODES,
     PAID_RATE,
     DRAFT_DAYS,
     HAS_PAYEE_TEXTS,
     PAYEE_DESCRIPTION,
     READS_RECEIVABLE,
-    MEMBER_RECEIVES,
-    SEAT_RECEIVES,
-    RECEIVED_AT,
-    SENT_AT,
     CHANNEL_RESERVE,
     COIN_LABELS,
-    USED_BY_OWNER,
     ADDRESS_BELOW,
     ADDRESS_REUSED,
-    LANE_UNANNOUNCED,
 )
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
 

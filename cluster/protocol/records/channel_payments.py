@@ -21,7 +21,8 @@ class PaymentBooked(BookingRecord, frozen=True):
     """A member approved a payment, and charged `sats` and the fee cap to its budgets. A later one replaces it.
 
     `payment` is the encoded payment that its verdict signs, and `beside` the members that the verdict demands.
-    `is_by_all` is True if no quorum can do without any member.
+    `is_by_all` is True if no quorum can do without any member. `asked` is as in `SignedRecord`. `lent` marks a loop
+    out that counts against `channels.loop_out`, and against no budget.
     """
 
     request_id: Bytes32
@@ -38,6 +39,8 @@ class PaymentBooked(BookingRecord, frozen=True):
     height: Count | None
     grant: bytes
     intent: bytes
+    asked: bool = False
+    lent: bool = False
 
 
 class PaymentsEnded(BookingRecord, frozen=True):
@@ -50,3 +53,4 @@ class PaymentsRolledUp(BookingRecord, frozen=True):
     """The payments that succeeded between the last two snapshots, as rows of `policy.budget.tally.Paid`."""
 
     rows: tuple[tuple[Millis, bytes, _Name, bytes, bool, _Sats, _Sats, Count], ...]
+    asked: bool = False

@@ -24,7 +24,6 @@ from cluster.protocol.messages.kinds import (
     TaskSignatures,
 )
 from cluster.protocol.messages.policies import ProfileText
-from cluster.protocol.messages.tails import USED_BY_OWNER, marked
 from cluster.protocol.records.changes import Payees
 from cluster.protocol.records.log import Body
 
@@ -76,11 +75,16 @@ class CharterRecord(Body, frozen=True):
     charter: bytes
 
 
+ChannelTerms = tuple[int, str, tuple[bytes, ...] | None]
+"""For a channel wallet's first policy: the cap in satoshis, the dealer or "", and the peers, or None for anyone."""
+
+
 class CharterAnswered(Body, frozen=True):
     """The owner's approval or rejection of a proposed wallet."""
 
     charter_digest: Bytes32
     yes: bool
+    terms: ChannelTerms | None = None
 
 
 class KeygenStarted(Body, frozen=True):
@@ -239,7 +243,7 @@ class SignedRecord(Body, frozen=True):
     """This node signed a request. The partial signatures and their nonces are stored here before they are sent.
 
     Amounts, outpoints and next unused address indexes are included, so that start-up can rebuild the budgets
-    and the wallet without parsing the PSBT.
+    and the wallet without parsing the PSBT. `asked` marks what windows with `counts: unasked` leave out.
     """
 
     request_id: Bytes32
@@ -260,6 +264,7 @@ class SignedRecord(Body, frozen=True):
     intent: bytes
     next_receive: Count
     next_change: Count
+    asked: bool = False
 
     @property
     def is_proof(self) -> bool:
@@ -310,18 +315,19 @@ class ComplaintRecord(Body, frozen=True):
 
 
 class UsedRecord(Body, frozen=True):
-    """The wallet's addresses below these indexes are said to be used, by peers unless it has `USED_BY_OWNER`."""
+    """The wallet's addresses below these indexes are said to be used, by this device's owner or else by peers."""
 
     next_receive: Count
     next_change: Count
+    is_by_owner: bool = False
 
     @classmethod
     def by_owner(cls, at_ms: int, next_receive: int, next_change: int) -> UsedRecord:
         """Return the record of indexes that this device's owner has declared."""
-        return marked(cls(at_ms, next_receive, next_change), USED_BY_OWNER, is_set=True)
+        return cls(at_ms, next_receive, next_change, is_by_owner=True)
 
     def declared(self, before: tuple[int, int] = (0, 0)) -> tuple[int, int]:
         """Return the highest indexes that the owner has declared, in this record or `before` it."""
-        if not USED_BY_OWNER.get(self):
+        if not self.is_by_owner:
             return before
         return max(before[0], self.next_receive), max(before[1], self.next_change)

@@ -99,11 +99,15 @@ class SeatTaken(Body, frozen=True):
 
 
 class LaneRecord(Body, frozen=True):
-    """This later client or viewer may hand out the address indexes that are `slot` modulo `count`, from `start` on."""
+    """This later client or viewer may hand out the address indexes that are `slot` modulo `count`, from `start` on.
+
+    `is_unannounced` marks a lane that an owner gave to a reserve client, which the first client does not know yet.
+    """
 
     slot: Count
     count: Count
     start: Count
+    is_unannounced: bool = False
 
 
 class Suspended(Body, frozen=True):

@@ -8,7 +8,6 @@ from typing import Annotated
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
-from cluster.protocol.messages.tails import INVOICE_LOCK, RECEIVED_AT, SENT_AT
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, PayeeText, SignedMessage
 from cluster.protocol.records.channel_accounts import (
     ChannelAccountRecord,
@@ -90,6 +89,9 @@ class PaymentRecord(Body, frozen=True):
     `rate_kvb` is 0 if a queued payment leaves the rate to an estimate. `replaces` is the id of a stopped
     payment that must not be mined as well as this one, or empty. `is_named_retry` is True if the user named that
     one, or its link.
+
+    `life_ms` is how long the user lets it wait for approvals. `overdue_height` is the block at which a channel's peer
+    forgets an unconfirmed funding. `source` is the offer, Lightning address or LNURL from which the invoice came.
     """
 
     id: Bytes16
@@ -105,6 +107,10 @@ class PaymentRecord(Body, frozen=True):
     replaces: bytes
     deadline_ms: Millis
     is_named_retry: bool = False
+    life_ms: int | None = None
+    front_end: str = ""
+    overdue_height: int | None = None
+    source: tuple[bytes, int, bytes, bool] | None = None
 
 
 class PaymentLinkRecord(Body, frozen=True):
@@ -165,6 +171,7 @@ class AttemptRecord(Body, frozen=True):
     deadline_ms: Millis
     transaction: bytes
     instruction: SignedMessage | None
+    life_ms: int | None = None
 
 
 class IntentRecord(Body, frozen=True):
@@ -190,12 +197,16 @@ class RenewedRecord(Body, frozen=True):
 
 
 class StopRecord(Body, frozen=True):
-    """A payment was stopped for good or, if `txid` is not empty, only that attempt. `detail` explains a failure."""
+    """A payment was stopped for good or, if `txid` is not empty, only that attempt. `detail` explains a failure.
+
+    `codes` says whether nodes refused an attempt, and how many of them, or the coordinator, gave each code.
+    """
 
     payment: Bytes16
     txid: bytes
     reason: StopReason
     detail: Note
+    codes: tuple[bool, tuple[tuple[str, int], ...]] | None = None
 
 
 class SettledRecord(Body, frozen=True):
@@ -245,7 +256,8 @@ class ChannelResultRecord(Body, frozen=True):
     """What the client has verified about a request. A later record of the same request repeats all of it.
 
     `sent_msat` is None until the payment's end is certified. With `is_lapsed`, the request came too late to enter the
-    log, and another may follow. `code` is the host's unverified reason for a failure.
+    log, and another may follow. `code` is the host's unverified reason for a failure. `reported_ms` is when the money
+    left, by the host's account, if that was before the client learned of it.
     """
 
     payment: Bytes16
@@ -254,15 +266,20 @@ class ChannelResultRecord(Body, frozen=True):
     sent_msat: _Msat | None
     is_lapsed: bool
     code: _Name
+    reported_ms: int | None = None
 
     @property
     def moved_ms(self) -> int:
         """The time of payment, if money has left."""
-        return SENT_AT.get(self) or self.at_ms
+        return self.reported_ms or self.at_ms
 
 
 class InvoiceRecord(Body, frozen=True):
-    """The client made an invoice of a channel wallet, and verified the text that the host signed."""
+    """The client made an invoice of a channel wallet, and verified the text that the host signed.
+
+    `token` is the id of the token that asked for it. `route` is set if the host made it for a public route, without
+    storing it. `lock` is its locked preimage, with which a new host can serve it.
+    """
 
     payment_hash: Bytes32
     key: Annotated[str, Meta(max_length=MAX_KEY_CHARS)]
@@ -270,23 +287,31 @@ class InvoiceRecord(Body, frozen=True):
     amount_msat: _Msat
     note: _Invoice
     expires_ms: Millis
+    token: bytes | None = None
+    description_hash: bytes | None = None
+    route: str | None = None
+    lock: bytes | None = None
 
     def remains(self) -> InvoiceRecord:
         """Return the record with an empty text, and without its lock."""
-        return INVOICE_LOCK.drop(replace(self, invoice=""))
+        return replace(self, invoice="", lock=None)
 
 
 class InvoicePaidRecord(Body, frozen=True):
-    """The client saw the preimage of one of its invoices. Of `received_msat`, only the invoice's amount is proven."""
+    """The client saw the preimage of one of its invoices. Of `received_msat`, only the invoice's amount is proven.
+
+    `reported_ms` is when the money arrived, by the host's account, if that was before the client learned of it.
+    """
 
     payment_hash: Bytes32
     preimage: Bytes32
     received_msat: _Msat
+    reported_ms: int | None = None
 
     @property
     def moved_ms(self) -> int:
         """The time of payment."""
-        return RECEIVED_AT.get(self) or self.at_ms
+        return self.reported_ms or self.at_ms
 
 
 class InvoiceCancelledRecord(Body, frozen=True):
@@ -317,6 +342,7 @@ class AddressKeyRecord(Body, frozen=True):
 
     key: Annotated[str, Meta(min_length=1, max_length=MAX_KEY_CHARS)]
     index: Count
+    token: bytes | None = None
 
 
 class Answers(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

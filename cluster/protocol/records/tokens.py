@@ -25,6 +25,9 @@ class TokenRecord(Body, frozen=True):
 
     `wallet_id` is empty if the token is for all wallets. `max_unsigned` limits its payments that wait for a signature,
     and `max_queued` those that wait to be drafted. `instruction` is the client key's signature of this record.
+
+    `max_unpaid` limits its unpaid addresses: 0 derives the limit from the wallet's gap limit, and None sets none.
+    `app` makes it an NWC connection: the app's public key, its daily sum and its fee cap, both in satoshis.
     """
 
     id: Bytes16
@@ -35,6 +38,9 @@ class TokenRecord(Body, frozen=True):
     max_unsigned: Count
     max_queued: Count
     instruction: SignedMessage | None
+    expires_ms: int | None = None
+    max_unpaid: int | None = None
+    app: tuple[bytes, int, int] | None = None
 
 
 class TokenRevokedRecord(Body, frozen=True):

@@ -14,7 +14,6 @@ from functools import reduce
 
 from msgspec import structs
 
-from cluster.protocol.messages.tails import SIGNED_ASKED
 from cluster.protocol.records.clocks import SpendsMoved
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Body
@@ -239,5 +238,5 @@ def _booking(record: Body) -> Booking:
         record.height,
         record.grant,
         record.intent,
-        asked=bool(SIGNED_ASKED.get(record)),
+        asked=record.asked,
     )

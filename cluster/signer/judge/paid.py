@@ -14,7 +14,6 @@ from dataclasses import dataclass, field
 from msgspec.structs import astuple, replace
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.tails import PAYMENT_ASKED, PAYMENT_LENT, ROWS_ASKED, marked
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import Suspended
@@ -44,11 +43,11 @@ class _Wallet:
     debts: Callable[[Now], Debts | None] = lambda now: None
 
     def budgeted(self) -> Iterator[PaymentBooked]:
-        return (booked for booked in self.open.values() if not PAYMENT_LENT.get(booked))
+        return (booked for booked in self.open.values() if not booked.lent)
 
     def open_before(self, at_ms: int) -> Iterator[Paid]:
         old = (booked for booked in self.open.values() if booked.budget_ms < at_ms)
-        return (_row(booked) for booked in old if not PAYMENT_LENT.get(booked) and not self.is_over(booked))
+        return (_row(booked) for booked in old if not booked.lent and not self.is_over(booked))
 
 
 class PaidByChannel:
@@ -122,7 +121,7 @@ class PaidByChannel:
         wallet = self._of(wallet_id)
         before, wallet.open[booked.request_id] = wallet.open.get(booked.request_id), booked
         self._suspended_before.setdefault(booked.request_id, len(self._suspended))
-        if wallet.tally is not None and not PAYMENT_LENT.get(booked):
+        if wallet.tally is not None and not booked.lent:
             if before is not None:
                 wallet.tally.remove(_row(before))
             wallet.tally.add(_row(booked), booked.height)
@@ -136,7 +135,7 @@ class PaidByChannel:
         if booked is None:
             return
         del self._suspended_before[request_id]
-        if PAYMENT_LENT.get(booked):
+        if booked.lent:
             return
         if wallet.tally is not None:
             wallet.tally.remove(_row(booked))
@@ -253,18 +252,16 @@ class PaidByChannel:
             for asked in (not fresh[-1].asked, fresh[-1].asked) if fresh else ():
                 rows = [astuple(row)[:-1] for row in fresh if row.asked == asked]
                 for start in range(0, len(rows), MAX_ROWS):
-                    record = PaymentsRolledUp(at_ms, tuple(rows[start : start + MAX_ROWS]))
-                    records.append((marked(record, ROWS_ASKED, is_set=asked), wallet_id))
+                    record = PaymentsRolledUp(at_ms, tuple(rows[start : start + MAX_ROWS]), asked)
+                    records.append((record, wallet_id))
         return records
 
 
 def _row(booked: PaymentBooked) -> Paid:
     parties = booked.payee, booked.initiator, booked.grant, booked.is_by_all
-    return Paid(
-        booked.budget_ms, *parties, booked.sats, booked.fee_sats, asked=bool(PAYMENT_ASKED.get(booked))
-    )
+    return Paid(booked.budget_ms, *parties, booked.sats, booked.fee_sats, asked=booked.asked)
 
 
 def _rows(rollup: PaymentsRolledUp) -> Iterator[Paid]:
-    asked = bool(ROWS_ASKED.get(rollup))
+    asked = rollup.asked
     return (Paid(*row, asked=asked) for row in rollup.rows)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from cluster.protocol.members.exchange import Offer
 from cluster.protocol.members.statements import Edits
-from cluster.protocol.messages.tails import ChannelTerms
+from cluster.protocol.records.journal import ChannelTerms
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.shadow import SetShadow
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
@@ -17,8 +17,8 @@ from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 __all__ = [
     "AddressesUsed",
     "Answer",
-    "ClockConfirmed",
     "BackupShown",
+    "ClockConfirmed",
     "EpochAcknowledged",
     "Freeze",
     "GrantEnded",

@@ -15,15 +15,12 @@ from assent.cli.commands import run
 from assent.cli.inbox import member
 from assent.node import Node
 from cluster.admin.channel_requests import ApproveChannels, GetMemberNeeds
-from cluster.features.channels.protocol.terms import MAX_PEERS
 from cluster.io.settings.files import profile_of_text
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.io.walletdb.backend_config import ElectrumBackend, NodeBackend
 from cluster.process.config import Config, read_config, write_config
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.tails import CHANNEL_TERMS, TAIL_REVISION
-from cluster.protocol.records.journal import CharterAnswered
 from cluster.protocol.roster.roster import digest
 from cluster.signer.node.owner_commands import Answer
 
@@ -223,8 +220,3 @@ def test_the_node_itself_checks_the_acknowledgement_and_the_dealer(world):
 
     assert refusal(False, "1btc", "", "") == "unreviewed-protocol"
     assert refusal(True, "1btc", "coord-client", "") == "invalid-name"
-
-
-def test_the_longest_terms_fit_into_the_record():
-    terms = 21 * 10**14, "n" * 31, tuple(PEERS[:MAX_PEERS])
-    assert CHANNEL_TERMS.put(CharterAnswered(0, bytes(32), True), terms, [TAIL_REVISION])

@@ -22,7 +22,6 @@ from assent._client.settings.service_config import has_public_routes
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import AlreadyPaid, Refused, UsageError
 from cluster.protocol.inputs.destinations import parse_invoice
-from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_ROUTE, INVOICE_TOKEN
 from policy.profile.wording import shown
 from taproot.invoices import is_lightning
 
@@ -115,7 +114,7 @@ def cancel_invoice(
         Waiting: its payment has been accepted, and can no longer be failed.
     """
     stored = _named(wallet, name)
-    if token and INVOICE_TOKEN.get(stored.record) != token:
+    if token and stored.record.token != token:
         raise Refused(
             "this token did not create the invoice; use `assent invoice cancel`", code="not-your-invoice"
         )
@@ -211,7 +210,7 @@ def _named(wallet: SyncedWallet, name: str) -> StoredInvoice:
         invoice = parse_invoice(name, wallet.book.wallet.network)
         stored = index.with_hash(invoice.payment_hash)
         # Anybody can write an invoice with one of our hashes and another amount. A deleted text was not paid.
-        if stored is not None and INVOICE_ROUTE.get(stored.record):
+        if stored is not None and stored.record.route:
             stored = stored if stored.record.amount_msat == invoice.amount_msat else None
         elif stored is not None and stored.record.invoice != invoice.text:
             stored = None if stored.record.invoice or stored.paid else stored
@@ -231,7 +230,7 @@ def _shown(wallet: SyncedWallet, stored: StoredInvoice) -> OwnInvoice:
     record, paid = stored.record, stored.paid
     has_expired = wallet.ledger.now_ms() >= record.expires_ms or not record.invoice
     unpaid = InvoiceStatus.EXPIRED if has_expired else InvoiceStatus.OPEN
-    unpaid, hashed = InvoiceStatus.CANCELLED if stored.cancelled else unpaid, DESCRIPTION_HASH.get(record)
+    unpaid, hashed = InvoiceStatus.CANCELLED if stored.cancelled else unpaid, record.description_hash
     return OwnInvoice(
         wallet=wallet.known.wallet.charter.name,
         payment_hash=record.payment_hash.hex(),
@@ -247,5 +246,5 @@ def _shown(wallet: SyncedWallet, stored: StoredInvoice) -> OwnInvoice:
         preimage=None if paid is None else paid.preimage.hex(),
         description_hash=None if hashed is None else hashed.hex(),
         doubt=_DOUBT if paid is None and stored.cancelled and stored.cancelled.lacks_history else "",
-        route=INVOICE_ROUTE.get(record),
+        route=record.route,
     )

@@ -19,7 +19,6 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Misbehaviour, Refused, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.payments import MAX_BATCH, AddInvoices, InvoiceNews, NewInvoice
-from cluster.protocol.messages.tails import DESCRIPTION_HASH, INVOICE_LOCK, INVOICE_TOKEN, TAIL_REVISION
 from cluster.protocol.records.payments import InvoiceRecord
 from lightning.invoices import FINAL_DELTA, read_payable
 from lightning.preimages import make_invoice_lock
@@ -76,7 +75,7 @@ def _keyed(wallet: SyncedWallet, wish: InvoiceWish) -> StoredInvoice | None:
     stored = None if wish.key is None else wallet.ledger.index.invoices.with_key(wish.key)
     if stored is None:
         return None
-    terms = stored.record.amount_msat, stored.record.note, DESCRIPTION_HASH.get(stored.record)
+    terms = stored.record.amount_msat, stored.record.note, stored.record.description_hash
     if terms != (wish.amount_msat, wish.note, wish.hashed):
         raise UsageError(
             f"the key {shown(wish.key or '', 128)} belongs to an invoice with another amount, note or description "
@@ -156,7 +155,7 @@ def verified_invoice(
 
 
 def _record(invoice: Invoice, lock: bytes, wish: InvoiceWish, now_ms: int) -> InvoiceRecord:
-    record = InvoiceRecord(
+    return InvoiceRecord(
         now_ms,
         invoice.payment_hash,
         wish.key or "",
@@ -164,14 +163,10 @@ def _record(invoice: Invoice, lock: bytes, wish: InvoiceWish, now_ms: int) -> In
         wish.amount_msat,
         wish.note,
         invoice.expires_s * 1000,
+        token=wish.token or None,
+        description_hash=wish.hashed or None,
+        lock=lock or None,
     )
-    for field, content in (
-        (INVOICE_TOKEN, wish.token),
-        (DESCRIPTION_HASH, wish.hashed),
-        (INVOICE_LOCK, lock),
-    ):
-        record = field.put(record, content, [TAIL_REVISION]) if content else record
-    return record
 
 
 def _invalid(problem: str) -> Misbehaviour:

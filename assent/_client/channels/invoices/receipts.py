@@ -18,7 +18,6 @@ from cluster.devices.host_call import HostCall
 from cluster.features.channels.protocol.payments import MAX_BATCH, AskInvoices, AskReceipts, InvoiceNews, News
 from cluster.features.channels.protocol.unstored import LIFE_S, read_metadata
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.messages.tails import INVOICE_ROUTE, TAIL_REVISION
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import InvoiceRecord
 from lightning.values import decode
@@ -116,9 +115,9 @@ class ReceiptWatch:
             return []
         route, end_ms = terms.route.decode(errors="ignore"), 1000 * terms.expires_s
         invoice = InvoiceRecord(
-            end_ms - 1000 * LIFE_S, item.payment_hash, "", "", terms.lock.msat, route, end_ms
+            end_ms - 1000 * LIFE_S, item.payment_hash, "", "", terms.lock.msat, route, end_ms, route=route
         )
         paid = paid_record(item, invoice, self._ledger.now_ms())
         if paid is None or self._ledger.index.invoices.with_hash(item.payment_hash):
             return []
-        return [INVOICE_ROUTE.put(invoice, route, [TAIL_REVISION]), paid]
+        return [invoice, paid]

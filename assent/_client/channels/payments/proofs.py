@@ -8,11 +8,12 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import cached_property
 
+from msgspec.structs import replace
+
 from assent._client.payment_state.model import Payment
 from cluster.errors import one_line
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import News, PaymentNews, PayTrouble
-from cluster.protocol.messages.tails import SENT_AT, TAIL_REVISION
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import ChannelResultRecord, StopReason, StopRecord
@@ -78,7 +79,7 @@ def result_records(payment: Payment, said: PaymentNews, proofs: Proofs, now_ms: 
     result = ChannelResultRecord(now_ms, payment.id, said.id, preimage, sent_msat, False, tag)
     if preimage or sent_msat:
         sent_ms = max(said.ended_ms or now_ms, request.at_ms)
-        return [SENT_AT.put(result, sent_ms, [TAIL_REVISION]) if sent_ms < now_ms else result]
+        return [replace(result, reported_ms=sent_ms) if sent_ms < now_ms else result]
     return [result, StopRecord(now_ms, payment.id, b"", _reason(tag), trouble_of(said.trouble))]
 
 

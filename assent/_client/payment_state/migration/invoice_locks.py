@@ -5,8 +5,9 @@ from __future__ import annotations
 from functools import partial
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from assent._client.payment_state.ledger import Ledger
-from cluster.protocol.messages.tails import INVOICE_LOCK, TAIL_REVISION
 from cluster.protocol.records.payments import InvoiceRecord
 from frost.locks import LOCK_SIZE
 
@@ -25,8 +26,8 @@ def record_locks(ledger: Ledger, file: Path) -> None:
             if stored is None or stored.has_ended or len(lock) != LOCK_SIZE:
                 continue
             record = stored.record
-            if record.invoice and record.expires_ms > ledger.now_ms() and not INVOICE_LOCK.get(record):
-                records[record.payment_hash] = INVOICE_LOCK.put(record, lock, [TAIL_REVISION])
+            if record.invoice and record.expires_ms > ledger.now_ms() and not record.lock:
+                records[record.payment_hash] = replace(record, lock=lock)
     if records:
         ledger.append(list(records.values()))
     file.unlink()

@@ -18,7 +18,6 @@ from assent._client.payments.order import Merging
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, UsageError
 from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
-from cluster.protocol.messages.tails import ATTEMPT_LIFE, TAIL_REVISION
 from cluster.protocol.records.payments import AttemptRecord, IntentRecord, PaymentKind, PaymentRecord, Role
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent
@@ -156,7 +155,7 @@ def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: Attem
     if terms.intent is not None:
         check_fits(terms.intent, spend)
     paths = (output.path for output in spend.outputs)
-    record = AttemptRecord(
+    return AttemptRecord(
         wallet.ledger.now_ms(),
         payments=(payment_id,),
         role=terms.role,
@@ -174,8 +173,8 @@ def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: Attem
         deadline_ms=terms.deadline_ms,
         transaction=b"",
         instruction=None,
+        life_ms=terms.life_ms,
     )
-    return record if terms.life_ms is None else ATTEMPT_LIFE.put(record, terms.life_ms, [TAIL_REVISION])
 
 
 def coins_spent(wallet: SyncedWallet, attempt: AttemptRecord) -> CoinsSpent:

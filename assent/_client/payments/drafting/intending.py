@@ -18,7 +18,6 @@ from cluster.errors import ChainError, UsageError
 from cluster.protocol.messages.codec import BadMessage, MessageSigner
 from cluster.protocol.messages.intent import MAX_PAYMENTS
 from cluster.protocol.messages.kinds import SignedMessage
-from cluster.protocol.messages.tails import ATTEMPT_LIFE
 from cluster.protocol.records.payments import AttemptRecord, PaymentOutput
 from cluster.protocol.requests.intents import SignedIntent, read_intent, sign_intent
 from policy.profile.wording import counted, sats
@@ -138,7 +137,7 @@ def intent_for(authority: Authority, attempt: AttemptRecord, spend: Spend) -> Si
         payments,
         max_fee_sats=spend.fee_sats,
         made_at_ms=attempt.at_ms,
-        expires_at_ms=attempt.deadline_ms if ATTEMPT_LIFE.get(attempt) else attempt.at_ms + LONG_LIFE_MS,
+        expires_at_ms=attempt.deadline_ms if attempt.life_ms else attempt.at_ms + LONG_LIFE_MS,
         nonce=os.urandom(32),
     )
 

@@ -28,7 +28,6 @@ from assent._client.syncing.state import SyncedWallet
 from assent._client.tokens.daily_sum import left_today_msat, renewal_trouble
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.tails import TOKEN_APP
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import IntentRecord, PaymentRecord, QueuedRecord
 from cluster.protocol.records.tokens import Scope, TokenRecord
@@ -209,7 +208,7 @@ class _Intake:
         if token is not None:
             _check_not_revoked(self._wallet, token)
             may_pay = Scope.PAY in token.scopes and token.wallet_id == self._wallet.ledger.wallet_id
-            if TOKEN_APP.get(token) and not (may_pay and order.invoice):
+            if token.app and not (may_pay and order.invoice):
                 raise Refused(
                     "a connection needs the scope pay, and pays only through the channels of its own wallet",
                     code="not-for-connection",
@@ -256,7 +255,7 @@ class _Intake:
         if token is not None:
             self.check_token(token, None)
         token_id = b"" if token is None else token.id
-        if app := TOKEN_APP.get(token) if token else None:
+        if app := token.app if token else None:
             order = replace(order, max_fee_msat=min(channels.fee_cap_msat(order), 1000 * app[2]))
         payment, records = channels.records(self._wallets, self._authority, order, token_id)
         if token and app and order.invoice:
@@ -272,7 +271,7 @@ class _Intake:
         if token.id not in self._left_msat:
             self._left_msat[token.id] = left_today_msat(self._wallet.ledger, token)
         if msat > (left_msat := self._left_msat[token.id]):
-            app = TOKEN_APP.get(token)
+            app = token.app
             trouble = renewal_trouble(self._wallet.ledger) if app and msat <= 1000 * app[1] else ""
             raise Refused(
                 f"this payment needs {-(-msat // 1000):,} sat with its fee cap, but {left_msat // 1000:,} sat is left "

@@ -36,7 +36,6 @@ from assent._client.payments.wording import (
 from assent._client.signing.verdicts import NodeVerdict, awaited_condition, awaited_text
 from assent._client.syncing.state import SyncedWallet
 from cluster.io.walletdb.states import OnChain
-from cluster.protocol.messages.tails import FRONT_END
 from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason, StopRecord
 from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.subject import request_number
@@ -242,7 +241,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         label=payment_label(ledger.labels, payment),
         origin=record.origin,
         device=record.device,
-        front_end=FRONT_END.get(record) or "",
+        front_end=record.front_end,
         created_ms=record.at_ms,
         deadline_ms=max((attempt.deadline_ms for attempt in payment.paying), default=payment.deadline_ms),
         replaces=record.replaces.hex() or None,
@@ -330,7 +329,7 @@ def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel
         note=record.note,
         origin=record.origin,
         device=record.device,
-        front_end=FRONT_END.get(record) or "",
+        front_end=record.front_end,
         created_ms=record.at_ms,
         deadline_ms=record.deadline_ms,
         replaces=record.replaces.hex() or None,

@@ -12,7 +12,6 @@ from cluster.features.audit.run import Run
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.tails import PAYMENT_ASKED, PAYMENT_LENT
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.journal import JudgedRecord, PolicyRecord, RequestRecord
 from cluster.protocol.records.log import NO_WALLET
@@ -72,7 +71,7 @@ class Payments:
                 if cost_sats > (kept_sats or 0):
                     text = f"counted {kept_sats or 0:_} sat for a payment that the channel log charges {cost_sats:_}"
                     result.findings.append(_finding(chain, end_entry, booked, text))
-            if cost_sats and not PAYMENT_LENT.get(booked):
+            if cost_sats and not booked.lent:
                 sats = min(spend.sent_sats, cost_sats)
                 paid = cost_sats, cost_sats - sats, (), ((facts[0], sats),), facts[3]
                 spends[entry.height] = Spend(
@@ -80,7 +79,7 @@ class Payments:
                     booked.budget_ms,
                     *paid,
                     by_channel=True,
-                    is_asked=bool(PAYMENT_ASKED.get(booked)),
+                    is_asked=booked.asked,
                 )
         return spends
 
@@ -140,7 +139,7 @@ class Payments:
                     pass
 
     def _loan_fault(self, booked: PaymentBooked, policy: PolicyRecord | None) -> str:
-        if not PAYMENT_LENT.get(booked) or policy is None or (subject := self._subject(booked)) is None:
+        if not booked.lent or policy is None or (subject := self._subject(booked)) is None:
             return ""
         is_lent = lent_terms(self._run.profile(policy), subject.spend) is not None
         return "" if is_lent else "left a payment out of its budgets that is no loop out under its policy"

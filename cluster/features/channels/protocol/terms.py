@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.errors import UsageError, one_line
-from cluster.protocol.messages.tails import ChannelTerms
+from cluster.protocol.records.journal import ChannelTerms
 from curve import Point
 from policy.profile.tree import ProfileError, Scalar
 from policy.profile.units import SATS
@@ -13,7 +13,6 @@ from policy.profile.units import SATS
 __all__ = ["cap_of", "checked_terms", "dealer_of", "peers_of"]
 
 MAX_PEERS = 5
-"""As many as fit into the record of the approval."""
 
 
 def checked_terms(cap: str, dealer: str, peers: str, dealers: Sequence[str]) -> ChannelTerms:

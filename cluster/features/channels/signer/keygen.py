@@ -6,8 +6,8 @@ from cluster.errors import Refused
 from cluster.features.channels.signer.policy import channel_policy_lines, first_channel_policy
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, stored_message
-from cluster.protocol.messages.tails import ChannelTerms
 from cluster.protocol.oracles.independence import blinding_fault
+from cluster.protocol.records.journal import ChannelTerms
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_shape import AIR_GAPPED_ROLE, check_acknowledged, check_channel_shape

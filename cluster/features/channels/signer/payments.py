@@ -19,7 +19,6 @@ from cluster.features.channels.signer.payment_withdrawals import Withdrawals
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind, Request, SignedMessage
-from cluster.protocol.messages.tails import PAYMENT_ASKED, PAYMENT_LENT, marked
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import is_order
@@ -208,10 +207,10 @@ class Payments:
             height=judgement.height,
             grant=judgement.grant,
             intent=judgement.intent,
+            asked=judgement.asked,
         )
         booked = replace(booked, is_by_all=self._quorums.needs_all(booked, len(order.approvals)))
-        booked = marked(booked, PAYMENT_ASKED, is_set=judgement.asked)
-        booked = marked(booked, PAYMENT_LENT, is_set=self._loans.lend(subject, turn))
+        booked = replace(booked, lent=self._loans.lend(subject, turn))
         self._loop_orders.keep(subject, order.request, turn)
         turn.store(booked, self._membership.wallet_id)
         return booked

@@ -6,8 +6,7 @@ It applies at once, since the wallet has no address yet. Every later change take
 from __future__ import annotations
 
 from cluster.features.channels.signer.carried_rules import with_own_rules
-from cluster.protocol.messages.tails import ChannelTerms
-from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.records.journal import ChannelTerms, PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.signer.judge.profiles import Profiles, Texts, texts_of

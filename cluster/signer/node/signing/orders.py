@@ -14,7 +14,6 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, encode
 from cluster.protocol.messages.kinds import NO_ID, Final, Gone, Kind, Order, PartialSignatures, SignerPart
 from cluster.protocol.messages.statements import statement_of
-from cluster.protocol.messages.tails import SIGNED_ASKED, marked
 from cluster.protocol.records.held import SessionRecord
 from cluster.protocol.records.journal import FinalRecord, SignedRecord
 from cluster.protocol.requests.approvals import Approval, read_approval
@@ -247,8 +246,8 @@ class Orders:
             intent=ticket.judgement.intent,
             next_receive=next_receive,
             next_change=next_change,
+            asked=ticket.judgement.asked,
         )
-        record = marked(record, SIGNED_ASKED, is_set=ticket.judgement.asked)
         self._note_signed(subject, turn)
         store_chain_facts(ticket, turn)
         turn.store(record, subject.wallet.wallet_id)

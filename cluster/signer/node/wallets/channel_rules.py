@@ -8,7 +8,7 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.attempt import Attempt
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.tails import ChannelTerms
+from cluster.protocol.records.journal import ChannelTerms
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import ChannelSpec, Fitness
 from cluster.protocol.wallets.charter import Charter

@@ -30,9 +30,9 @@ from cluster.protocol.messages.kinds import (
     RecoveryAck,
     SignedMessage,
 )
-from cluster.protocol.messages.tails import CHANNEL_TERMS, TAIL_REVISION, ChannelTerms
 from cluster.protocol.records.journal import (
     MAX_DATE_AHEAD_MS,
+    ChannelTerms,
     CharterAnswered,
     CharterRecord,
     CopyConfirmed,
@@ -371,10 +371,7 @@ class KeygenHandler:
             self._channel_rules().check_approval(
                 plan.charter, self.fitness(), self._profiles, is_accepted=accepts_unreviewed
             )
-        record = CharterAnswered(turn.now.wall_ms, subject, yes)
-        turn.store(
-            CHANNEL_TERMS.put(record, terms, [TAIL_REVISION]) if terms else record, plan.charter.wallet_id
-        )
+        turn.store(CharterAnswered(turn.now.wall_ms, subject, yes, terms), plan.charter.wallet_id)
         for coordinator in turn.coordinators:
             self._repeat(plan, coordinator, turn)
         return plan.stage

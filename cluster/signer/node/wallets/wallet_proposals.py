@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from cluster.protocol.messages.codec import BadMessage, Message, decode, stored_message
 from cluster.protocol.messages.kinds import NO_ID, KeygenFault, SignedMessage
 from cluster.protocol.messages.states import Stage as Stage  # noqa: PLC0414 - it comes with a Plan
-from cluster.protocol.messages.tails import CHANNEL_TERMS, ChannelTerms
 from cluster.protocol.records.journal import (
+    ChannelTerms,
     CharterAnswered,
     CharterRecord,
     CopyConfirmed,
@@ -106,7 +106,7 @@ class WalletProposals:
                 self.all[digest(exact)] = plan
             case CharterAnswered(charter_digest=subject, yes=yes):
                 self.all[subject].stage = Stage.AGREED if yes else Stage.DECLINED
-                self.all[subject].terms = CHANNEL_TERMS.get(entry)
+                self.all[subject].terms = entry.terms
             case KeygenSecond(charter_digest=subject, session_id=session_id, message=message):
                 plan = self.all[subject]
                 plan.stage, plan.session_id, plan.message2 = Stage.UNDECIDED, session_id, message

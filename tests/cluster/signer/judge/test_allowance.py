@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec import structs
 from profiles.shipped import texts
 from worlds.audited_worlds import audit_of, blamed
 from worlds.paying_members import Payers, policy
@@ -11,7 +12,6 @@ from worlds.quorums import Quorums
 from worlds.spends import STRANGER, payment
 
 from cluster.features.channels.protocol.payment_orders import UNDECIDED
-from cluster.protocol.messages.tails import SIGNED_ASKED, marked
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.table import note, read
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed
@@ -77,7 +77,7 @@ def test_the_audit_accepts_the_treasurers_approvals_and_finds_a_false_mark():
     def forged(record):
         body = read(record)
         is_signed = isinstance(body, SignedRecord)
-        return note(marked(body, SIGNED_ASKED, is_set=True), record.wallet_id) if is_signed else record
+        return note(structs.replace(body, asked=True), record.wallet_id) if is_signed else record
 
     report = audit_of(world, node0=[forged(record) for record in world.seats["node0"].disk])
     assert [finding.request_id for rule, finding in report.findings if rule == "N4"] == [

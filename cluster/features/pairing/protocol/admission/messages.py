@@ -15,10 +15,10 @@ from nacl.signing import VerifyKey
 
 from cluster.errors import PeerError, Refused
 from cluster.features.pairing.protocol.plan import could_be_words
-from cluster.protocol.members.statements import Member, MemberKind, NewNode
+from cluster.protocol.members.statements import Member, MemberKind, NewNode, OneWallet
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.members import Statement
-from cluster.protocol.messages.tails import MEMBER_RECEIVES, SEAT_RECEIVES, TAIL_REVISION, Extensible
+from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import LISTED_KEYS, Bytes32, Bytes33, Bytes64
 from cluster.protocol.roster.public_part import PublicPart
 from cluster.protocol.roster.roster import MAX_ROLES, Name, NameOrNone, NodeEntry
@@ -51,12 +51,13 @@ class Seat(Extensible, frozen=True):
     person: NameOrNone = ""
     endpoint: Annotated[str, Meta(max_length=255, pattern=r"^(tcp://[][0-9A-Za-z.:-]+:[0-9]{1,5})?\Z")] = ""
     replaces: Bytes32 | None = None
+    receives_for: OneWallet | None = None
 
     def taken(self, keys: SeatKeys) -> Member:
         """Return the member that holds this seat with these keys. Raise ValueError if it is a node's."""
         if self.kind == "node":
             raise ValueError("a node must have the first seat of a device, in a change of nodes")
-        member = Member(
+        return Member(
             self.kind,
             self.name,
             keys.identity,
@@ -65,14 +66,13 @@ class Seat(Extensible, frozen=True):
             self.person,
             self.endpoint,
             self.replaces,
+            self.receives_for,
         )
-        wallet = SEAT_RECEIVES.get(self)
-        return member if wallet is None else MEMBER_RECEIVES.put(member, wallet, [TAIL_REVISION])
 
     @property
     def role(self) -> str:
         """Its `kind`, or `receiver`."""
-        return "receiver" if SEAT_RECEIVES.get(self) else self.kind
+        return "receiver" if self.receives_for else self.kind
 
     def node(self, keys: SeatKeys, policy: bytes) -> NewNode:
         """Return the node that holds this seat with these keys and policy digest. Raises ValueError."""

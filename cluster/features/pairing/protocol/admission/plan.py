@@ -97,9 +97,14 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     proposal: Statement | None = None
     words: tuple[str, ...] = ()
 
+    @property
+    def proposal_id(self) -> bytes:
+        """The id of the proposal, from its signed bytes once those have arrived."""
+        return statement_id(self.proposal) if self.proposal else self.plan.proposal_id
+
     def fingerprint(self) -> tuple[str, ...]:
         """Return the twelve words that later approvers compare. Takes about a second unless they are in `words`."""
-        return self.words or fingerprint(self.plan.proposal_id, digest(self.plan.roster))
+        return self.words or fingerprint(self.proposal_id, digest(self.plan.roster))
 
     def records(
         self, me: bytes, links: tuple[Link, ...], wall_ms: int, adopt: Adopt | None = None
@@ -127,7 +132,7 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         linked = (new for epoch in current.line() for new in epoch.edits.nodes if new.entry == node)
         if next(linked).policy != policies_digest(self.plan.policies):
             policies = ()  # another invitation's change was made, and its approvers saw another policy
-        approval = ProposalAnswered(wall_ms, self.plan.proposal_id, yes=True, is_after_delay=False)
+        approval = ProposalAnswered(wall_ms, self.proposal_id, yes=True, is_after_delay=False)
         return (*map(note, (*entries, approval, NodeJoined(wall_ms))), *policies)
 
 
