@@ -38,6 +38,7 @@ LAYOUTS: dict[str, Layout] = {
     "AttemptRecord": Layout(17, {45: "life_ms"}),
     "ChannelResultRecord": Layout(7, {523: "reported_ms"}),
     "CharterAnswered": Layout(3, {80: "terms"}),
+    "DeviceMessage": Layout(9, convert=lambda old: old[1:]),  # began with a version
     "DeviceNote": Layout(6),
     "FreezeReceipt": Layout(4),
     "InvoicePaidRecord": Layout(4, {521: "reported_ms"}),

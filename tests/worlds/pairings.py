@@ -15,7 +15,7 @@ from cluster.features.pairing.protocol.pairing_server import ExpectedDevices, Pa
 from cluster.features.pairing.protocol.participant import OwnIdentity, Participant
 from cluster.features.pairing.protocol.plan import client_name
 from cluster.features.pairing.protocol.planning import RequestedWallet, make_plan
-from cluster.features.pairing.protocol.set_ups import READY_NAMES, for_release
+from cluster.features.pairing.protocol.set_ups import READY_NAMES
 from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.io.settings.files import profile_of_text
 from cluster.process.config import Config
@@ -77,14 +77,14 @@ def table(
         party("client", "home-client", network=network).part,
     )
 
-    def make(parts, commitments, release=15):
+    def make(parts, commitments):
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
         return make_plan(
             RequestedWallet(set_up, "savings", threshold, (), rescue, tiers),
             parts,
             beside,
             commitments,
-            for_release(READY, release),
+            READY,
             **ids,
         )
 

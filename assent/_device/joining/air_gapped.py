@@ -34,6 +34,7 @@ from cluster.features.pairing.protocol.pairing import (
 )
 from cluster.features.pairing.protocol.participant import NameTaken, Participant
 from cluster.features.pairing.protocol.plan import CheckedPlan, Plan, commitment
+from cluster.features.pairing.protocol.releases import other_release
 from cluster.io.presence import exists
 from cluster.io.settings.files import profile_of_text
 from cluster.protocol.messages.codec import decode
@@ -106,7 +107,7 @@ def answer_pairing(
         state = decode(bundle.heard, ServerReply)
     except ValueError:
         raise UsageError(
-            "this bundle is damaged or from another version of Assent; export it again",
+            "this bundle is damaged; export it again",
             code="malformed-bundle",
         ) from None
     check_network(state.network, network)
@@ -130,6 +131,14 @@ def _expected_name(state: ServerReply) -> str:
         if not state.trouble and state.who not in state.names:
             return check_name(state.who)
     return ""
+
+
+def _stored_reply(heard: bytes) -> bytes:
+    if other_release(heard) is None:
+        return heard
+    from assent_migrations.pairings import todays_reply
+
+    return todays_reply(heard)
 
 
 def _foreign_plan() -> UsageError:
@@ -247,7 +256,7 @@ class _RoundTrip:
             self._bundle.meeting, self._device.me, profile_of_text, opening, is_air_gapped=True
         )
         if stored.heard:
-            participant.receive(stored.heard)
+            participant.receive(_stored_reply(stored.heard))
         participant.yes = b"" if self._progress.agreed is None else self._progress.agreed.yes
         pairing = Pairing(participant, self._progress, is_revealed=bool(stored.heard))
         participant.kept |= is_approved(self._device.datadir, self._progress)

@@ -157,7 +157,7 @@ class Device:
         datadir = self.datadir_of("coordinator")
         config = replace(read_config(datadir), door=gateway)
         write_private(datadir.config_file, write_config(config))
-        if gateway.app is not None:  # a directory that release 14 made has no pin
+        if gateway.app is not None:
             from cluster.features.phone.gateway.app_key import AppKey, store_pin
 
             store_pin(datadir, AppKey(self.seed_of("coordinator").keys(datadir.network).gateway_key()).pin)

@@ -19,6 +19,7 @@ from cluster.features.pairing.protocol.messages import ServerReply
 from cluster.features.pairing.protocol.pairing import Abort, Accept, Compare, Done, Pairing, Send
 from cluster.features.pairing.protocol.participant import read_server_reply
 from cluster.features.pairing.protocol.planning import PairingSetup
+from cluster.features.pairing.protocol.releases import PROBE
 from cluster.io.settings.files import profile_of_text
 from cluster.io.transport import listening_at
 from cluster.io.transport.pairing import PairingConnection
@@ -49,7 +50,7 @@ def look(invitation: Invitation, socks: str = "") -> ServerReply:
     """Return the state of a pairing without joining it. Raise PeerError or Refused if it cannot be joined."""
     with connect(invitation, socks=socks) as connection:
         try:
-            reply = connection.ask(b"", REPLY_S)
+            reply = connection.ask(PROBE, REPLY_S)
         except PeerError:
             raise _unreachable(invitation) from None
     return read_server_reply(reply)

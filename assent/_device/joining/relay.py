@@ -22,13 +22,13 @@ from cluster.errors import ClusterError, PeerError, StateError, UsageError, Wait
 from cluster.features.airgap.device.envelope import ServerEnvelope, wrap
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.messages import (
-    CURRENT,
     DeviceMessage,
     ServerReply,
     read_device_message,
 )
 from cluster.features.pairing.protocol.participant import read_server_reply
 from cluster.features.pairing.protocol.plan import Plan, devices_of
+from cluster.features.pairing.protocol.releases import PROBE, other_release
 from cluster.io.presence import paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
@@ -205,7 +205,7 @@ def _awaited(datadir: DataDir, answer: DeviceMessage, reply: ServerReply) -> str
             f"{reply.wanted - len(reply.names)} more to run `assent join` (joined: {', '.join(reply.names)})"
         )
     if not answer.yes:
-        needs_openings = answer.plan or _shows_code_early(datadir, answer)
+        needs_openings = answer.plan or _shows_code_early(datadir)
         return "the other devices to receive the plan" if needs_openings and not reply.openings else ""
     devices = devices_of(decode(decode(reply.plan, Plan).roster, Roster))
     done = reply.kept if answer.kept else tuple(map(bool, reply.yes))
@@ -219,9 +219,9 @@ def _awaited(datadir: DataDir, answer: DeviceMessage, reply: ServerReply) -> str
     )
 
 
-def _shows_code_early(datadir: DataDir, answer: DeviceMessage) -> bool:
-    """Return True if this signer opens last, and is of a release that then shows its code with the plan."""
-    return answer.part.endswith(CURRENT) and len(air_gapped_names(datadir)) == 1
+def _shows_code_early(datadir: DataDir) -> bool:
+    """Return True if there is only one signer, which opens last and so shows its code with the plan."""
+    return len(air_gapped_names(datadir)) == 1
 
 
 def _await_proposal(datadir: DataDir, report: Progress) -> None:
@@ -243,7 +243,7 @@ def _ask(datadir: DataDir, message: bytes) -> bytes:
     assert invited is not None  # callers have checked `is_pairing`
     try:
         with connect(Invitation.read(invited.invitation), local_endpoint(invited)) as connection:
-            reply = connection.ask(message, REPLY_S)
+            reply = connection.ask(message or PROBE, REPLY_S)
     except PeerError:
         raise PeerError(
             "`assent start` is not running here; run it again in another terminal",
@@ -263,7 +263,7 @@ def _bundle(datadir: DataDir, message: bytes, reply: bytes) -> PairingBundle:
         reply = encode(replace(state, who=names[0]))
     elif message and state.openings:
         answer, part = read_device_message(message)
-        if answer.plan and _shows_code_early(datadir, answer):
+        if answer.plan and _shows_code_early(datadir):
             seats = zip(devices_of(decode(decode(state.plan, Plan).roster, Roster)), state.yes, strict=True)
             unapproved = tuple(seat.name for seat, yes in seats if not yes and seat.name != part.name)
     return PairingBundle(wrap(ServerEnvelope(_pairing_id(datadir), reply)), names, unapproved)
@@ -296,6 +296,10 @@ def _last_message(datadir: DataDir, name: str = "") -> bytes:
     """Return the last message in this pairing of the signer `name`, or of any signer. It is empty if there is none."""
     with suppress(ValueError, StateError):
         stored = read_private(_last_message_file(datadir, name))
+        if other_release(stored) is not None:
+            from assent_migrations.pairings import todays_answer
+
+            stored = todays_answer(stored)
         if read_device_message(stored)[0].meeting == _pairing_id(datadir):
             return stored
     return b""

@@ -26,7 +26,6 @@ from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.pairing_server import ExpectedDevices, PairingServer
 from cluster.features.pairing.protocol.plan import Plan
 from cluster.features.pairing.protocol.planning import make_plan
-from cluster.features.pairing.protocol.set_ups import for_release
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
 from cluster.io.transport import listening_at
@@ -36,6 +35,7 @@ from cluster.process.hardening import conceal_process
 from cluster.process.party import public_file
 from cluster.process.sandbox import deny_reading
 from cluster.protocol.keys.seed import Keys
+from cluster.protocol.messages.release import mismatch_text
 from cluster.protocol.roster.public_part import PublicPart, read_public_part
 
 __all__ = ["serve_pairing", "server_process"]
@@ -81,8 +81,13 @@ def _check_running(process: subprocess.Popen[bytes]) -> None:
         )
 
 
-def serve_pairing(node: DataDir, on_ready: Callable[[], None], should_stop: Callable[[], bool]) -> None:
-    """Sandbox this process and run the pairing server for `assent start`. `on_ready` is called once it listens."""
+def serve_pairing(
+    node: DataDir, on_ready: Callable[[], None], should_stop: Callable[[], bool], warn: Callable[[str], None]
+) -> None:
+    """Sandbox this process and run the pairing server for `assent start`. `on_ready` is called once it listens.
+
+    `warn` gets a line about the first device that is refused for its release.
+    """
     conceal_process()
     deny_reading(node.path)  # if the system supports it; the seed is encrypted in any case
     datadir = node.beside("coordinator")
@@ -95,7 +100,10 @@ def serve_pairing(node: DataDir, on_ready: Callable[[], None], should_stop: Call
     def receive(message: bytes) -> bytes:
         nonlocal stored
         with lock:
+            had_refused = server.refused_release is not None
             reply = server.receive(message, time.time_ns() // 1_000_000)
+            if server.refused_release is not None and not had_refused:
+                warn(mismatch_text("the joining device", server.refused_release, "this device"))
             if server.to_keep != stored.kept:
                 stored = replace(stored, kept=server.to_keep)
                 store_progress(datadir, "coordinator", stored)  # store before replying
@@ -146,15 +154,13 @@ def _restore_server(node: DataDir, invited: Invited, invitation: Invitation) -> 
     own_parties = tuple(
         read_public_part(read_file(public_file(node.beside(role)))) for role in COMPANION_ROLES
     )
-    wanted = ExpectedDevices(
-        invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms, invited.offline
-    )
+    wanted = ExpectedDevices(invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms)
     coordinator = node.beside("coordinator")
     policies, wish = built_in_policy_texts(), invited.wish(load_rescue(coordinator), load_tiers(coordinator))
 
-    def make(parts: Sequence[PublicPart], commitments: Sequence[bytes], release: int) -> Plan:
+    def make(parts: Sequence[PublicPart], commitments: Sequence[bytes]) -> Plan:
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
-        return make_plan(wish, parts, own_parties, commitments, for_release(policies, release), **ids)
+        return make_plan(wish, parts, own_parties, commitments, policies, **ids)
 
     if invited.kept is not None:
         return PairingServer.again(invitation.meeting, wanted, make, invited.kept)

@@ -8,6 +8,7 @@ from assent._device.directory.setup_progress import Invited, Progress, load_prog
 from cluster.errors import ClusterError
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.messages import ServerReply
+from cluster.features.pairing.protocol.releases import PROBE
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
@@ -67,6 +68,6 @@ def _devices_present(invited: Invited) -> tuple[str, ...]:
 
     try:
         with connect(Invitation.read(invited.invitation), local_endpoint(invited)) as connection:
-            return decode(connection.ask(b"", REPLY_S), ServerReply).names
+            return decode(connection.ask(PROBE, REPLY_S), ServerReply).names
     except (ClusterError, ValueError):
         return ()

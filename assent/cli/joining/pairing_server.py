@@ -18,7 +18,11 @@ __all__ = ["wait_for_devices"]
 @common
 def wait_for_devices(call: Call) -> None:
     """Accept connections from devices that join a new wallet, until stdin is closed. `assent start` runs this."""
-    serve_pairing(call.locate(), lambda: call.output.give({"ready": True}, "ready"), _is_stdin_closed)
+    serve_pairing(call.locate(), lambda: call.output.give({"ready": True}, "ready"), _is_stdin_closed, _warn)
+
+
+def _warn(text: str) -> None:
+    print(f"warning: {text}", file=sys.stderr, flush=True)  # the terminal of `assent start`
 
 
 def _is_stdin_closed() -> bool:

@@ -13,47 +13,28 @@ from msgspec import Meta, Struct
 from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
+from cluster.features.pairing.protocol.releases import MAX_RELEASE
 from cluster.protocol.messages.codec import Identity, decode, encode
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.messages.types import Bytes32, Bytes64
 from cluster.protocol.roster.public_part import PublicPart, read_public_part
 from cluster.protocol.roster.roster import Name, NameOrNone, RosterError
 
 __all__ = [
-    "CURRENT",
-    "SINCE_15",
-    "JOINING_VERSION",
     "MAX_DEVICES",
-    "REPLY_VERSION",
     "TROUBLE",
     "ServerReply",
     "DeviceMessage",
-    "Introduction",
     "Trouble",
     "is_approval",
     "read_device_message",
-    "split_introduction",
+    "introduced_client",
     "signed",
     "approval_message",
-    "release_of",
 ]
-
-JOINING_VERSION = 1
-"""The version of a device's messages, and of the replies of a server whose plan has a single client."""
-
-REPLY_VERSION = 2
-"""The version of the server's replies. Devices that know only version 1 could not accept its plan."""
 
 MAX_DEVICES = 15
 """The maximum number of devices in one pairing."""
-
-CURRENT = b"\n\t\n"
-"""Ends the public key file in the messages of a device of release 14 or later.
-
-An older server refuses any new field, and an air-gapped signer cannot try twice, but all ignore white space in JSON.
-"""
-
-SINCE_15 = b"\t\t"
-"""Stands before `CURRENT` from release 15 on, which knows today's ready policies."""
 
 _MESSAGE_DOMAIN = b"assent/joining/said/v1\x00"
 _APPROVAL_DOMAIN = b"assent/joining/yes/v1\x00"
@@ -64,7 +45,6 @@ _Digest = Annotated[bytes, Meta(max_length=32)]
 Trouble = Literal[
     "",
     "unreadable",
-    "version",
     "early",
     "expired",
     "full",
@@ -77,8 +57,7 @@ Trouble = Literal[
 """The pairing server's reason for rejecting a device or aborting the pairing; "" means no error."""
 
 TROUBLE: dict[str, str] = {
-    "unreadable": "the first device cannot read this device's message; check that both run the same version of Assent",
-    "version": "the first device runs another version of Assent; install the same version on all devices",
+    "unreadable": "the first device cannot read this device's message; check the invitation",
     "early": "the first device is not ready yet; run this command again in a moment",
     "expired": "this invitation has expired; run `assent start` again on the first device to get a new one",
     "full": "the pairing is full; if a device in it is not yours, type no on the others and start again",
@@ -103,7 +82,6 @@ assert set(TROUBLE) == set(get_args(Trouble)) - {""}
 class DeviceMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A device's progress report to the pairing server. Fields for later steps of the pairing are still empty."""
 
-    version: int
     meeting: Bytes32
     part: Annotated[bytes, Meta(max_length=16 * 1024)]
     commitment: Bytes32
@@ -115,17 +93,14 @@ class DeviceMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class Signed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An encoded `DeviceMessage`, with a signature by the sending device's identity key."""
+    """An encoded `DeviceMessage`, with a signature by the sending device's identity key.
 
+    `client` is the public key file of a joining computer's client, until that computer has the plan.
+    """
+
+    release: int
     said: bytes
     signature: Bytes64
-
-
-class Introduction(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a joining computer sends until it has the plan: its signed message, and its client's public key file."""
-
-    version: Literal[2]
-    message: bytes
     client: Annotated[bytes, Meta(max_length=16 * 1024)]
 
 
@@ -136,7 +111,7 @@ class ServerReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     codes), `yes` (its signature approving the plan) and `kept` (True if it has stored the plan).
     """
 
-    version: int
+    release: Annotated[int, Meta(ge=1, le=MAX_RELEASE)]
     trouble: Trouble
     who: NameOrNone
     network: Name
@@ -161,24 +136,23 @@ def is_approval(identity: bytes, plan: bytes, yes: bytes) -> bool:
     return _verifies(identity, approval_message(plan), yes)
 
 
-def signed(said: DeviceMessage, identity: Identity) -> bytes:
+def signed(said: DeviceMessage, identity: Identity, client: bytes = b"") -> bytes:
     """Encode and sign a device's message."""
     exact = encode(said)
-    return encode(Signed(exact, identity.sign(_MESSAGE_DOMAIN + exact)))
+    return encode(Signed(RELEASE, exact, identity.sign(_MESSAGE_DOMAIN + exact), client))
 
 
-def split_introduction(data: bytes) -> tuple[bytes, PublicPart | None]:
-    """Return the signed message in `data`, and the client that it introduces, if any. Raise ValueError if invalid."""
-    try:
-        introduction = decode(data, Introduction)
-    except ValueError:
-        return data, None
-    return introduction.message, read_public_part(introduction.client)
+def introduced_client(message: bytes) -> PublicPart | None:
+    """Return the client that a device's message introduces, if any. Raise ValueError if it is invalid."""
+    client = decode(message, Signed).client
+    return read_public_part(client) if client else None
 
 
 def read_device_message(message: bytes) -> tuple[DeviceMessage, PublicPart]:
     """Return a decoded pairing message and its sender's public keys. Raise ValueError if malformed or badly signed."""
     outer = decode(message, Signed)
+    if outer.release != RELEASE:
+        raise ValueError("the message is of another release")
     said = decode(outer.said, DeviceMessage)
     try:
         part = read_public_part(said.part)
@@ -195,10 +169,3 @@ def _verifies(public: bytes, message: bytes, signature: bytes) -> bool:
     except (BadSignatureError, ValueError):
         return False
     return True
-
-
-def release_of(file: bytes) -> int:
-    """Return the release that ends a device's public key file so: 15 for that or later, and 13 for that or earlier."""
-    if file.endswith(SINCE_15 + CURRENT):
-        return 15
-    return 14 if file.endswith(CURRENT) else 13

@@ -13,16 +13,12 @@ from dataclasses import dataclass, field
 from msgspec import Struct
 
 from cluster.features.pairing.protocol.messages import (
-    CURRENT,
-    JOINING_VERSION,
-    REPLY_VERSION,
     DeviceMessage,
     ServerReply,
     Trouble,
+    introduced_client,
     is_approval,
     read_device_message,
-    release_of,
-    split_introduction,
 )
 from cluster.features.pairing.protocol.participant import UNOPENED
 from cluster.features.pairing.protocol.plan import (
@@ -33,18 +29,17 @@ from cluster.features.pairing.protocol.plan import (
     devices_of,
     plan_digest,
 )
+from cluster.features.pairing.protocol.releases import PROBE, other_release
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.messages.types import Bytes32
 from cluster.protocol.roster.public_part import PublicPart, read_public_part, roster_of
 from cluster.protocol.roster.roster import Roster, RosterError
 
 __all__ = ["DeviceState", "PairingServer", "PairingServerRecord", "ExpectedDevices"]
 
-PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes], int], Plan]
-"""Builds the pairing plan from the devices (by arrival) and their clients, and the commitments (in roster order).
-
-The last argument is the earliest release among the devices, which decides the version of the ready policies.
-"""
+PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes]], Plan]
+"""Builds the pairing plan from the devices (by arrival) and their clients, and the commitments (in roster order)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,8 +53,6 @@ class ExpectedDevices:
     nodes: int
     people: int
     ends_at_ms: int
-    air_gapped: tuple[str, ...] = ()
-    """The names of the air-gapped signers. They never connect, so only they may run a release before 14."""
 
     @property
     def devices(self) -> int:
@@ -94,11 +87,12 @@ class PairingServer:
     plan: bytes = b""
     trouble: Trouble = ""
     who: str = ""
+    refused_release: int | None = None
+    """The release of the first device that was refused for running another one."""
     _parts: dict[bytes, PublicPart] = field(default_factory=dict)
     _devices: dict[bytes, DeviceState] = field(default_factory=dict)
     _clients: dict[bytes, PublicPart] = field(default_factory=dict)
     _order: tuple[bytes, ...] = ()
-    _version: int = REPLY_VERSION
 
     @classmethod
     def again(
@@ -110,8 +104,6 @@ class PairingServer:
             part = read_public_part(device.file)
             server._parts[part.identity], server._devices[part.identity] = part, device
         server._order = _order_of(kept.plan)
-        if decode(kept.plan, Plan).version == 1:  # older devices may still be finishing this pairing
-            server._version = JOINING_VERSION
         return server
 
     @property
@@ -133,13 +125,14 @@ class PairingServer:
     def receive(self, message: bytes, now_ms: int) -> bytes:
         """Process a device's message and return the reply. An invalid message changes nothing and gets an error code.
 
-        An empty message only asks which devices are present. A device sends one before it creates its keys.
+        `PROBE` only asks which devices are present.
         """
-        if not message:
+        if message == PROBE:
             return self._reply(self._admission_error(now_ms))
+        self.refused_release = self.refused_release or other_release(message)
         try:
-            message, client = split_introduction(message)
             said, part = read_device_message(message)
+            client = introduced_client(message)
         except ValueError:
             return self._reply("unreadable")
         error = self._process(said, part, client, now_ms)
@@ -155,15 +148,13 @@ class PairingServer:
         self, said: DeviceMessage, part: PublicPart, client: PublicPart | None, now_ms: int
     ) -> Trouble:
         known = self._devices.get(part.identity)
-        if said.version != JOINING_VERSION:
-            return "version"
         if said.meeting != self.meeting:
             return "unreadable"
         if not self.plan:
             return "other-plan" if said.plan else self._admit(known, said, part, client, now_ms)
         if known is None:
             return "full"
-        if (known.file.rstrip(), known.commitment) != (said.part.rstrip(), said.commitment):
+        if (self._parts[part.identity], known.commitment) != (part, said.commitment):
             return self._abort("began-anew", part)
         if said.plan and said.plan != plan_digest(self.plan):
             return "other-plan"
@@ -178,8 +169,6 @@ class PairingServer:
         now_ms: int,
     ) -> Trouble:
         """Register a joining device, and build the plan if it is the last. Return an error code, or "" on success."""
-        if not said.part.endswith(CURRENT) and part.name not in self.wanted.air_gapped:
-            return "version"
         error = self._admission_error(now_ms) if known is None else ""
         if not error and (
             known is None or known.file != said.part or self._clients.get(part.identity) != client
@@ -196,8 +185,7 @@ class PairingServer:
             parts = (*self._parts.values(), *self._clients.values())
             roster = roster_of((*parts, *self.wanted.beside), bytes(32))
             commitments = [self._devices[seat.identity].commitment for seat in devices_of(roster)]
-            release = min(release_of(device.file) for device in self._devices.values())
-            self.plan = encode(self.make(parts, commitments, release))
+            self.plan = encode(self.make(parts, commitments))
             self._order = _order_of(self.plan)
         return ""
 
@@ -251,7 +239,7 @@ class PairingServer:
         devices = [self._devices[identity] for identity in self._order] if sends_plan else []
         return encode(
             ServerReply(
-                self._version,
+                RELEASE,
                 trouble,
                 self.who if self.trouble else who,
                 self.wanted.beside[0].network,
@@ -267,8 +255,7 @@ class PairingServer:
     def _openings_for(self, recipient: bytes) -> tuple[bytes, ...]:
         """Return all openings, or none. The last device to open gets the others' early, so it can show its code."""
         openings = {identity: self._devices[identity].opening for identity in self._order}
-        if self._devices[recipient].file.endswith(CURRENT):
-            openings[recipient] = openings[recipient] or UNOPENED
+        openings[recipient] = openings[recipient] or UNOPENED
         return tuple(openings.values()) if all(openings.values()) else ()
 
 

@@ -3,21 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 
 from msgspec import Struct
 
 from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.features.pairing.protocol.messages import (
-    CURRENT,
-    JOINING_VERSION,
-    REPLY_VERSION,
-    SINCE_15,
     TROUBLE,
     DeviceMessage,
-    Introduction,
     ServerReply,
     approval_message,
     is_approval,
@@ -33,7 +27,8 @@ from cluster.features.pairing.protocol.plan import (
     read_plan,
 )
 from cluster.features.pairing.protocol.planning import PairingSetup
-from cluster.protocol.messages.codec import Identity, decode, encode
+from cluster.features.pairing.protocol.releases import check_release
+from cluster.protocol.messages.codec import Identity, decode
 from cluster.protocol.messages.types import Bytes32, Bytes64
 from cluster.protocol.roster.public_part import PublicPart, read_public_part
 
@@ -65,7 +60,6 @@ class NameTaken(Refused):
 
 _ERRORS: dict[str, Callable[[str], Refused]] = {
     "unreadable": partial(Refused, code="pairing-unreadable"),
-    "version": partial(Refused, code="pairing-version"),
     "early": partial(Refused, code="pairing-not-ready"),
     "expired": partial(Refused, code="invitation-expired"),
     "full": partial(Refused, code="pairing-full"),
@@ -136,9 +130,8 @@ class Participant:
         """Return the next signed message for the pairing server, revealing our random bytes only after its plan."""
         plan, opening = (b"", b"") if self.read is None else (self.read.digest, self.opening)
         said = DeviceMessage(
-            JOINING_VERSION,
             self.meeting,
-            self.me.file + SINCE_15 + CURRENT,
+            self.me.file,
             self.commitment,
             plan,
             opening,
@@ -146,18 +139,10 @@ class Participant:
             self.refuses,
             self.kept,
         )
-        message = signed(said, self.me.identity)
-        return encode(Introduction(2, message, self.me.client_file)) if self._introduces else message
-
-    @property
-    def _introduces(self) -> bool:
-        return self.read is None and bool(self.me.client_file)
+        return signed(said, self.me.identity, self.me.client_file if self.read is None else b"")
 
     def receive(self, answer: bytes) -> None:
         """Process the server's reply. Raise Refused if it reports an error, or Misbehaviour if it is inconsistent."""
-        if self._introduces and _lacks_introductions(answer):
-            self.me = replace(self.me, client_file=b"")
-            return
         heard = read_server_reply(answer)
         if self.heard is not None and heard.wanted != self.heard.wanted:
             raise Misbehaviour(
@@ -244,25 +229,16 @@ class Participant:
         )
 
 
-def _lacks_introductions(answer: bytes) -> bool:
-    """Return True if `answer` is how an older server replies to an `Introduction`. It plans a single client."""
-    with suppress(ValueError):
-        heard = decode(answer, ServerReply)
-        return (heard.version, heard.trouble) == (JOINING_VERSION, "unreadable")
-    return False
-
-
 def read_server_reply(answer: bytes) -> ServerReply:
     """Decode the server's reply. Raise PeerError if it is unreadable, or Refused if it carries an error code."""
+    check_release(answer, "the first device")
     try:
         heard = decode(answer, ServerReply)
     except ValueError:
         raise PeerError(
-            "cannot read the first device's reply; install the same version of Assent on both devices",
+            "cannot read the first device's reply; ask for a new invitation",
             code="unreadable-reply",
         ) from None
-    if heard.version not in {JOINING_VERSION, REPLY_VERSION}:
-        raise PeerError(TROUBLE["version"], code="pairing-version")
     if heard.trouble:
         who = "one device" if not heard.who or could_be_words(heard.who) else heard.who
         text = TROUBLE[heard.trouble].format(who=who)

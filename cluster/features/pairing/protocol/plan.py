@@ -42,7 +42,6 @@ __all__ = [
 ]
 
 PLAN_VERSION = 2
-"""The version of new plans. In version 1, only the first device has a client."""
 
 ONE_OWNER = "solo"
 """The default set-up, in which one person owns all devices."""
@@ -136,7 +135,7 @@ def read_plan(
         check_charter(charter, roster)
         own_entry(roster, part)
         _check_shape(plan, roster, charter, wanted)
-        _check_clients(plan, roster, part.name, client)
+        _check_clients(roster, part.name, client)
         profiles = tuple(profile_of(text) for text in plan.policies)
         if any(profile.network.value != roster.network for profile in profiles):
             raise ValueError("a policy is for another network")
@@ -151,8 +150,11 @@ def read_plan(
 def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> None:
     """Raise ValueError unless the plan is a plain FROST wallet with no settings hidden from the owners' summary."""
     devices = len(roster.nodes) + len(roster.people)
-    if plan.version not in {1, PLAN_VERSION}:
-        raise ValueError(f"the plan has version {plan.version}, expected {PLAN_VERSION}")
+    if plan.version != PLAN_VERSION:
+        from assent_migrations.pairings import is_earlier_plan
+
+        if not is_earlier_plan(plan.version, roster):
+            raise ValueError(f"the plan has version {plan.version}, expected {PLAN_VERSION}")
     if devices < 2 or devices != wanted:
         raise ValueError(f"the plan is for {devices} devices, expected {wanted}")
     if (len(plan.policies), len(plan.commitments)) != (len(roster.nodes), devices):
@@ -176,13 +178,13 @@ def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> N
         raise ValueError("one device alone could spend")
 
 
-def _check_clients(plan: Plan, roster: Roster, name: str, own: PublicPart | None) -> None:
+def _check_clients(roster: Roster, name: str, own: PublicPart | None) -> None:
     """Raise ValueError unless each client but the first is named after a node, and this device's is `own`.
 
     The first client is the first device's. Every node checks the client with its name, so nobody can add another.
     """
     others = roster.clients[1:]
-    allowed = {client_name(node.name) for node in roster.nodes} if plan.version > 1 else set()
+    allowed = {client_name(node.name) for node in roster.nodes}
     if any(client.name not in allowed for client in others):
         raise ValueError("the roster has parties that the summary would not show")
     listed = next((client for client in others if client.name == client_name(name)), None)

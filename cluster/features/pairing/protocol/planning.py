@@ -15,8 +15,6 @@ from cluster.features.pairing.protocol.set_ups import (
     LEAST_TREASURERS,
     SET_UPS,
     TREASURER,
-    as_before,
-    as_in_14,
     built_in_name,
     node_policies,
     ready_policy,
@@ -79,12 +77,7 @@ class PairingSetup:
             raise Misbehaviour(
                 "the plan is for a different wallet than this device requested", code="plan-other-wallet"
             )
-        # A server that only claims to have met an older device gets no looser tiers; `policy upgrade` adds the rest.
-        policies = (
-            _policies(planned, node.name, read.roster, profiles)
-            for profiles in (self.profiles, as_in_14(self.profiles), as_before(self.profiles))
-            for node in read.roster.nodes
-        )
+        policies = (_policies(planned, node.name, read.roster, self.profiles) for node in read.roster.nodes)
         if read.plan.policies not in policies:
             raise Misbehaviour(
                 "the plan has other policies than the built-in ones for this set-up",

@@ -12,6 +12,7 @@ from cluster.features.pairing.protocol.admission.messages import is_admission
 from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.pairing import check_name
+from cluster.features.pairing.protocol.releases import PROBE
 from cluster.features.phone.device.backup import PhoneBackup, read_parcel, unpacked
 from cluster.features.phone.device.device import (
     ADMISSION,
@@ -66,7 +67,7 @@ class PhoneSetup:
 
     async def look(self, link: str) -> Facts:
         """Return the network and the devices that have joined so far for an invitation `link`, without joining."""
-        reply = await ask_table(self._world, _invitation_in(link), b"")
+        reply = await ask_table(self._world, _invitation_in(link), PROBE)
         if is_admission(reply):
             from cluster.features.phone.device.admission import offer_in, offer_shown
 
@@ -210,7 +211,7 @@ class PhoneSetup:
         seed = unsealed(device, secret)
         try:
             if progress.agreed is None:
-                heard = present(await ask_table(self._world, invitation, b""))
+                heard = present(await ask_table(self._world, invitation, PROBE))
                 if warning := mainnet_warning(self.journal, heard.network):
                     return warning
                 self.paper.check_before_joining(heard.network, invitation.where)
@@ -235,7 +236,7 @@ class PhoneSetup:
         self._has_begun = True
         await self._check_not_member()
         invitation = _invitation_in(link)
-        welcome = offer_in(await ask_table(self._world, invitation, b""))
+        welcome = offer_in(await ask_table(self._world, invitation, PROBE))
         if warning := mainnet_warning(self.journal, welcome.network):
             return warning
         self.paper.check_before_joining(welcome.network, invitation.where)

@@ -38,6 +38,7 @@ from cluster.io.transport.pairing import PairingListener
 from cluster.process.config import read_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.release import RELEASE
 
 
 def connection(receive):
@@ -88,7 +89,7 @@ def approved(phone: Device) -> Progress:
 
 
 def restarted(message: bytes) -> bytes:
-    return encode(ServerReply(1, "other-plan", "", "regtest", 2, ()))
+    return encode(ServerReply(RELEASE, "other-plan", "", "regtest", 2, ()))
 
 
 def test_an_approval_of_an_aborted_pairing_is_forgotten(phone):
@@ -160,7 +161,7 @@ def test_a_name_that_was_taken_meanwhile_costs_no_seed_phrase(phone, is_half_ren
 
 
 def test_no_server_renames_a_device_after_its_approval(phone):
-    taken = connection(lambda message: encode(ServerReply(1, "name", "phone", "regtest", 2, ())))
+    taken = connection(lambda message: encode(ServerReply(RELEASE, "name", "phone", "regtest", 2, ())))
     with pytest.raises(Refused) as caught:
         join._run_under_free_name(Driver(phone, taken, None, ignore), approved(phone))
     assert caught.value.code == "name-taken"

@@ -13,6 +13,7 @@ from assent._device.airgap.answering import answer_bundle
 from assent._device.airgap.entering import answer_invitation
 from assent._device.joining import relay
 from assent._device.joining.air_gapped import AnotherPairing, AnsweredBefore, EarlyCode, answer_pairing
+from assent._device.joining.openings import StoredOpening, participant_file
 from assent._device.members.new_device import EnterOptions
 from cluster.errors import Misbehaviour, StateError, UsageError
 from cluster.features.airgap.device.attend import RunOptions
@@ -22,6 +23,7 @@ from cluster.features.pairing.protocol.keygen import PATIENCE_MS, Keygen, NodeVi
 from cluster.features.pairing.protocol.messages import ServerReply, read_device_message
 from cluster.features.pairing.protocol.plan import Plan
 from cluster.features.pairing.protocol.planning import RequestedWallet, make_plan
+from cluster.features.pairing.protocol.releases import PROBE
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
 from cluster.protocol.messages.codec import decode, encode, seal_message
@@ -43,7 +45,7 @@ class SetUp:
         self.coordinator = party("coordinator", "home-coordinator", "tcp://127.0.0.1:7711")
         beside = self.coordinator.part, self.server.wanted.beside[1]
         self.server.wanted = dataclasses.replace(self.server.wanted, beside=beside)
-        self.server.make = lambda parts, commitments, _: make_plan(
+        self.server.make = lambda parts, commitments: make_plan(
             wish,
             parts,
             self.server.wanted.beside,
@@ -55,9 +57,9 @@ class SetUp:
         meet(self.server, *self.online)
 
     def bundle(self, **changes):
-        self.server.receive(self.said, 0)
+        self.server.receive(self.said or PROBE, 0)
         meet(self.server, *self.online)
-        reply = replace(decode(self.server.receive(self.said, 0), ServerReply), **changes)
+        reply = replace(decode(self.server.receive(self.said or PROBE, 0), ServerReply), **changes)
         return ServerEnvelope(self.server.meeting, encode(reply))
 
     def reads(self, bundle):
@@ -111,6 +113,15 @@ def test_it_shows_its_code_with_the_plan_and_accepts_only_with_every_approval(se
         device.agree()
     said = set_up.trips(1)
     assert said.yes and said.kept == (approving == 2)
+
+
+def test_a_reply_that_was_stored_before_an_upgrade_still_binds_the_plan(set_up):
+    set_up.trips(2)
+    file = participant_file(DataDir.locate(set_up.root, "regtest"))
+    stored = decode(file.read_bytes(), StoredOpening)
+    heard = replace(decode(stored.heard, ServerReply), release=2)
+    file.write_bytes(encode(replace(stored, heard=encode(heard))))
+    assert set_up.trips(1).yes
 
 
 def test_no_code_is_shown_for_a_wrong_opening_or_a_second_plan(set_up):

@@ -15,6 +15,7 @@ from cluster.errors import ConfigError
 from cluster.features.airgap.device.envelope import ServerEnvelope
 from cluster.features.pairing.protocol.mainnet import ACKNOWLEDGEMENT
 from cluster.features.pairing.protocol.messages import read_device_message
+from cluster.features.pairing.protocol.releases import PROBE
 from cluster.features.phone.device.phone import Phone
 from cluster.process.party import unseal_seed
 
@@ -37,7 +38,7 @@ def test_an_air_gapped_signer_asks_before_it_creates_anything_and_only_once(pair
         record_seed_phrase=lambda name, words: None,
         unlock=lambda datadir: (b"passphrase", unseal_seed(datadir, b"passphrase")),
     )
-    bundle = ServerEnvelope(pairing.invitation.meeting, pairing.server.receive(b"", 0))
+    bundle = ServerEnvelope(pairing.invitation.meeting, pairing.server.receive(PROBE, 0))
     with raises_code(ConfigError, "mainnet-unsupported"):
         answer_pairing(root, None, bundle, owner, ignore, 19)
     assert not root.exists()

@@ -7,8 +7,10 @@ from cluster.errors import Misbehaviour, Refused
 from cluster.features.pairing.protocol.messages import ServerReply
 from cluster.features.pairing.protocol.pairing_server import PairingServer
 from cluster.features.pairing.protocol.participant import Participant, read_server_reply
+from cluster.features.pairing.protocol.releases import PROBE
 from cluster.io.settings.files import profile_of_text
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.release import RELEASE
 
 
 @pytest.fixture
@@ -87,7 +89,7 @@ def test_who_is_not_let_in(invitation):
     with raises_code(Refused, "pairing-full"):
         thief.receive(at.receive(thief.send(), 1))
     with raises_code(Refused, "pairing-full"):
-        read_server_reply(at.receive(b"", 1))
+        read_server_reply(at.receive(PROBE, 1))
 
 
 def test_altered_messages_change_nothing(invitation):
@@ -101,17 +103,17 @@ def test_altered_messages_change_nothing(invitation):
         assert decode(at.receive(bytes(bad), 0), ServerReply).trouble == "unreadable"
     for rubbish in (b"\x00", b"\xff" * 100, b"\x92\xc4\x00\xc4\x00", message[:-1], message * 2):
         assert decode(at.receive(rubbish, 0), ServerReply).trouble == "unreadable"
-    assert decode(at.receive(b"", 0), ServerReply).names == ("home",)
+    assert decode(at.receive(PROBE, 0), ServerReply).names == ("home",)
 
 
 def test_a_look_shows_who_is_there_and_no_plan(invitation):
     seats = three(invitation)
     at = table(invitation, seats[0])
     meet(at, seats[0], rounds=1)
-    found = read_server_reply(at.receive(b"", 0))
+    found = read_server_reply(at.receive(PROBE, 0))
     assert (found.names, found.wanted, found.network, found.plan) == (("home",), 3, "regtest", b"")
     meet(at, *seats)
-    assert decode(at.receive(b"", 0), ServerReply).plan == b""
+    assert decode(at.receive(PROBE, 0), ServerReply).plan == b""
 
 
 def test_messages_may_be_lost_repeated_and_come_late(invitation):
@@ -215,9 +217,9 @@ def test_a_rejection_ends_it_for_all_but_not_once_all_have_approved(invitation):
 def test_the_count_of_devices_does_not_change_on_the_way(invitation):
     home, phone = seat(invitation, "home"), seat(invitation, "phone")
     meet(table(invitation, home), home, rounds=1)
-    phone.receive(encode(ServerReply(1, "", "", "regtest", 3, ("home",))))
+    phone.receive(encode(ServerReply(RELEASE, "", "", "regtest", 3, ("home",))))
     with raises_code(Misbehaviour, "device-count-changed"):
-        phone.receive(encode(ServerReply(1, "", "", "regtest", 2, ("home",))))
+        phone.receive(encode(ServerReply(RELEASE, "", "", "regtest", 2, ("home",))))
 
 
 def test_openings_are_never_stored(invitation):

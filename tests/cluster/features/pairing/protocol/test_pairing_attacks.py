@@ -9,7 +9,6 @@ from worlds.pairings import READY, fresh_invitation, meet, party, raises_code, s
 
 from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.features.pairing.protocol.messages import (
-    CURRENT,
     TROUBLE,
     DeviceMessage,
     ServerReply,
@@ -27,6 +26,7 @@ from cluster.features.pairing.protocol.planning import (
     ready_policy,
 )
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter, LeafPlan, Outsider
 
@@ -40,7 +40,7 @@ def invitation():
 
 def heard(plan: bytes = b"", openings=(), yes=(), wanted=3) -> bytes:
     """Deliver a message from a malicious pairing server."""
-    return encode(ServerReply(1, "", "", "regtest", wanted, NAMES, plan, openings, yes))
+    return encode(ServerReply(RELEASE, "", "", "regtest", wanted, NAMES, plan, openings, yes))
 
 
 def changed(plan: bytes, **fields) -> bytes:
@@ -128,7 +128,7 @@ def test_openings_of_another_length_are_no_openings(invitation):
     seats[0].receive(heard(at.plan))
     first, second, third = (one.opening for one in seats)
     whole = msgspec.msgpack.encode(
-        [1, "", "", "regtest", 3, NAMES, at.plan, [first + second[:1], second[1:], third], []]
+        [RELEASE, "", "", "regtest", 3, NAMES, at.plan, [first + second[:1], second[1:], third], []]
     )
     with raises_code(PeerError, "unreadable-reply"):
         seats[0].receive(whole)
@@ -159,7 +159,7 @@ def test_a_yes_to_one_plan_is_none_to_another(invitation):
     assert is_approval(identity, seats[0].read.digest, yes)
     assert not is_approval(identity, os.urandom(32), yes)
     assert approval_message(b"") not in signed(
-        DeviceMessage(1, bytes(32), seats[0].me.file, bytes(32)), seats[0].me.identity
+        DeviceMessage(bytes(32), seats[0].me.file, bytes(32)), seats[0].me.identity
     )
 
 
@@ -299,7 +299,7 @@ def test_no_word_of_the_table_is_shown(invitation):
     meet(table(invitation, home, nodes=2), home, his)
     wanted = " ".join(home.asked[0][1])
     for field in range(1, 6):
-        said = [1, "full", "home", "regtest", 2, ["home"], b"", [], []]
+        said = [RELEASE, "full", "home", "regtest", 2, ["home"], b"", [], []]
         said[field] = [f"only here: {wanted}"] if field == 5 else f"only here: {wanted}"
         with pytest.raises((Refused, PeerError)) as caught:
             phone.receive(msgspec.msgpack.encode(said))
@@ -308,7 +308,7 @@ def test_no_word_of_the_table_is_shown(invitation):
 
 def test_names_cannot_move_the_cursor(invitation):
     for name in ("\x1b[2J", "home\n", "HOME", "a b", "x" * 32, ""):
-        said = msgspec.msgpack.encode([1, "", "", "regtest", 3, [name], b"", [], []])
+        said = msgspec.msgpack.encode([RELEASE, "", "", "regtest", 3, [name], b"", [], []])
         with raises_code(PeerError, "unreadable-reply"):
             read_server_reply(said)
 
@@ -317,7 +317,7 @@ def test_no_name_stands_for_the_words_that_another_screen_expects(invitation):
     """Its name would appear in a prompt after the real devices, where it could spell out a confirmation code."""
     for name in ("dry-rose", "dry-rosebud", "1-dry-rose"):
         with pytest.raises(Refused) as caught:
-            read_server_reply(encode(ServerReply(1, "words-differ", name, "regtest", 3, ())))
+            read_server_reply(encode(ServerReply(RELEASE, "words-differ", name, "regtest", 3, ())))
         assert "dry" not in str(caught.value)
         phone, his = seat(invitation, "phone"), seat(invitation, name)
         at = table(invitation, his, nodes=2)
@@ -334,18 +334,8 @@ def test_no_name_stands_for_the_words_that_another_screen_expects(invitation):
 def test_each_trouble_has_a_sentence_of_our_own():
     for code in TROUBLE:
         with pytest.raises((Refused, PeerError)) as caught:
-            read_server_reply(encode(ServerReply(1, code, "phone", "regtest", 3, ())))
+            read_server_reply(encode(ServerReply(RELEASE, code, "phone", "regtest", 3, ())))
         assert "{" not in str(caught.value)
-
-
-def test_another_version_is_named(invitation):
-    home = seat(invitation, "home")
-    at = table(invitation, home)
-    said = msgspec.structs.replace(read_device_message(home.send())[0], version=2)
-    with raises_code(Refused, "pairing-version"):
-        home.receive(at.receive(signed(said, home.me.identity), 0))
-    with raises_code(PeerError, "pairing-version"):
-        read_server_reply(encode(ServerReply(3, "", "", "regtest", 3, ())))
 
 
 # A device that lies to the pairing server.
@@ -372,7 +362,7 @@ def sit(at, invitation, part, me):
     from cluster.protocol.roster.public_part import write_public_part
 
     made = commitment(part.identity, bytes(32))
-    said = DeviceMessage(1, invitation.meeting, write_public_part(part, me.identity) + CURRENT, made)
+    said = DeviceMessage(invitation.meeting, write_public_part(part, me.identity), made)
     return read_server_reply(at.receive(signed(said, me.identity), 0))
 
 

@@ -27,6 +27,7 @@ from cluster.features.pairing.protocol.planning import PairingSetup, RequestedWa
 from cluster.features.pairing.protocol.progress import PROGRESS_VERSION, Progress
 from cluster.io.settings.files import profile_of_text
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.release import RELEASE
 
 
 class Device:
@@ -82,7 +83,7 @@ def comparing(unanswered=0):
 
 
 def trouble(code: str) -> bytes:
-    return encode(ServerReply(1, code, "", "regtest", 2, ()))
+    return encode(ServerReply(RELEASE, code, "", "regtest", 2, ()))
 
 
 @pytest.mark.parametrize("restarts", [False, True])

@@ -10,6 +10,7 @@ from worlds.waiting import PATIENCE_S
 
 from cluster.features.pairing.protocol.gateway import NOT_KNOWN, PairingSeal
 from cluster.features.pairing.protocol.participant import read_server_reply
+from cluster.features.pairing.protocol.releases import PROBE
 from cluster.features.phone.gateway.pairing import PairingEndpoint
 from cluster.features.phone.gateway.server import GatewayServer
 
@@ -39,7 +40,7 @@ def test_a_phone_sits_with_ordinary_devices() -> None:
             assert answer is not None
             return answer
 
-        assert read_server_reply(ask(b"")).wanted == 3
+        assert read_server_reply(ask(PROBE)).wanted == 3
         for _ in range(4):
             meet(at, home, offline, rounds=1)
             phone.receive(ask(phone.send()))
