@@ -13,13 +13,14 @@ from worlds.started import RESCUE
 
 from assent._device.members.starting_policies import PolicySource
 from assent._device.policies.ready import built_in_policy_texts
+from assent_migrations.ready_policies import as_in_14
 from cluster.admin.member_reviews import ChangeReview
 from cluster.admin.node_changes import node_change
 from cluster.admin.requests import GetBackup
 from cluster.errors import UsageError
 from cluster.features.pairing import ready_policies
 from cluster.features.pairing.newcomer_policies import compared_at
-from cluster.features.pairing.protocol.set_ups import as_in_14, ready_policy
+from cluster.features.pairing.protocol.set_ups import ready_policy
 from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
 from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.files import profile_of_texts
@@ -358,11 +359,11 @@ def test_one_stolen_nodes_note_chooses_no_amount(typed):
     assert reviewed(world, SIGNER, with_amounts(world.ready(HOME, "tiers"), typed))[1] == {"other-amounts"}
 
 
-def test_a_newcomer_gets_the_tiers_of_release_14_until_the_others_have_upgraded():
+def test_a_newcomer_gets_todays_tiers_even_if_the_others_hold_a_replaced_version():
     world = NotingWorld()
     template = as_in_14(with_tiers(built_in_policy_texts(), AMOUNTS))["tiers"]
     for name in (HOME, PHONE):
         world.set(name, ready_policy(template, name, world.roster, RESCUE))
     for inviter in (SIGNER, PHONE):
         [policy] = chosen(world, inviter, "office", replaces=False).policies
-        assert policy.digest == digest(ready_policy(template, "office", world.roster, RESCUE))
+        assert policy.digest == digest(world.ready("office", "tiers"))

@@ -8,7 +8,7 @@ from worlds.bereft import BereftWorld
 from worlds.members import DAY_MS, HOUR_MS
 from worlds.pairings import READY
 
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from assent_migrations.earlier_policies import EARLIER_POLICIES
 
 
 @pytest.fixture(params=[EARLIER_POLICIES["company"], READY["company"]], ids=["release 2", "today"])

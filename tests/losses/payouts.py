@@ -19,7 +19,7 @@ from losses.routines import (
 from worlds.ports import free_port
 from worlds.started import RESCUE
 
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from assent_migrations.earlier_policies import EARLIER_POLICIES
 
 PAGE = "change-members"
 

@@ -18,7 +18,7 @@ from losses.routines import (
     wait_out,
 )
 
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from assent_migrations.earlier_policies import EARLIER_POLICIES
 from cluster.protocol.members.holders import LIMIT
 
 PAGE = "replace-a-device"

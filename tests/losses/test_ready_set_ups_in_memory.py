@@ -11,8 +11,8 @@ from worlds.nodes import NodeWorld
 from worlds.spends import STRANGER, payment
 from worlds.started import NODES, TREASURERS
 
+from assent_migrations.earlier_policies import EARLIER_POLICIES
 from cluster.errors import Waiting
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
 from cluster.features.pairing.protocol.set_ups import ready_policy
 from cluster.protocol.members.nodes import Exit
 from cluster.signer.node.owner_commands import Answer

@@ -38,7 +38,7 @@ def test_every_source_file_that_a_page_names_exists(page: Path) -> None:
 
 def test_every_page_that_the_program_names_exists() -> None:
     pattern = r"docs/[a-z/0-9-]+\.md(#[a-z0-9-]+)?|assent pages [a-z][a-z/0-9.#-]*`"
-    frozen = ":!cluster/features/pairing/protocol/earlier_policies.py"
+    frozen = ":!assent_migrations/earlier_policies.py"
     command = ["git", "grep", "-IohE", pattern, "--", ".", ":!tests", frozen]
     mentions = set(subprocess.check_output(command, cwd=ROOT, text=True).splitlines())
     files = all_files()

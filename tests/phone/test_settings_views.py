@@ -14,7 +14,7 @@ from worlds.members import DAY_MS
 from worlds.pairings import READY
 from worlds.spends import STRANGER, payment
 
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from assent_migrations.earlier_policies import EARLIER_POLICIES
 from cluster.features.phone.device.upgrading import offered_upgrades
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import Answer, PolicyProposed

@@ -21,7 +21,7 @@ from assent._device.members.noted_set_up import NotedSetUp
 from assent._device.members.sent_policies import own_policies, profile_in
 from assent._device.policies.differences import difference_lines
 from assent._device.policies.noted import notes_of_node
-from assent._device.policies.ready import built_in_policy_texts, first_release
+from assent._device.policies.ready import built_in_policy_texts
 from assent.node import Node
 from cluster.admin.pending import Difference
 from cluster.errors import ClusterError, UsageError
@@ -31,7 +31,6 @@ from cluster.features.pairing.protocol.admission.policies import Policies, Start
 from cluster.features.pairing.protocol.set_ups import (
     SPARE,
     every_ready_text,
-    for_release,
     is_plain_address,
     ready_policy,
 )
@@ -370,13 +369,9 @@ class PolicySource:
             return Choice(tuple(copies), f"a copy of {self._me}'s policy")
         if kind == "couple-spare" and predecessor is not None and predecessor.role in self._partners:
             kind = "couple"
-        # Until this node has upgraded its policy, another device may be unable to read today's.
-        is_by_notes = self._set_up.own_kind == SPARE
-        held = [profile_in(self._own[0]), *(it.profile for it in self._set_up.ready.values() if is_by_notes)]
-        release = max(14 if self._tiers or kind == SPARE else 13, *map(first_release, held))
-        profiles = for_release(with_tiers(built_in_policy_texts(), self._tiers), release)
+        profiles = with_tiers(built_in_policy_texts(), self._tiers)
         text = ready_policy(profiles[kind], name, self._board.roster, self._rescue, self._partners)
-        if is_by_notes:
+        if self._set_up.own_kind == SPARE:
             text = with_noted_figures(text, self._set_up.figures(kind))
             text = with_payees(text, self._set_up.payees, self._network)
         return Choice((starting_policy(Texts(text), self._network),), f"the ready policy `{kind}`")

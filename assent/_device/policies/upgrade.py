@@ -1,4 +1,4 @@
-"""Move a node from an earlier release's ready policy to today's, as an ordinary policy change."""
+"""Move a node to today's version of its ready policy, as an ordinary policy change."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ from assent._device.policies.copied_rules import Copied, rescue_addresses, with_
 from assent._device.policies.own_addresses import wallet_with
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
-from assent._device.policies.ready import built_in_policy_texts, has_new_keys
+from assent._device.policies.ready import built_in_policy_texts
 from assent._device.policies.rescue_address import parse_rescue
-from assent._device.policies.upgrade_words import OLDER_DEVICES, OLDER_SIGNERS, edit_words
+from assent._device.policies.upgrade_words import edit_words
 from assent._device.policies.vacancies import roster_at
 from assent.events import Event, Progress
 from assent.node import Node, Signer
@@ -70,7 +70,7 @@ _CHANNELS = "channels"
 
 
 class UpgradeAvailable(Event, frozen=True):
-    """Event: a node's policy is the ready policy of an earlier release."""
+    """Event: a node's policy is a ready policy that has a newer version."""
 
     def describe(self) -> str:
         """Return a note that names the command to review the newer policy."""
@@ -91,7 +91,6 @@ class PolicyUpgrade(Struct, frozen=True):
         dropped: what the owner would lose.
         if_lost: what to do if somebody whose consent the change needs is lost, or None if it needs none.
         text: the new policy.
-        older: a warning about devices of earlier releases, or None if they can read the new policy.
         file: the file to which it was written, if any.
         channel_wallets: what a change of the rescue means for the channel wallets that have a policy of their own.
     """
@@ -107,7 +106,6 @@ class PolicyUpgrade(Struct, frozen=True):
     text: str
     change: ChangeShown | None = None
     file: str | None = None
-    older: str | None = None
     channel_wallets: tuple[ChannelRescue, ...] = ()
 
 
@@ -220,16 +218,9 @@ def _plan(wallet: str, state: PolicyState, roster: Roster, found: Upgrade, texts
         if_lost=_if_lost(rule_of(old)),
         text=found.text,
         change=None if is_new else pending,
-        older=_older_warning(new) if is_new else None,
     )
     missing = impossible_consents(rule_of(old), roster) if loosens else ""
     return UpgradePlan(upgrade, texts, wallet, is_new and pending is not None, missing)
-
-
-def _older_warning(new: Profile) -> str | None:
-    if new.change.amounts:
-        return OLDER_DEVICES
-    return OLDER_SIGNERS if has_new_keys(new) else None
 
 
 def propose_upgrade(node: Node, plan: UpgradePlan, signer: Signer) -> PolicyUpgrade:
@@ -257,8 +248,8 @@ def write_upgrade(plan: UpgradePlan, file: Path) -> PolicyUpgrade:
 
 
 def report_upgrade(node: Node, progress: Progress) -> None:
-    """Report if a running node's default policy is an earlier release's, unless its upgrade is pending."""
-    with suppress(ClusterError):  # the node is stopped, or runs a release without ready policies
+    """Report if a running node's default policy has a newer version, unless its upgrade is pending."""
+    with suppress(ClusterError):  # the node is stopped
         text = next((policy.text for policy in node.policies() if policy.wallet is None), "")
         for pending in own_changes(node.changes(), ""):
             text = node.change_texts(pending.id).text

@@ -1,20 +1,10 @@
-"""The sentences of `assent policy upgrade` about an owner's edits, and about older air-gapped signers."""
+"""The sentences of `assent policy upgrade` about an owner's edits."""
 
 from __future__ import annotations
 
-__all__ = ["edit_words", "OLDER_DEVICES", "OLDER_SIGNERS"]
+__all__ = ["edit_words"]
 
 _KINDS = {"tiers": "tier", "lists": "list"}
-
-OLDER_SIGNERS = (
-    "an air-gapped signer with a release before 0.14 cannot read the new policy, so it can neither "
-    "consent to this node's changes nor cancel them; upgrade any such device first"
-)
-
-OLDER_DEVICES = (
-    "a node, approver or air-gapped signer with a release before 0.15 cannot read the new policy, so it cannot "
-    "consent to this node's changes; upgrade any such device first"
-)
 
 
 def edit_words(edit: str) -> str:

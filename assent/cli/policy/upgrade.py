@@ -24,8 +24,7 @@ from assent.cli.policy.options import policy_wallet_option
 from assent.events import Level
 from assent.node import Node
 from cluster.errors import StateError, one_line
-from cluster.features.pairing.policy_upgrade import Choices
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_SET_UPS
+from cluster.features.pairing.policy_upgrade import NAMED_SET_UPS, Choices
 
 __all__ = ["policy_upgrade"]
 
@@ -49,7 +48,7 @@ __all__ = ["policy_upgrade"]
 )
 @click.option(
     "--set-up",
-    type=click.Choice(list(EARLIER_SET_UPS)),
+    type=click.Choice(NAMED_SET_UPS),
     help="The wallet's set-up, if this node's policy does not tell.",
 )
 @click.option("--spare", default="", metavar="NAME", help="The spare node, if the new policy depends on it.")
@@ -151,7 +150,7 @@ def _lines(upgrade: PolicyUpgrade) -> list[str]:
         lines += difference_lines(upgrade.direction, upgrade.changes)
         lines += [f"kept: {one_line(edit_words(edit))}" for edit in upgrade.kept]
         lines += [f"DROPPED: {one_line(edit_words(edit))}" for edit in upgrade.dropped]
-        lines += [f"note: {note}" for note in (upgrade.older, upgrade.if_lost) if note]
+        lines += [f"note: {upgrade.if_lost}"] if upgrade.if_lost else []
     lines += [rescue.describe() for rescue in upgrade.channel_wallets]
     return (
         lines

@@ -125,7 +125,7 @@ def address_of(script: bytes, network: str) -> str:
 def _texts(
     chosen: NotedPolicy, node: str, roster: Roster, ready_texts: Mapping[str, str]
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield the name of each ready policy of any release, and its text without and with the chosen figures."""
+    """Yield the name of each version of a ready policy, and its text without and with the chosen figures."""
     rescue = address_of(chosen.rescue[0], roster.network) if chosen.rescue else ""
     # Otherwise a couple's policy that leaves out one partner would count as ready.
     has_partners = len(set(chosen.partners)) >= min(2, len(roster.nodes) - 1)

@@ -9,7 +9,7 @@ import pytest
 from worlds.world import World
 
 from assent.cli.commands import run
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from assent_migrations.earlier_policies import EARLIER_POLICIES
 from cluster.protocol.roster.file import write_roster_file
 
 CONFIGS = Path(__file__).resolve().parents[3] / "configs"

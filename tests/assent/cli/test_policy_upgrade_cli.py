@@ -12,8 +12,8 @@ from assent._device.checks.doctor import ProblemCode, find_problems
 from assent._device.policies.upgrade import UpgradeAvailable
 from assent.cli.commands import run
 from assent.node import Node
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
-from cluster.features.pairing.protocol.previous_policies import PREVIOUS_POLICIES
+from assent_migrations.earlier_policies import EARLIER_POLICIES
+from assent_migrations.previous_policies import PREVIOUS_POLICIES
 from cluster.features.pairing.protocol.set_ups import with_rescue
 from cluster.io.settings.payees import with_payee
 from cluster.signer.node.owner_commands import PolicyProposed
@@ -159,7 +159,7 @@ def test_the_screen_is_in_words(make, capsys):
     assert not {"{", "["} & set(screen)
 
 
-def test_it_warns_that_an_older_air_gapped_signer_cannot_read_the_new_keys(tmp_path, monkeypatch, upgrade):
+def test_a_company_gets_the_new_keys_with_its_rescue(tmp_path, monkeypatch, upgrade):
     monkeypatch.chdir(tmp_path)
     home = Home.make(
         tmp_path, PREVIOUS_POLICIES["company"], people=dict.fromkeys(("ann", "ben", "cara"), ("treasurer",))
@@ -167,4 +167,4 @@ def test_it_warns_that_an_older_air_gapped_signer_cannot_read_the_new_keys(tmp_p
     with home.running():
         said = upgrade("--rescue-to", RESCUE)[1]
     assert (said["state"], RESCUE in said["text"]) == ("pending", True)
-    assert "counts: unasked}" in said["text"] and "air-gapped" in said["older"]
+    assert "counts: unasked}" in said["text"]

@@ -37,7 +37,7 @@ def install(path):
 def hand_out_earlier_policies():
     """Make `assent start`, and the coordinator that it starts, plan with the ready policies of release 2."""
     from assent._device.joining import server, start
-    from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
+    from assent_migrations.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
     from cluster.features.pairing.protocol.set_ups import SET_UPS
 
     SET_UPS.update(EARLIER_SET_UPS)

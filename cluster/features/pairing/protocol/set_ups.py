@@ -8,8 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
-from cluster.features.pairing.protocol.previous_policies import PHRASES_OF_14, PREVIOUS_POLICIES
 from cluster.features.pairing.protocol.tiers import POLICIES, TIERS
 from cluster.protocol.roster.roster import NodeEntry, Roster
 from policy.quorum import MAX_ROLES
@@ -24,11 +22,8 @@ __all__ = [
     "SPARES",
     "TILL",
     "TREASURER",
-    "as_before",
-    "as_in_14",
     "built_in_name",
     "every_ready_text",
-    "for_release",
     "is_plain_address",
     "node_policies",
     "policy_names",
@@ -79,32 +74,12 @@ _COMMENTED_RESCUE = re.compile(r"^# rescue:\n#   to: ADDRESS\n((?:#   .*\n)+)", 
 _DEFAULT_RESCUE = "# rescue:\n#   to: ADDRESS\n#   fee: 5_000_000sat\n#   then: {ask: {match: true}}\n"
 
 
-def as_in_14(profiles: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the ready policies as release 0.14 had them."""
-    texts = dict(profiles)
-    for name in PHRASES_OF_14.keys() & texts.keys():
-        texts[name] = texts[name].partition("\ntests:\n")[0]
-        for phrase, earlier in PHRASES_OF_14[name].items():
-            texts[name] = texts[name].replace(phrase, earlier)
-    return texts
-
-
-def for_release(profiles: Mapping[str, str], release: int) -> Mapping[str, str]:
-    """Return the newest ready policies that a device of this release knows."""
-    if release < 14:
-        return as_before(profiles)
-    return as_in_14(profiles) if release == 14 else profiles
-
-
-def as_before(profiles: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the ready policies as releases 0.6 to 0.13 had them."""
-    return {**as_in_14(profiles), **PREVIOUS_POLICIES}
-
-
 def every_ready_text(profiles: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
-    """Return the name and text of each ready policy of any release, today's first."""
-    releases = (profiles, as_in_14(profiles), PREVIOUS_POLICIES, EARLIER_POLICIES)
-    return tuple(dict.fromkeys(pair for texts in releases for pair in texts.items()))
+    """Return the name and text of each version of a ready policy that a node may hold, today's first."""
+    from assent_migrations.ready_policies import replaced_versions
+
+    versions = (profiles, *replaced_versions(profiles))
+    return tuple(dict.fromkeys(pair for texts in versions for pair in texts.items()))
 
 
 def policy_names(set_up: str, roster: Roster, *, last: str, offline: Sequence[str] = ()) -> tuple[str, ...]:
@@ -185,20 +160,14 @@ def built_in_name(
 ) -> str:
     """Return the name of the ready policy from which `node`'s policy `text` was made, or "" if it is custom.
 
-    The policy must have exactly the rescue address `rescue`. Policies of earlier releases count too.
+    The policy must have exactly the rescue address `rescue`.
     """
     treasurers = sum(TREASURER in person.roles for person in roster.people)
     if set_up == COMPANY and treasurers < LEAST_TREASURERS:
         return ""  # there are too few treasurers to approve a payment
-    known = [
-        (name, each[name])
-        for each in (profiles, as_in_14(profiles), as_before(profiles))
-        for name in SET_UPS.get(set_up, ())
-    ]
-    if not rescue:
-        known += [(name, EARLIER_POLICIES[name]) for name in EARLIER_SET_UPS.get(set_up, ())]
     partners = _partners_in(text, roster)
-    for name, ready in known:
+    for name in SET_UPS.get(set_up, ()):
+        ready = profiles[name]
         is_placed = PARTNERS not in ready or _is_placed(name, node, partners, roster)
         if is_placed and text == ready_policy(ready, node.name, roster, rescue, partners):
             return name

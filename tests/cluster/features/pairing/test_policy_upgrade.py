@@ -10,13 +10,12 @@ from profiles.oracles import SECTION
 from profiles.shipped import NAMES, texts
 from worlds.pairings import READY, party, raises_code
 
+from assent_migrations.earlier_policies import EARLIER_POLICIES
+from assent_migrations.ready_policies import as_before, as_in_14
 from cluster.errors import UsageError
 from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
 from cluster.features.pairing.protocol.set_ups import (
-    as_before,
-    as_in_14,
-    built_in_name,
+    every_ready_text,
     node_policies,
     ready_policy,
 )
@@ -251,7 +250,7 @@ def test_oracles_are_kept(own_tiers):
 def test_the_texts_of_release_14_are_still_known(name, sha256):
     text = as_in_14(READY)[name]
     assert hashlib.sha256(text.encode()).hexdigest().startswith(sha256)
-    assert built_in_name(name, COMPANY.nodes[0], ready_policy(text, "home", COMPANY), COMPANY, READY) == name
+    assert (name, text) in every_ready_text(READY)
 
 
 @pytest.mark.parametrize("rescue", ["", RESCUE])

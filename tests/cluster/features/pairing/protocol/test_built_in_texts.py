@@ -1,10 +1,10 @@
-"""Devices of different releases recognise each other's built-in policies."""
+"""The ready policies that nodes still hold are recognised by their exact texts."""
 
 from __future__ import annotations
 
 from hashlib import sha256
 
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from assent_migrations.earlier_policies import EARLIER_POLICIES
 
 RELEASED = {
     "company": "6c00cf6ca24fdbe8",
@@ -16,6 +16,5 @@ RELEASED = {
 
 
 def test_the_texts_of_earlier_releases_stay_as_released():
-    """A joining device compares the text before `tests:`, comments included, and warns of any other as custom."""
     compared = {name: text.partition("\ntests:\n")[0].rstrip() for name, text in EARLIER_POLICIES.items()}
     assert {name: sha256(text.encode()).hexdigest()[:16] for name, text in compared.items()} == RELEASED

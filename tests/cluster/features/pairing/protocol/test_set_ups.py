@@ -7,7 +7,7 @@ import os
 import pytest
 from worlds.pairings import READY, party
 
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
+from assent_migrations.earlier_policies import EARLIER_POLICIES
 from cluster.features.pairing.protocol.set_ups import (
     SET_UPS,
     built_in_name,
@@ -58,12 +58,9 @@ def test_a_rescue_address_cannot_add_rules(roster):
         ready_policy(READY["solo"], "home", roster, f"{RESCUE}\nevil_nodes: 0")
 
 
-@pytest.mark.parametrize("set_up", EARLIER_SET_UPS)
-def test_the_policies_of_an_older_first_device_are_recognised(roster, set_up):
-    for name in EARLIER_SET_UPS[set_up]:
-        text = ready_policy(EARLIER_POLICIES[name], "home", roster)
-        assert built_in_name(set_up, roster.nodes[0], text, roster, READY) == name
-        assert not built_in_name(set_up, roster.nodes[0], text, roster, READY, RESCUE)
+def test_a_first_device_cannot_pass_off_a_replaced_policy_as_ready(roster):
+    text = ready_policy(EARLIER_POLICIES["solo"], "home", roster)
+    assert not built_in_name("solo", roster.nodes[0], text, roster, READY)
 
 
 @pytest.mark.parametrize("offline", [(), ("home",)])

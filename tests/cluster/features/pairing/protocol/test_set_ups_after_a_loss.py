@@ -6,7 +6,7 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
 from assent._device.checks.losses import recognise
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
+from assent_migrations.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
 from cluster.features.pairing.protocol.set_ups import SET_UPS, ready_policy
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.requests.subject import request_number

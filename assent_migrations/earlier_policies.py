@@ -1,7 +1,6 @@
 """The ready policies of releases 0.2 to 0.5, without their test cases.
 
-Devices that still run these releases propose them, and existing nodes hold them. They are recognised by their exact
-text, so never edit them.
+Existing nodes hold them. They are recognised by their exact text, so never edit them.
 """
 
 # ruff: noqa: E501

@@ -1,7 +1,6 @@
 """The ready policies of releases 0.6 to 0.14 that have changed since, without their test cases.
 
-A device of those releases does not know today's, so a pairing with one still assigns these. They are recognised by
-their exact text, so never edit them.
+Existing nodes hold them. They are recognised by their exact text, so never edit them.
 """
 
 from __future__ import annotations
