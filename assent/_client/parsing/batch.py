@@ -201,9 +201,9 @@ class _Columns:
         """Tell the columns of a row without a header from their contents."""
         cells = {at: cell for at, cell in enumerate(row.cells) if cell and at != address_column}
         numeric = [at for at, cell in cells.items() if re.match(r"[^\w#]*[0-9]", cell)]
-        amounts = [at for at, cell in cells.items() if is_amount(cell)] or numeric
-        name = next((at for at in cells if at not in {*amounts, *numeric}), None)
-        return cls(dict.fromkeys(amounts, ""), name, rivals=tuple(at for at in cells if at not in amounts))
+        amounts = dict.fromkeys([at for at, cell in cells.items() if is_amount(cell)] or numeric, "")
+        name = min(cells.keys() - amounts - set(numeric), default=None)
+        return cls(amounts, name, rivals=tuple(at for at in cells if at not in amounts))
 
 
 def _split_unit(name: str) -> tuple[str, str]:

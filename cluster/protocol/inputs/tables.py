@@ -100,6 +100,7 @@ def read_table(data: bytes) -> Table:
         raise TextError("this is a spreadsheet's own format; save it as CSV")
     declared = _SEPARATOR_LINE.fullmatch(next(lines_of(data), "").rstrip("\r\n"))
     delimiter = declared[1] if declared else max(_DELIMITERS, key=lambda each: _fit(data, each))
+    data = _without_blank_end(data, delimiter)
     top = list(islice(_rows(_lines(data), delimiter), _MAX_TITLE_ROWS))
     header = next(filter(_is_header, top), None)
     if header is None:
@@ -110,6 +111,12 @@ def read_table(data: bytes) -> Table:
             raise TextError(f"line {title.line}: an address is above the header; move or remove it")
     column = _named_address_column(header, top[index + 1 :])
     return Table(data, header, column, delimiter, tuple(top[:index]))
+
+
+def _without_blank_end(data: bytes, delimiter: str) -> bytes:
+    """Cut off the blank rows, up to a million, with which a spreadsheet can end its export."""
+    end = data.find(b"\n", len(data.rstrip(f"\r\n{delimiter}".encode())))
+    return data if end < 0 else data[: end + 1]
 
 
 def _lines(data: bytes) -> Iterator[str]:
