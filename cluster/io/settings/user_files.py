@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.protocol.inputs.text import MAX_LINES, SAVE_AS_UTF_8
+from cluster.protocol.inputs.text import SAVE_AS_UTF_8, has_too_many_lines
 
 __all__ = ["STANDARD_INPUT", "read_user_file", "unwrapped"]
 
@@ -60,7 +60,7 @@ def unwrapped(data: bytes, name: str) -> bytes:
     if _UTF_16.match(data):
         raise StateError(f"{name}: {SAVE_AS_UTF_8}", code="file-not-utf-8")
     data = data.removeprefix(BOM_UTF8)
-    if _MAIL_QUOTED.match(data) and data.count(b"\n") <= MAX_LINES and not _NOT_QUOTED.search(data):
+    if _MAIL_QUOTED.match(data) and not has_too_many_lines(data) and not _NOT_QUOTED.search(data):
         data = _QUOTE_MARKS.sub(b"", data)
     for wrapper in (_FENCED, *_IN_QUOTES):
         if wrapped := wrapper.fullmatch(data):

@@ -14,6 +14,7 @@ __all__ = [
     "SAVE_AS_UTF_8",
     "Kept",
     "TextError",
+    "has_too_many_lines",
     "lines_of",
     "name_key",
 ]
@@ -36,9 +37,14 @@ class TextError(ValueError):
     """A text file cannot be read. The message starts with the line number, if one line is the cause."""
 
 
+def has_too_many_lines(data: bytes) -> bool:
+    """Return True past MAX_LINES, without splitting the text."""
+    return data.count(b"\n") + data.count(b"\r") - data.count(b"\r\n") > MAX_LINES
+
+
 def lines_of(data: bytes) -> Iterator[str]:
     """Yield the lines of UTF-8 text with their endings. Only CR and LF end a line. Raise TextError past a limit."""
-    if data.count(b"\n") + data.count(b"\r") - data.count(b"\r\n") > MAX_LINES:
+    if has_too_many_lines(data):
         raise TextError(f"has more than {MAX_LINES:,} lines; remove the empty ones, or split the file")
     for number, match in enumerate(_LINE.finditer(data), 1):
         if match.end() - match.start() > MAX_LINE_BYTES:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from cluster.errors import UsageError
 from cluster.features.airgap.encodings import armour, bbqr, ur
 from cluster.features.airgap.encodings.limits import MAGIC, MAX_BYTES, Mixed, TooLarge
+from cluster.protocol.inputs.text import has_too_many_lines
 
 __all__ = ["Progress", "Collector"]
 
@@ -51,6 +52,8 @@ class Collector:
         if isinstance(content, bytes) and content.startswith(MAGIC):
             self._add_whole(content)
             return self.progress
+        if isinstance(content, bytes) and has_too_many_lines(content):
+            raise TooLarge
         text = _INVISIBLE.sub("", content if isinstance(content, str) else content.decode(errors="replace"))
         for data in armour.read(text):
             self._add_whole(data)
