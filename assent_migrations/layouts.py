@@ -53,6 +53,9 @@ LAYOUTS: dict[str, Layout] = {
     "StopRecord": Layout(5, {345: "codes"}),
     "TokenRecord": Layout(9, {20: "expires_ms", 22: "max_unpaid", 206: "app"}),
     "UsedRecord": Layout(3),
+    "Status": Layout(3, {71: "air_gap"}),
+    "Activity": Layout(2, {73: "air_gap", 253: "seen_ms"}),
+    "ActivityQuery": Layout(1, {251: "own"}),
 }
 """The stored layouts by class name, since this module may not import the classes. A record's count includes `at_ms`."""
 

@@ -27,7 +27,6 @@ from cluster.process.clock import system_clock
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.protocol.machine.clock_skew import format_skew
-from cluster.protocol.messages.hello import UPGRADE_ADVICE
 from cluster.protocol.messages.states import ChangeState, Stage, StoreState
 
 if TYPE_CHECKING:
@@ -206,8 +205,6 @@ def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
 
 def _node_line(node: NodeReport) -> str:
     parts, off_ms = [node.reach], node.clock_off_ms
-    if node.reach == "version-mismatch":
-        parts.append(f"if it runs an older release (before 0.14), {UPGRADE_ADVICE}")
     if off_ms:
         # A coordinator that withholds newer heartbeats would look the same as a slow clock.
         parts.append(
@@ -306,13 +303,6 @@ def _message_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
     rows += [
         f"  complaint about {complaint.about}: {complaint.code} ({complaint.count} times)"
         for complaint in facts.complaints
-    ]
-    rows += [
-        warning(
-            f"  if {complaint.about} still runs an older release (before 0.14), it is refused: {UPGRADE_ADVICE}"
-        )
-        for complaint in facts.complaints
-        if complaint.code == "version-mismatch"
     ]
     return rows + [
         f"  dropped of {complaint.about}, as may happen: {complaint.code} ({complaint.count} times)"

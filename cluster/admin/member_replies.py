@@ -105,8 +105,9 @@ class MembersShown(Struct, frozen=True):
         removed: True if this device has been removed.
         suspended: the parties suspended at this node, or None if this device is no node.
         unacknowledged: the nodes that are not known to have entered the epoch.
-        older_nodes: the nodes whose release ignores changes of members, as the coordinators report them.
-        older_coordinators: the coordinators whose release cannot pass a change on.
+        older_nodes: the nodes that run another release, as the coordinators report them.
+        older_coordinators: the coordinators that run another release.
+        other_releases: for each machine of another release, the line that names both releases.
         can_change: False if only such coordinators have greeted this device.
         delivered: True if a coordinator is known to hold the same changes and votes as this device.
         resharings: the proposed, running and last finished dealing of each wallet's key.
@@ -134,6 +135,7 @@ class MembersShown(Struct, frozen=True):
     limit: str = ""
     bound_to_rival: tuple[str, ...] = ()
     split: bool = False
+    other_releases: tuple[str, ...] = ()
 
     @property
     def suspended_names(self) -> tuple[str, ...]:

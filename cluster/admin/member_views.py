@@ -67,9 +67,8 @@ def members_shown(
     ever |= {key: member for epoch in history.epochs.values() for key, member in epoch.members.items()}
     present: dict[bytes, Member | NodeEntry] = {**history.current.nodes.present, **history.current.members}
     coordinators = [entry.identity for entry in roster.coordinators]
-    unable = () if sync is None else sync.unable
-    listed = () if sync is None else (key for peer in coordinators for key in sync.older.get(peer, ()))
-    older = {*listed, *unable}
+    unable = () if sync is None else sync.gate.refused
+    older = {} if sync is None else sync.mismatches()
     is_reached = sync is not None and any(map(sync.has_greeted, coordinators))
     resharings = _resharings(board, node, older)
     return MembersShown(
@@ -92,6 +91,7 @@ def members_shown(
         delivered=sync is not None and (sync.is_carried or any(map(sync.is_level, coordinators))),
         resharings=resharings,
         limit=LIMIT if resharings else "",
+        other_releases=tuple(older.values()),
         bound_to_rival=_names(board, (key for key in history.nodes if acknowledged_loser(history, key))),
         split=history.split is not None,
     )

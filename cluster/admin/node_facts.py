@@ -27,7 +27,6 @@ from cluster.protocol.machine.parts import RESTART_NEEDED
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.copies import with_history
 from cluster.protocol.members.history import History
-from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.older_texts import FROZEN_BY_RULE
@@ -207,9 +206,9 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
         yield Alarm(POLICY_OUTDATED, name_of(node.me), missed)
     for code in node.chain.alarms(now.wall_ms):
         yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
-    if all(entry.identity in node.members.sync.unable for entry in node.roster.coordinators):
-        name = node.roster.coordinators[0].name
-        yield Alarm("version-mismatch", name, too_old_text(name))
+    if all(entry.identity in node.members.sync.gate.refused for entry in node.roster.coordinators):
+        first = node.roster.coordinators[0]
+        yield Alarm("version-mismatch", first.name, node.members.sync.gate.text(first.identity))
     if missing := node.parts.missing_text():
         yield Alarm(RESTART_NEEDED, name_of(node.me), f"{missing}, so {MISSING_ADVICE}")
     for loaded in controlled(node.parts, loaded=True):

@@ -182,7 +182,6 @@ class NodeQueries:
             chain=chain_shown(node),
             verdicts=dict(node.signing.verdicts.counts),
             clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
-            older_voters=node.beats.older_voters() or UNSET,
             date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
             budgets_await_date=self._judge.is_undated or UNSET,
         )

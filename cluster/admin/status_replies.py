@@ -222,7 +222,7 @@ class NodeStatus(Struct, frozen=True):
     channels: tuple[MemberOfChannels, ...] | UnsetType = UNSET
     features: dict[str, object] | UnsetType = UNSET  # the sections of features that have no field above
     is_replaced: bool | UnsetType = UNSET  # whether Assent's files have changed since the node started
-    older_voters: tuple[str, ...] | UnsetType = UNSET  # nodes and approvers last seen with release 12 or 13
+
     budgets_await_date: bool | UnsetType = UNSET  # they refill only once the date is confirmed
 
     @property

@@ -14,7 +14,6 @@ from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.wallet_relay import (
     MAX_RELAYED_BYTES,
@@ -138,14 +137,14 @@ class NodeCalls:
         return WalletCall(request.id.hex(), state, ""), step
 
     def _coordinators(self) -> list[bytes]:
-        """Return the coordinators to try, in order. Raise PeerError unless one has greeted that is not too old."""
+        """Return the coordinators to try, in order. Raise PeerError unless one has greeted with this release."""
         entries, sync = self._node.roster.coordinators, self._node.members.sync
         heard_ms = sync.heard_ms()
         if greeted := [entry.identity for entry in entries if entry.identity in heard_ms]:
             lately_ms = max(heard_ms[key] for key in greeted) - SILENT_AFTER_MS
             return sorted(greeted, key=lambda key: (heard_ms[key] < lately_ms, key != self._last_answered))
-        if all(entry.identity in sync.unable for entry in entries):
-            raise PeerError(too_old_text(entries[0].name), code="upgrade-needed")
+        if all(entry.identity in sync.gate.refused for entry in entries):
+            raise PeerError(sync.gate.text(entries[0].identity), code="upgrade-needed")
         raise PeerError("no coordinator has answered yet", code="coordinator-unreachable")
 
     def _send(self, call: _Call, turn: Turn) -> None:

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.people import PeopleHandler
@@ -16,7 +18,6 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import MAX_ENTRIES, Activity, ActivityEntry, ActivityQuery
 from cluster.protocol.messages.codec import Message, encode
 from cluster.protocol.messages.kinds import KINDS, Kind
-from cluster.protocol.messages.tails import OWN_SEEN, QUERY_OWN, TAIL_REVISION
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.payment_orders import is_order
@@ -80,7 +81,7 @@ class ActivityHandler:
         query, header = message.body, message.header
         assert isinstance(query, ActivityQuery)
         if self._may_ask(header.sender, turn.now.monotonic_ms):
-            page = self._own_page if QUERY_OWN.get(query) else self._others_page
+            page = self._own_page if query.own else self._others_page
             turn.reply(message, Kind.ACTIVITY, page(header.wallet_id, header.sender, query.after))
 
     def _may_ask(self, client: bytes, now_ms: int) -> bool:
@@ -118,7 +119,7 @@ class ActivityHandler:
         times = {item.request_id: item.at_ms for item in own}
         first = list(times).index(after) + 1 if after in times else 0
         page = _page((item.entry() for item in own[first:]), OWN_ENTRIES)
-        return OWN_SEEN.put(page, tuple(times[entry.request_id] for entry in page.entries), [TAIL_REVISION])
+        return replace(page, seen_ms=tuple(times[entry.request_id] for entry in page.entries))
 
     # Votes.
 

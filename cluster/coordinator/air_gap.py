@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.coordinator.job import Job
 from cluster.coordinator.presence import Presence
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.tails import AirGap
+from cluster.protocol.messages.status import AirGap
 
 _OVER_A_DAY_MS = 25 * 3_600_000
 

@@ -52,10 +52,7 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
         people = (
             persons - coordinator.people.who_replied(request_id) if _waits_for_people(job) else frozenset()
         )
-        silent = (*_silent(job), *people)
-        pending[request_id] = frozenset(
-            who for who in silent if coordinator.presence.can_read(who, job.subject)
-        )
+        pending[request_id] = frozenset((*_silent(job), *people))
     for at_ms, request_id, nodes in coordinator.signing.news.refused:
         overruled = nodes | coordinator.people.who_rejected(request_id)
         if overruled and now.monotonic_ms < at_ms + OVERRULED_MS:

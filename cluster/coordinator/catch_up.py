@@ -1,7 +1,7 @@
 """Tells a node that was away when it has read every cancellation that this coordinator holds for it.
 
-The node asks by the request id of its `Hello`, and ends no cooldown or delay until a `Hello` repeats that id
-(`cluster.signer.peers.catch_up`).
+The node asks by the request id of its `Hello` or `CatchUpQuery`, and ends no cooldown or delay until a `Hello`
+repeats that id (`cluster.signer.peers.catch_up`).
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class CatchUpHandler:
             self._ready_ms = now.monotonic_ms + GATHER_MS
 
     def greeted(self, hello: Header, turn: Turn) -> bytes:
-        """Take a node's `Hello`, and return the request id for the reply."""
+        """Take a node's `Hello` or `CatchUpQuery`, and return the request id for the reply."""
         node, now_ms = hello.sender, turn.now.monotonic_ms
         self._queries.pop(node, None)
         if hello.request_id == NO_ID or now_ms < self._ready_ms:

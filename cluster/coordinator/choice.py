@@ -31,9 +31,6 @@ PATIENCE_MS = 8_000
 PREFERENCE_MS = 1_000
 """How long to delay signing with a ready quorum while the nodes of a more preferred quorum may still reply."""
 
-RETIRING_REVISION = 10
-"""The first revision in which a node signs while it retires, or with one that does."""
-
 
 class QuorumSelector:
     """Selects the quorum for a request's next signing session."""
@@ -80,13 +77,11 @@ class QuorumSelector:
 
     def _refused_retiring(self, job: Job, node: bytes) -> frozenset[bytes]:
         """Return the retiring nodes that a node will not sign with. Trying anyway would use up the sessions."""
-        is_older = 0 < self._presence.revision(node) < RETIRING_REVISION
-        return frozenset(other for other in self.retiring(job) if is_older or (node, other) in job.doubts)
+        return frozenset(other for other in self.retiring(job) if (node, other) in job.doubts)
 
     def _may_sign(self, job: Job, node: bytes) -> bool:
         """Return False for a node that could not read an order, or that the wallet's other nodes have removed."""
         is_unable = self._presence.mismatched(node) or self._presence.is_behind(node, job.wallet_id)
-        is_unable = is_unable or node in self._refused_retiring(job, node)
         return not is_unable and self._roster.counts_in(node, job.wallet_id)
 
     def quorum(self, job: Job, nodes: list[bytes], now: Now) -> frozenset[int] | None:

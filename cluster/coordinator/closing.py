@@ -16,8 +16,7 @@ from cluster.protocol.machine.window import Window
 from cluster.protocol.messages.closing import WITHDRAWN, CloseReceipt, CloseRelay
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import Decision, Header, Hello, Kind, Verdict
-from cluster.protocol.messages.pending_ids import may_include
-from cluster.protocol.messages.tails import OPEN_REQUESTS
+from cluster.protocol.messages.pending_ids import CatchUpQuery, Prefixes, may_include
 from cluster.protocol.records.journal import ClosingRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster
@@ -82,15 +81,16 @@ class ClosingHandler:
         """Note from a node's message that it is online, or that it still has a closed request open."""
         if isinstance(message.body, Hello):
             self._is_pending = bool(self._by_client)
-            if (open_requests := OPEN_REQUESTS.get(message.body)) is not None:
-                self._forget_receipts(message.header, open_requests)
+        elif isinstance(message.body, CatchUpQuery):
+            self._is_pending = bool(self._by_client)
+            self._forget_receipts(message.header, message.body.requests)
         elif isinstance(message.body, Verdict) and message.body.decision is not Decision.REFUSE:
             for closings in self._by_client.values():
                 if closing := closings.get(message.header.request_id):
                     closing.confirmed.pop(message.header.sender, None)
                     self._is_pending = True
 
-    def _forget_receipts(self, hello: Header, open_requests: bytes) -> None:
+    def _forget_receipts(self, hello: Header, open_requests: Prefixes) -> None:
         """Forget what a node's earlier runs confirmed about requests that it has open again, as after a restore."""
         for closings in self._by_client.values():
             for request_id, closing in closings.items():

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
+from itertools import starmap
 
 from cluster.coordinator.activity import MISSED_HELLO_MS, ActivityHandler
 from cluster.coordinator.catch_up import CatchUpHandler
@@ -26,7 +27,6 @@ from cluster.coordinator.queries import QueryHandler
 from cluster.coordinator.rebuilding import RebuildingHandler
 from cluster.coordinator.refusals import RefusalKeeper
 from cluster.coordinator.rejections import RejectionKeeper
-from cluster.coordinator.relayed_tails import has_tail
 from cluster.coordinator.relays import (
     ClockForwarder,
     DryRunForwarder,
@@ -43,6 +43,7 @@ from cluster.protocol.machine.lie_watch import LieWatch
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.note_sync import NoteSync
 from cluster.protocol.machine.parts import Feature, Guard, Pace, Parts
+from cluster.protocol.machine.release_gate import NotAdmitted
 from cluster.protocol.machine.restoring import replaying
 from cluster.protocol.machine.scheduler import SIGNING, HandlerScheduler
 from cluster.protocol.machine.step import Now, Step
@@ -57,7 +58,7 @@ from cluster.protocol.messages.codec import (
     MessageVerifier,
     open_message,
 )
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID
 from cluster.protocol.messages.kinds import (
     DRILL_KINDS,
     KEYGEN_KINDS,
@@ -66,10 +67,12 @@ from cluster.protocol.messages.kinds import (
     OPTIONAL_KINDS,
     PROTOCOL_VERSION,
     Cosigned,
+    Header,
     Hello,
     Kind,
 )
-from cluster.protocol.messages.members import WalletProof
+from cluster.protocol.messages.members import MAX_REFUSED, OtherRelease, WalletProof
+from cluster.protocol.messages.pending_ids import CatchUpQuery
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.clocks import BootRecord
 from cluster.protocol.records.log import Body, Head
@@ -86,10 +89,7 @@ _SESSION_KINDS = (Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE,
 _SERVICE_KINDS = (Kind.SERVICE_OFFER, Kind.SERVICE_REPLY)
 """A wallet service sends these beside its client's commands, so their boot id must not count as a restart."""
 
-_READ_WITH_TAILS = (Kind.HELLO, Kind.ACTIVITY_QUERY, Kind.CHANNEL_PAYMENTS, Kind.CHANNEL_REQUEST)
-"""Only the last is relayed, and only to a channel wallet's members, none of which is air-gapped."""
-
-_LATE = (Kind.HELLO, Kind.HEARTBEAT)
+_LATE = (Kind.HELLO, Kind.CATCH_UP, Kind.HEARTBEAT)
 """Message kinds accepted even when expired, so that a peer with a slow clock learns our time and can be reported."""
 
 
@@ -191,6 +191,7 @@ class Coordinator:
         """Give each kind of message that the core reads its handler."""
         route, roster = self.parts.route, self.roster
         route([Kind.HELLO], self._hello)
+        route([Kind.CATCH_UP], self._catch_up_query)
         route([Kind.REQUEST], self._request_signature)
         route([Kind.COSIGNED], self._cosigned)
         route(_SESSION_KINDS, self.signing.answers.receive)
@@ -325,9 +326,9 @@ class Coordinator:
         dealers_due = self._dealers.tick(turn)
         self._lies.tick(turn)
         self.running_freezes.tick(turn)
-        self.members.send(turn, self._older_nodes)
+        self.members.send(turn, self._other_releases())
         for node, query_id in self._catch_up.answers(turn.now.monotonic_ms):
-            turn.send(Kind.HELLO, node, self._own_hello(turn), request_id=query_id, session_id=REVISION)
+            self._greet(node, turn, query_id)
         return (
             dealers_due,
             self.keygen.tick(turn),
@@ -337,8 +338,8 @@ class Coordinator:
             *self.parts.tick(Pace.DUE, turn),
         )
 
-    def _older_nodes(self) -> tuple[bytes, ...]:
-        return tuple(node.identity for node in self.roster.nodes if node.identity in self.members.unable)
+    def _other_releases(self) -> tuple[OtherRelease, ...]:
+        return tuple(starmap(OtherRelease, self.members.gate.refused.items()))[:MAX_REFUSED]
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for wallet_id in self.keygen.kept.listed(whole=True):
@@ -346,14 +347,16 @@ class Coordinator:
 
     def _receive(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
         role = self.roster.role_of(sender)
-        if not role and self.board.hears(sender):
-            self._receive_leaving(open_message(message, signature, sender), turn)
-            return
-        if not role:
+        if not role and not self.board.hears(sender):
             raise BadMessage("letter-stranger", "the sender is not in the roster")
+        if role == "coordinator":  # they would answer each other's Hello forever
+            raise BadMessage("letter-role", "a coordinator may not send to a coordinator")
+        self._admit(sender, message, signature, turn)
         opened = open_message(message, signature, sender)
-        # Coordinators never message each other: they would answer each other's Hello forever.
-        if role == "coordinator" or role not in KINDS[opened.header.kind].senders:
+        if not role:
+            self._receive_leaving(opened, turn)
+            return
+        if role not in KINDS[opened.header.kind].senders:
             raise BadMessage(
                 "letter-role", f"a {role} may not send {opened.header.kind.name} to a coordinator"
             )
@@ -365,20 +368,12 @@ class Coordinator:
 
     def _receive_verified(self, opened: Message, role: str, turn: Turn) -> None:
         sender = opened.header.sender
-        self._admit(opened, turn)
-        if (
-            opened.header.kind not in _READ_WITH_TAILS
-            and has_tail(opened.body)
-            and not self.presence.all_read_tails()
-        ):
-            # If it were relayed, an air-gapped signer before release 14 would refuse it and seem to stall.
-            raise BadMessage(
-                "letter-version", "the message has a tail, which a peer of an unknown release may refuse"
-            )
+        self._note_heard(opened.header, turn)
         was_away = self.presence.silent_ms(sender, turn.now.monotonic_ms) >= MISSED_HELLO_MS
         was_offline = not self.presence.online(sender, turn.now.monotonic_ms)
         started = self.presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
         if started and role == "node":
+            self._greet(sender, turn)  # it reads nothing before that
             self._rest.disturb()
             self._freezes.greeted(sender, turn)
             self.keygen.greeted(sender, turn)
@@ -398,14 +393,17 @@ class Coordinator:
         if opened.header.kind is Kind.MEMBERS and self.roster.shares:
             self.signing.look_again()  # the sender may have caught up, and so complete a quorum
 
-    def _admit(self, message: Message, turn: Turn) -> None:
-        """Raise BadMessage if the sender's release is too old. Its `Hello` is answered all the same."""
-        header = message.header
-        self.members.heard(header, turn.now.monotonic_ms)
-        if header.kind is Kind.HELLO and header.sender in self.members.unable:
+    def _admit(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
+        """Raise NotAdmitted unless the sender has greeted with this release. It learns this one's all the same."""
+        try:
+            self.members.admit(sender, message, signature, turn)
+        except NotAdmitted as refusal:
             self._rest.disturb()
-            turn.send(Kind.HELLO, header.sender, self._own_hello(turn), session_id=REVISION)
-        self.members.refuse_too_old(header.sender, turn)
+            self._greet(sender, turn, NO_ID if refusal.is_greeting else GREET_BACK)
+            raise
+
+    def _note_heard(self, header: Header, turn: Turn) -> None:
+        self.members.heard(header, turn.now.monotonic_ms)
         if self.roster.role_of(header.sender) == "node":
             self.rejections.sync.heard(header, turn.now.monotonic_ms)
             self.notes.heard(header, turn.now.monotonic_ms)
@@ -414,15 +412,13 @@ class Coordinator:
         """Serve a removed node that a resharing still needs with links, statements and freezes, and nothing else."""
         header = message.header
         self._verifier.check(header, turn.now.wall_ms)
-        self._admit(message, turn)
+        self._note_heard(header, turn)
         self._rest.disturb()
         # Any message may be its first after a sleep, and it deals as soon as it gets the links that it lacks.
         self.running_freezes.send_to(header.sender, turn)
-        if header.kind is Kind.HELLO:
+        if header.kind in {Kind.HELLO, Kind.CATCH_UP}:
             query_id = self._catch_up.greeted_by_leaving(header, self.members, turn.now.monotonic_ms)
-            turn.send(
-                Kind.HELLO, header.sender, self._own_hello(turn), request_id=query_id, session_id=REVISION
-            )
+            self._greet(header.sender, turn, query_id)
         elif header.kind is Kind.MEMBERS:
             self.members.carry(message, turn)
 
@@ -460,9 +456,8 @@ class Coordinator:
         was_greeted = self.presence.hello(sender) is not None
         mismatch = self.presence.greeted(sender, hello)
         self.signing.heard(sender)
-        self.presence.note_revision(message.header)
         query_id = self._catch_up.greeted(message.header, turn) if self.roster.node(sender) else NO_ID
-        turn.send(Kind.HELLO, sender, self._own_hello(turn), request_id=query_id, session_id=REVISION)
+        self._greet(sender, turn, query_id)
         self.keygen.receive_stages(sender, hello.wallets, turn)
         if mismatch:
             raise BadMessage("version-mismatch", mismatch)
@@ -471,8 +466,14 @@ class Coordinator:
         if was_greeted and self.roster.role_of(sender) == "node":
             self._rebuilding.remind(sender, hello, turn)
 
-    def _own_hello(self, turn: Turn) -> Hello:
-        return Hello(
+    def _catch_up_query(self, message: Message, turn: Turn) -> None:
+        assert isinstance(message.body, CatchUpQuery)
+        self.presence.note_pending(message.header.sender, message.body)
+        if (query_id := self._catch_up.greeted(message.header, turn)) != NO_ID:
+            self._greet(message.header.sender, turn, query_id)
+
+    def _greet(self, peer: bytes, turn: Turn, request_id: bytes = NO_ID) -> None:
+        hello = Hello(
             protocol=PROTOCOL_VERSION,
             schemes=SCHEMES,
             roster_digest=self._roster_digest,
@@ -481,6 +482,7 @@ class Coordinator:
             clock_ms=turn.now.wall_ms,
             wallets=(),
         )
+        turn.send(Kind.HELLO, peer, hello, request_id=request_id, session_id=RELEASE_ID)
 
     def reach(self, node: bytes, now: Now) -> str:
         """Return a node's status: `online`, `unreachable` or `version-mismatch`."""

@@ -52,7 +52,7 @@ class PayeeForwarder(Part):
         self.sync.book.forget(turn.now.wall_ms, lambda dossier: dossier.is_lasting(self._roster))
         offered, dues = list(self._dossiers.values()), []
         for node in (entry.identity for entry in self._roster.nodes):
-            is_wanted = (offered or node in self.sync.links) and self._presence.reads_payees(node)
+            is_wanted = (offered or node in self.sync.links) and self._presence.is_connected(node)
             if is_wanted and self._presence.online(node, turn.now.monotonic_ms):
                 dues.append(self.sync.link(node, self._presence.boot_id(node)).send(node, offered, turn))
         return min((due for due in dues if due is not None), default=None)
@@ -76,7 +76,7 @@ class PayeeForwarder(Part):
             if (dossier.proposal.expires_at_ms > wall_ms or self._still_removes(dossier))
             and (dossier.is_open_at(node) or dossier.awaits(node, self._roster, wall_ms))
         ]
-        if offered and self._presence.reads_payees(carrier):
+        if offered:
             inner = turn.write(Topic(), Kind.PAYEES, node, Link(b"", holds=frozenset()).message(offered))
             turn.send(Kind.POLICY_RELAY, node, PolicyRelay(Kind.PAYEES, inner))
 

@@ -40,7 +40,6 @@ from cluster.protocol.messages.kinds import (
     StatusQuery,
 )
 from cluster.protocol.messages.people import PassedReply
-from cluster.protocol.messages.tails import VOTES_AIR_GAP
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import check_person_about, read_person
@@ -120,7 +119,6 @@ class PeopleHandler:
     def _list(self, person: bytes) -> OpenList:
         # An approver would report a former client's request as a forgery.
         jobs = [job for job in self._jobs.whole.values() if not self._roster.has_left(job.client)]
-        jobs = [job for job in jobs if self._presence.can_read(person, job.subject)]
         jobs.sort(key=lambda job: (job.state != State.OPEN, -job.made_at_ms))
         return OpenList(
             self._wallets.listed(whole=True),
@@ -224,9 +222,9 @@ class PeopleHandler:
     def send_votes(self, job: Job, addressee: bytes, turn: Turn) -> None:
         """Send a member the verdicts and replies on a request, once it has greeted."""
         if self._presence.has_greeted(addressee):
-            votes = Activity((self.votes(job),), more=False)
-            if air_gap := air_gap_of(job, self._presence, turn.now):
-                votes = VOTES_AIR_GAP.put(votes, air_gap, [self._presence.revision(addressee)])
+            votes = Activity(
+                (self.votes(job),), more=False, air_gap=air_gap_of(job, self._presence, turn.now)
+            )
             turn.send_about(job, Kind.ACTIVITY, addressee, votes)
 
     def send_replies(self, request_id: bytes, asker: bytes, turn: Turn) -> None:
@@ -290,7 +288,7 @@ class PeopleHandler:
         """Return True if a node has yet to confirm an approver's rejection of an open request."""
         for request_id, replies in self._replies.items():
             job = self._jobs.whole.get(request_id)
-            if job is None or job.state != State.OPEN or not self._concerns(job, node):
+            if job is None or job.state != State.OPEN or node not in job.nodes:
                 continue
             if node in job.verdicts and job.verdicts[node][0].spend_id != job.subject.spend_id:
                 continue  # the node did not take this request
@@ -315,7 +313,7 @@ class PeopleHandler:
         """
         for request_id, replies in self._replies.items():
             job = self._jobs.whole.get(request_id)
-            if job is None or not job.is_rejected or not self._concerns(job, node):
+            if job is None or not job.is_rejected or node not in job.nodes:
                 continue
             if node in job.verdicts and job.verdicts[node][0].spend_id != job.subject.spend_id:
                 continue  # the node did not take this request
@@ -328,10 +326,6 @@ class PeopleHandler:
                 is_known = node in job.verdicts or job.state != State.CLOSED
                 if is_unsent and is_known and not _body(reply).yes and _heeds(job, _body(reply)):
                     self._send_reply(node, job, reply, turn)
-
-    def _concerns(self, job: Job, node: bytes) -> bool:
-        """Return False for a node that cannot take a request. It would count a reply to it as a fault."""
-        return node in job.nodes and self._presence.can_read(node, job.subject)
 
     def _relay(self, job: Job, turn: Turn) -> None:
         replies = self._replies.get(job.request_id, {})
@@ -371,7 +365,7 @@ class PeopleHandler:
             return False
         if node in job.verdicts:
             return job.verdicts[node][0].spend_id == job.subject.spend_id
-        return job.state == State.REFUSED and self._presence.can_read(node, job.subject)
+        return job.state == State.REFUSED
 
     def _send_status(self, job: Job, person: bytes, turn: Turn) -> None:
         """Send an approver a request's status, including which nodes have confirmed receiving their decision."""

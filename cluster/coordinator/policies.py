@@ -17,7 +17,6 @@ from cluster.coordinator.presence import Presence
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, header_of, stored_message
-from cluster.protocol.messages.hello import CATCH_UP_REVISION
 from cluster.protocol.messages.kinds import (
     ChangeList,
     Kind,
@@ -33,7 +32,6 @@ from cluster.protocol.messages.offline import ROUND_TRIP_MS
 from cluster.protocol.messages.pending_ids import may_include
 from cluster.protocol.messages.policies import CANCELLABLE_MS, MAX_ANNOUNCED, OpenChange
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.messages.tails import PENDING_CHANGES
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ConsentRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.requests.policy_changes import Terms, terms_of
@@ -162,9 +160,8 @@ class PolicyForwarder:
         return bool(self._unread(node))
 
     def _unread(self, node: bytes) -> list[Message]:
-        """Return the vetoes of the changes in a node's `Hello`, and its own ends of them from before a restore."""
-        hello = self._presence.hello(node)
-        pending = None if hello is None else PENDING_CHANGES.get(hello)
+        """Return the vetoes of a node's pending changes, and its own ends of them from before a restore."""
+        pending = self._presence.pending(node)
         vetoes = (
             (change_id, veto)
             for (target, change_id, who), veto in self._vetoes.items()
@@ -173,7 +170,7 @@ class PolicyForwarder:
         return [
             message
             for change_id, message in (*vetoes, *self._outcomes.given_up(node))
-            if hello is None or may_include(pending, change_id)
+            if pending is None or may_include(pending.changes, change_id)
         ]
 
     def _news(self, reader: bytes, wall_ms: int, ends_within_ms: int) -> Iterator[Message]:
@@ -197,12 +194,12 @@ class PolicyForwarder:
         self._forget_old(turn)
         if message.body.want == "changes":
             entries = (entry for kept in self._announced.values() for entry in kept)
-            listed = (entry.terms for entry in entries if self._is_listed(entry, person, turn.now))
+            listed = (entry.terms for entry in entries if self._is_listed(entry, turn.now))
             changes = tuple(OpenChange(terms.id, terms.node, terms.wallet_id) for terms in listed)
             turn.send(Kind.CHANGE_LIST, person, ChangeList(changes))
         elif message.body.want == "change":
             announced = self._find(change_id)
-            if announced is None or not self._is_listed(announced, person, turn.now):
+            if announced is None or not self._is_listed(announced, turn.now):
                 unknown = Status(StatusState.REJECTED, ("change-unknown",), ())
                 turn.send(Kind.STATUS, person, unknown, request_id=change_id)
             else:
@@ -211,13 +208,10 @@ class PolicyForwarder:
             return False
         return True
 
-    def _is_listed(self, announced: _Announced, person: bytes, now: Now) -> bool:
+    def _is_listed(self, announced: _Announced, now: Now) -> bool:
         node = announced.terms.node
-        is_readable = (
-            announced.until_ms >= now.wall_ms or self._presence.revision(person) >= CATCH_UP_REVISION
-        )
         is_recent = node in self._offline or announced.ended_at_ms + RETENTION_MS >= now.wall_ms
-        return node in self._nodes and is_readable and (announced.ended is None or is_recent)
+        return node in self._nodes and (announced.ended is None or is_recent)
 
     def _show(self, announced: _Announced, person: bytes, turn: Turn) -> None:
         # Send the announcement last, so that whoever has it also has the rest.

@@ -8,7 +8,6 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.policy_queries import (
-    POLICY_QUERY_REVISION,
     PolicyAnswer,
     PolicyQuery,
     PolicyQueryRelay,
@@ -43,8 +42,4 @@ class PolicyQueryForwarder(Part):
                 turn.send_about(header, Kind.POLICY_QUERY_RELAY, person, relay)
 
     def _can_answer(self, node: bytes, now_ms: int) -> bool:
-        return (
-            self._roster.node(node) is not None
-            and self._presence.serves(node, now_ms)
-            and self._presence.revision(node) >= POLICY_QUERY_REVISION
-        )
+        return self._roster.node(node) is not None and self._presence.serves(node, now_ms)

@@ -8,9 +8,8 @@ from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.hello import RESTART_EVERY_MS
-from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
-from cluster.protocol.requests.proof_requests import PROOFS_REVISION
-from cluster.protocol.requests.subject import Subject
+from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Heartbeat, Hello, SignedMessage
+from cluster.protocol.messages.pending_ids import CatchUpQuery
 from cluster.protocol.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
@@ -27,6 +26,7 @@ class _Seen:
     boot_id: bytes
     hello: Hello | None
     mismatch: str
+    pending: CatchUpQuery | None = None
 
 
 class Presence:
@@ -38,7 +38,6 @@ class Presence:
         self._members = members
         self._seen: dict[bytes, _Seen] = {}
         self._wrong_clocks: dict[bytes, SignedMessage] = {}
-        self._revisions: dict[bytes, bytes] = {}
         self.air_gapped: set[bytes] = set()
 
     def receive_clock(self, message: Message, wall_ms: int) -> None:
@@ -75,6 +74,7 @@ class Presence:
         """Store a peer's `Hello`. Return a description of any version mismatch, naming both versions, or ""."""
         seen = self._seen[who]
         seen.hello = hello
+        seen.pending = CatchUpQuery()
         seen.mismatch = ""
         if hello.protocol != PROTOCOL_VERSION:
             seen.mismatch = (
@@ -87,35 +87,22 @@ class Presence:
             )
         return seen.mismatch
 
-    def note_revision(self, hello: Header) -> None:
-        """Note from the header of a peer's `Hello` which kinds of message that peer reads."""
-        self._revisions[hello.sender] = hello.session_id
-
-    def all_read_tails(self) -> bool:
-        """Return True if every peer is known to read tails. One that has not greeted, as by files, may not."""
-        peers = (peer for peer in self._roster.reachable if peer not in self._roster.coordinators)
-        # Nothing is relayed to a receiver, and its thief must not be able to stop the others' messages.
-        return all(self.has_greeted(it.identity) or self._roster.receiver(it.identity) for it in peers)
-
-    def revision(self, who: bytes) -> int:
-        """Return the revision of the peer's latest `Hello`, or 0 if there was none."""
-        return int.from_bytes(self._revisions.get(who, b""), "big")
-
-    def can_read(self, who: bytes, subject: Subject) -> bool:
-        """Return False for a proof and a peer that is known to be too old for one."""
-        return subject.proof is None or not self.is_too_old_for_proofs(who)
-
-    def is_too_old_for_proofs(self, who: bytes) -> bool:
-        """Return True if a peer is known to run a release without proofs."""
-        return 0 < self.revision(who) < PROOFS_REVISION
-
     def has_greeted(self, who: bytes) -> bool:
-        """Return True if the peer has sent a `Hello` since this coordinator started, and is not too old."""
-        return who in self._revisions and who not in self._members.unable
+        """Return True if the peer has sent a `Hello` since this coordinator started, with this release."""
+        return who in self._members.gate.admitted
 
-    def reads_payees(self, who: bytes) -> bool:
+    def is_connected(self, who: bytes) -> bool:
         """Return True if the peer has greeted since it started. An air-gapped signer never does."""
         return self.hello(who) is not None and self.has_greeted(who)
+
+    def note_pending(self, node: bytes, query: CatchUpQuery) -> None:
+        """Keep a node's lists until its next `Hello`."""
+        self._seen[node].pending = query
+
+    def pending(self, node: bytes) -> CatchUpQuery | None:
+        """Return what a node has listed as pending, or None if it has not greeted since it started."""
+        seen = self._seen.get(node)
+        return seen.pending if seen is not None else None
 
     def boot_id(self, who: bytes) -> bytes:
         """Return the id of the present run of a peer that has been heard."""
@@ -144,9 +131,9 @@ class Presence:
         return not all(self._members.has_link(node, epoch) for epoch in epochs)
 
     def mismatched(self, who: bytes) -> bool:
-        """Return True if the peer's protocol or scheme versions differ from ours, or its release is too old."""
+        """Return True if the peer's release, protocol or scheme versions differ from ours."""
         seen = self._seen.get(who)
-        return who in self._members.unable or (seen is not None and bool(seen.mismatch))
+        return who in self._members.gate.refused or (seen is not None and bool(seen.mismatch))
 
     def serves(self, who: bytes, now_ms: int) -> bool:
         """Return True if the peer is online and its versions match ours."""

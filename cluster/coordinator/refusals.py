@@ -150,8 +150,6 @@ class RefusalKeeper(Part):
 
     def _send(self, node: bytes, turn: Turn) -> None:
         recent = [kept for kept in self._unsent.pop(node) if kept.record.at_ms > turn.now.wall_ms - WARNS_MS]
-        if self._presence.is_too_old_for_proofs(node):
-            recent = [kept for kept in recent if not kept.is_proof]
         for kept in recent[:PER_ROUND]:
             entry = ActivityEntry(
                 kept.header.request_id, kept.record.request, (kept.record.verdict,), (), None

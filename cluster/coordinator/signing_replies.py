@@ -18,7 +18,6 @@ from cluster.protocol.messages.kinds import (
     Status,
 )
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.messages.tails import STATUS_AIR_GAP
 from cluster.protocol.wallets.charter import Charter
 
 REPORTS_AT_ONCE, REPORT_EVERY_MS = 32, 100
@@ -60,9 +59,7 @@ class SigningReplies:
             )
             for member in job.subject.wallet.charter.members
         )
-        status = Status(job.state_now(turn.now), job.codes, nodes)
-        if air_gap := air_gap_of(job, self._presence, turn.now):
-            status = STATUS_AIR_GAP.put(status, air_gap, [self._presence.revision(client)])
+        status = Status(job.state_now(turn.now), job.codes, nodes, air_gap_of(job, self._presence, turn.now))
         turn.send_about(job, Kind.STATUS, client, status)
 
     def send_ended(self, trace: JobTrace, charter: Charter, turn: Turn) -> None:

@@ -13,7 +13,6 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.activity import Activity, ActivityEntry, ActivityQuery
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Kind, Request
-from cluster.protocol.messages.tails import OWN_SEEN, QUERY_OWN, TAIL_REVISION
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.subject import Signed, Subject, read_once
@@ -45,10 +44,8 @@ class ActivitySearch:
     """A download of a wallet's `Activity` from each coordinator, page by page.
 
     `entries` are unverified, and `read_activity` checks them. `complete` holds the coordinators that sent their
-    whole list, and `too_old` those whose release is too old. `pages` counts the pages received.
+    whole list, and `refused` those of another release. `pages` counts the pages received.
     """
-
-    least_revision = TAIL_REVISION
 
     def __init__(self, wallet_id: bytes, question: bytes, coordinators: Iterable[bytes]) -> None:
         self._wallet_id, self._question = wallet_id, question
@@ -57,7 +54,7 @@ class ActivitySearch:
         self.entries: list[ActivityEntry] = []
         self.pages = 0
         self.complete: set[bytes] = set()
-        self.too_old: set[bytes] = set()
+        self.refused: set[bytes] = set()
 
     @property
     def awaited(self) -> list[bytes]:
@@ -81,9 +78,9 @@ class ActivitySearch:
         return page.more
 
     def skip(self, coordinator: bytes) -> None:
-        """Stop waiting for a coordinator whose release is too old."""
+        """Stop waiting for a coordinator of another release."""
         del self._cursors[coordinator]
-        self.too_old.add(coordinator)
+        self.refused.add(coordinator)
 
     def receive(self, message: Message) -> None:
         """Keep a page that was asked for, and ignore any other message."""
@@ -107,8 +104,6 @@ class ActivitySearch:
 class OwnRequestSearch(ActivitySearch):
     """A download of the client's own requests whose ids are `is_lost`. It ends with the first page that has none."""
 
-    least_revision = 10
-
     def __init__(
         self,
         wallet_id: bytes,
@@ -126,14 +121,14 @@ class OwnRequestSearch(ActivitySearch):
         self.entries = earlier.entries.copy()
         self.seen_ms = earlier.seen_ms.copy()
         self.complete = earlier.complete.copy()
-        self.too_old = earlier.too_old.copy()
+        self.refused = earlier.refused.copy()
 
     def _query(self, after: bytes) -> ActivityQuery:
-        return QUERY_OWN.put(ActivityQuery(after), True, [self.least_revision])
+        return ActivityQuery(after, own=True)
 
     def _keep(self, page: Activity) -> bool:
         count = len(self.entries)
-        for entry, seen_ms in zip(page.entries, OWN_SEEN.get(page) or (), strict=False):
+        for entry, seen_ms in zip(page.entries, page.seen_ms, strict=False):
             if self._is_lost(entry.request_id):
                 self.entries.append(entry)
                 # One coordinator must not make a request look old that another reports as new.

@@ -7,10 +7,11 @@ from collections.abc import Collection
 from contextlib import suppress
 from typing import NamedTuple
 
-from cluster.devices.greetings import Greetings
 from cluster.errors import AuthenticationError
+from cluster.protocol.machine.release_gate import ReleaseGate
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board
 from cluster.protocol.messages.codec import (
     BadMessage,
     Identity,
@@ -20,11 +21,10 @@ from cluster.protocol.messages.codec import (
     header_of,
     open_message,
 )
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind
 from cluster.protocol.messages.wallet_relay import (
     OFFER_EVERY_MS,
-    SERVICE_REVISION,
     ServiceOffer,
     ServiceRelay,
     WalletRelayReply,
@@ -62,7 +62,7 @@ class CallTaker:
         self._offer = offer
         self._signer = MessageSigner(identity, roster.cluster_id, boot_id)
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public)
-        self._greetings: dict[bytes, Greetings] = {}
+        self._gate = ReleaseGate(Board(roster.first, identity.public))
         self._boot_ids: dict[bytes, bytes] = {}
         self._due_ms: dict[bytes, int] = {}
         self._open = Counter[tuple[bytes, bytes]]()
@@ -70,7 +70,7 @@ class CallTaker:
 
     def connected(self, coordinator: bytes) -> None:
         """Greet a coordinator at the next tick, since it may have returned as another release."""
-        self._greetings[coordinator] = Greetings()
+        self._gate.admitted.discard(coordinator)
         self._due_ms[coordinator] = 0
 
     def keep_only(self, coordinators: Collection[bytes]) -> None:
@@ -86,6 +86,10 @@ class CallTaker:
         turn = Turn(now, entropy, Head(), self._signer)
         with suppress(BadMessage):
             if sender in self._due_ms and header_of(message).kind in _READ_KINDS:
+                was_admitted = sender in self._gate.admitted
+                self._gate.check(sender, message, signature, turn)
+                if not was_admitted:
+                    self._due_ms[sender] = 0
                 opened = open_message(message, signature, sender)
                 self._verifier.check(opened.header, now.wall_ms)
                 self._handle(opened, turn)
@@ -106,11 +110,8 @@ class CallTaker:
     def _handle(self, message: Message, turn: Turn) -> None:
         header, body = message.header, message.body
         if isinstance(body, Hello):
-            greetings = self._greetings[header.sender]
-            had_greeted = greetings.has_greeted(header.sender)
-            greetings.heard(header)
-            if greetings.has_greeted(header.sender) and not had_greeted:
-                self._due_ms[header.sender] = 0
+            if header.request_id == GREET_BACK:
+                self.connected(header.sender)
             self.may_lack_links |= self._boot_ids.get(header.sender, header.boot_id) != header.boot_id
             self._boot_ids[header.sender] = header.boot_id
         elif isinstance(body, ServiceRelay) and body.service == self._signer.boot_id:
@@ -134,10 +135,9 @@ class CallTaker:
         now = turn.now
         for coordinator in [key for key, due_ms in self._due_ms.items() if due_ms <= now.monotonic_ms]:
             self._due_ms[coordinator] = now.monotonic_ms + OFFER_EVERY_MS
-            greetings = self._greetings[coordinator]
-            if not greetings.has_greeted(coordinator):
+            if coordinator not in self._gate.admitted:
                 hello = Hello(PROTOCOL_VERSION, SCHEMES, self._roster_digest, 0, NO_ID, now.wall_ms, ())
-                turn.send(Kind.HELLO, coordinator, hello, session_id=REVISION)
-            elif not greetings.is_below(coordinator, SERVICE_REVISION):
+                turn.send(Kind.HELLO, coordinator, hello, session_id=RELEASE_ID)
+            else:
                 turn.send(Kind.SERVICE_OFFER, coordinator, self._offer)
         return turn.step(min(self._due_ms.values(), default=None))

@@ -102,9 +102,9 @@ class Client(InquiringDevice):
         self._follow_shares()
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """Greet the coordinator with a `Hello` message. Queries about open requests follow once it has replied."""
+        """Greet the coordinators. Queries about open requests follow once one has replied."""
         turn = self._turn(now, entropy)
-        self._greet(turn)
+        self._greet_all(turn)
         return turn.step(now.monotonic_ms + REPEAT_MS)
 
     def request(
@@ -356,7 +356,8 @@ class Client(InquiringDevice):
             self.host_news.receive(message, self.roster, turn.now.wall_ms)
         match message.body:
             case Hello() as hello:
-                self.cluster.heard = self.cluster.greeted = True
+                if message.header.sender == self.coordinator:
+                    self.cluster.heard = self.cluster.greeted = True
                 check_versions(hello)
                 self._exchanges.receive(message, turn)
             case Activity(entries=[entry]) if view is not None:

@@ -29,7 +29,6 @@ from cluster.protocol.messages.kinds import (
 )
 from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.messages.tails import STATUS_AIR_GAP
 from cluster.protocol.requests.approvals import read_verdict
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.drills import proven
@@ -129,7 +128,7 @@ class SigningView:
             return
         self.state, self.codes = status.state, status.codes
         self.is_put_off = False
-        self.votes.air_gap = STATUS_AIR_GAP.get(status)
+        self.votes.air_gap = status.air_gap
         receive_nodes(self.nodes, status, self.subject.wallet.charter, self.subject.request_id, wall_ms)
 
     @property

@@ -18,6 +18,7 @@ from cluster.devices.payee_exchange import PayeeExchange
 from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
 from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.release_gate import NotAdmitted
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board
@@ -29,7 +30,7 @@ from cluster.protocol.messages.codec import (
     MessageVerifier,
     open_message,
 )
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, StatusQuery
 from cluster.protocol.records.log import Body, Head
 from cluster.protocol.roster.roster import Roster
@@ -76,15 +77,15 @@ class Device(ABC):
         self._said_at_ms: int | None = None
         self._postponed_at_ms: int | None = None
         self._heard_at_ms: dict[bytes, int] = {}
-        self._greetings = Greetings()
         me = self._message_signer.public
-        self.payees = PayeeExchange(me, self._greetings)
         self.board = enrolled.get("board") or Board(self.roster.first, me)
         is_approver = self.roster.person(me) is not None
         # A coordinator says nothing while an approver reads a change and answers the prompts.
         self.members = MemberSync(
             self.board, with_statements=lambda coordinator: is_approver, peers_only_reply=is_approver
         )
+        self._greetings = Greetings(self.members.gate)
+        self.payees = PayeeExchange(me, self._greetings)
 
     @property
     def next_roster(self) -> Roster | None:
@@ -103,10 +104,6 @@ class Device(ABC):
         """Return True if a coordinator has named its release since it started."""
         return self._greetings.has_greeted(coordinator)
 
-    def has_revision(self, coordinator: bytes, revision: int) -> bool:
-        """Return True if a coordinator has greeted with this revision or a later one."""
-        return self.has_greeted(coordinator) and not self._greetings.is_below(coordinator, revision)
-
     def postpone_failover(self, now: Now) -> None:
         """Start again to measure how long the current coordinator is silent, since no connection is up yet."""
         self._turning.turn_to(self.coordinator, now.monotonic_ms)
@@ -114,7 +111,7 @@ class Device(ABC):
     def start(self, now: Now, entropy: bytes) -> Step:
         """Send `Hello` and any pending queries."""
         turn = self._turn(now, entropy)
-        self._greet(turn)
+        self._greet_all(turn)
         return self._end(turn)
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
@@ -123,18 +120,19 @@ class Device(ABC):
         try:
             if sender not in self._turning.all:
                 raise BadMessage("letter-stranger", "the sender is not one of this device's coordinators")
+            self.members.admit(sender, message, signature, turn)
             opened = open_message(message, signature, sender)
             if isinstance(opened.body, Hello):
                 self._clocks.receive(sender, opened.body.clock_ms, now)
             self._verifier.check(opened.header, now.wall_ms)
             has_restarted = self._greetings.heard(opened.header)
-            if has_restarted:  # it no longer knows this device's revision
+            if has_restarted:
                 self._greet(turn, sender)
+                self._said_at_ms = None  # it has dropped what it got meanwhile
             if has_restarted or now.monotonic_ms - self._heard_at_ms.get(sender, -AWAY_MS) >= AWAY_MS:
                 self._reconnected()
             self._heard_at_ms[sender] = now.monotonic_ms
             self.members.heard(opened.header, now.monotonic_ms)
-            self.members.refuse_too_old(sender, turn)
             if opened.header.kind is Kind.MEMBERS:
                 self.members.carry(opened, turn)
             elif opened.header.kind is Kind.PAYEES:
@@ -142,6 +140,10 @@ class Device(ABC):
             else:
                 self._handle(opened, turn)
             self._turning.heard(sender, now.monotonic_ms)
+        except NotAdmitted as refusal:
+            self.trouble = self.members.gate.text(sender)
+            if not refusal.is_greeting and sender not in self.members.gate.refused:
+                self._greet(turn, sender)
         except BadMessage as bad:
             self.trouble = one_line(str(bad))
             if bad.code in self.FAILOVER_CODES:
@@ -214,7 +216,11 @@ class Device(ABC):
 
     def _greet(self, turn: Turn, coordinator: bytes | None = None) -> None:
         hello = Hello(PROTOCOL_VERSION, SCHEMES, self._roster_digest, 0, NO_ID, turn.now.wall_ms, ())
-        turn.send(Kind.HELLO, coordinator or self.coordinator, hello, session_id=REVISION)
+        turn.send(Kind.HELLO, coordinator or self.coordinator, hello, session_id=RELEASE_ID)
+
+    def _greet_all(self, turn: Turn) -> None:
+        for coordinator in self._turning.all:
+            self._greet(turn, coordinator)
 
     def _turn_away(self, turn: Turn) -> None:
         self._greet(turn)
@@ -242,8 +248,8 @@ class Device(ABC):
             self._said_at_ms = now_ms
             self._postponed_at_ms = None
             again = tuple(self._repeat(turn))
-            if self.coordinator in self._greetings.awaited:  # it sends no links until it is greeted
-                self._greet(turn)
+            for coordinator in self.members.gate.refused:  # to learn of its upgrade
+                self._greet(turn, coordinator)
         again += tuple(self._resend(turn))
         step = turn.step(self._said_at_ms + REPEAT_MS)
         return replace(step, send=(*step.send, *again))

@@ -1,6 +1,6 @@
 """Runs a client's closings, activity queries and requests about channels.
 
-Each is sent to a coordinator once that has greeted, and never to one whose release is too old.
+Each is sent to a coordinator once that has greeted, and never to one of another release.
 """
 
 from __future__ import annotations
@@ -79,21 +79,15 @@ class Exchanges:
         for coordinator in self._greetings.boot_ids():
             self._closing_windows.send(closings, coordinator, turn)
         for exchange in self._until_ms:
-            least = exchange.least_revision if isinstance(exchange, ActivitySearch) else 0
             for coordinator in exchange.awaited:
-                if self._greetings.is_too_old(coordinator) or self._greetings.is_below(coordinator, least):
+                if self._greetings.is_refused(coordinator):
                     exchange.skip(coordinator)
                 elif not self._greetings.has_greeted(coordinator):
                     silent[coordinator] = None
                 elif not isinstance(exchange, Closing):
-                    self._send_one(exchange, coordinator, turn, again=exchange in again)
+                    exchange.send(coordinator, turn, again=exchange in again)
+                    self._note_first(exchange, coordinator, now_ms)
         return list(silent)
-
-    def _send_one(
-        self, exchange: ActivitySearch | HostCall, coordinator: bytes, turn: Turn, *, again: bool
-    ) -> None:
-        exchange.send(coordinator, turn, again=again)
-        self._note_first(exchange, coordinator, turn.now.monotonic_ms)
 
     def _note_first(self, exchange: Exchange, coordinator: bytes, now_ms: int) -> None:
         """Begin the pause with the first message to a coordinator, which may have waited for its greeting."""

@@ -14,7 +14,7 @@ from cluster.protocol.messages.kinds import Kind
 class HostCall:
     """One request that is safe to repeat, and the unverified reply of each of the `coordinators`.
 
-    Without a `payload`, it only finds out which of them greet. `older` has those whose release is too old.
+    Without a `payload`, it only finds out which of them greet. `refused` has those of another release.
     """
 
     topic: Topic
@@ -24,17 +24,17 @@ class HostCall:
     life_ms: int = MESSAGE_LIFE_MS
     kind: Kind = Kind.CHANNEL_REQUEST
     replies: dict[bytes, bytes] = field(default_factory=dict)
-    older: set[bytes] = field(default_factory=set)
+    refused: set[bytes] = field(default_factory=set)
     _sent: set[bytes] = field(default_factory=set)
 
     @property
     def awaited(self) -> list[bytes]:
-        """The coordinators that have not answered, and are not known to run an older release."""
-        return [key for key in self.coordinators if key not in self.replies and key not in self.older]
+        """The coordinators that have not answered, and are not known to run another release."""
+        return [key for key in self.coordinators if key not in self.replies and key not in self.refused]
 
     def skip(self, coordinator: bytes) -> None:
-        """Stop waiting for a coordinator whose release is too old."""
-        self.older.add(coordinator)
+        """Stop waiting for a coordinator of another release."""
+        self.refused.add(coordinator)
 
     def send(self, coordinator: bytes, turn: Turn, *, again: bool) -> None:
         """Send the request to a coordinator that has greeted. With `again`, also a second time."""

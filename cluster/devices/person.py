@@ -239,7 +239,7 @@ class Person(Device):
     def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
         """Send a signed request to the wallet service through every coordinator. The call collects the replies."""
         turn = self._turn(now, entropy)
-        coordinators = tuple(key for key in self._turning.all if not self._greetings.is_too_old(key))
+        coordinators = tuple(key for key in self._turning.all if not self._greetings.is_refused(key))
         call = ServiceCall(turn.random(), request, coordinators)
         self._calls = dict([*self._calls.items(), (call.question, call)][-MAX_CALLS:])
         call.ask(turn)
@@ -252,8 +252,8 @@ class Person(Device):
 
     @property
     def has_older_coordinator(self) -> bool:
-        """True if the current coordinator has greeted, and its release is too old."""
-        return self._greetings.is_too_old(self.coordinator)
+        """True if the current coordinator has greeted with another release."""
+        return self._greetings.is_refused(self.coordinator)
 
     @property
     def name(self) -> str:

@@ -7,7 +7,6 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.policy_queries import (
-    POLICY_QUERY_REVISION,
     PolicyAnswer,
     PolicyQuery,
     PolicyQueryRelay,
@@ -34,7 +33,7 @@ class PolicySearch:
 
     def awaited(self, coordinator: bytes) -> list[bytes]:
         """Return the nodes whose answers may still come through a coordinator."""
-        if self._greetings.is_below(coordinator, POLICY_QUERY_REVISION):
+        if self._greetings.is_refused(coordinator):
             return []
         missing = (node for node in self.nodes if node not in self.answers)
         return [node for node in missing if (coordinator, node) not in self._absent]

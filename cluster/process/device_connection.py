@@ -26,7 +26,6 @@ from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.machine.clock_skew import ClockSkew
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Now, Step
-from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.members import Held
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import CoordinatorEntry
@@ -45,7 +44,7 @@ CONNECT_S = DIAL_S
 """How long to try connecting before the coordinator counts as unreachable."""
 
 _UPGRADED_S = 1.0
-"""How long a wait gives coordinators that are too old to greet again, as they do once they are upgraded."""
+"""How long a wait gives coordinators of another release to greet again, as they do once they are upgraded."""
 
 _RESTING_MS = 60_000
 
@@ -142,6 +141,10 @@ class _Connection:
         skew = self._machine.clocks_apart(now())
         return str(skew) if skew.own_ms else f"{self.where} did not answer {self._machine.trouble}".rstrip()
 
+    def release_error(self, coordinator: bytes) -> PeerError:
+        """Return the error for a coordinator that runs another release."""
+        return PeerError(self._machine.members.gate.text(coordinator), code="coordinator-too-old")
+
     def coordinators(self) -> tuple[CoordinatorLink, ...]:
         """Return each coordinator in the roster with the state of its connection."""
         return tuple(
@@ -190,7 +193,7 @@ class _Connection:
         The timeout starts once a connection is up or all have failed, and is longer on a slow link.
 
         Raises:
-            PeerError: no coordinator is reachable, or all are too old.
+            PeerError: no coordinator is reachable, or all run another release.
             AuthenticationError: every coordinator rejects this device.
             KeyboardInterrupt: the process received SIGINT or SIGTERM.
         """
@@ -214,14 +217,14 @@ class _Connection:
             waited_s = self._clock_s() - started
             if not connected and self._clock_s() - called > CONNECT_S:
                 raise _unreachable(self._entries.values())
-            return until() or waited_s > timeout_s or (waited_s > _UPGRADED_S and self._are_all_too_old())
+            return until() or waited_s > timeout_s or (waited_s > _UPGRADED_S and self._are_all_refused())
 
         if self._driver.run(until=enough):
             raise KeyboardInterrupt
         if not connected:
             raise _unreachable(self._entries.values())
-        if self._are_all_too_old() and not until():
-            raise PeerError(too_old_text(self.where), code="coordinator-too-old")
+        if self._are_all_refused() and not until():
+            raise self.release_error(self._machine.coordinator)
         if self._clock_s() - called > LOCK_HOLD_S:
             self._release_lock()  # the command may prompt the user next
         return until()
@@ -258,8 +261,8 @@ class _Connection:
         if len(self._endpoints) > 1 and _is_dialling(self._endpoints.values()):
             self._machine.postpone_failover(now())
 
-    def _are_all_too_old(self) -> bool:
-        return self._entries.keys() <= self._machine.members.unable
+    def _are_all_refused(self) -> bool:
+        return self._entries.keys() <= self._machine.members.gate.refused.keys()
 
     def _release_lock(self, after_s: float = 0) -> None:
         """Let other commands use the data directory after `after_s` seconds. Only clients override this no-op."""

@@ -9,21 +9,26 @@ from assent.ui.treasurer import Treasurer, _Link
 from cluster.errors import PeerError
 from cluster.process.device_connection import PersonConnection
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.release import RELEASE
 
 
 @pytest.mark.parametrize(
-    ("revision", "greets", "code"),
-    [(9, True, ""), (8, True, "upgrade-needed"), (9, False, "first-device-unreachable")],
+    ("release", "greets", "code"),
+    [
+        (RELEASE, True, ""),
+        (RELEASE + 1, True, "upgrade-needed"),
+        (RELEASE, False, "first-device-unreachable"),
+    ],
 )
-def test_a_request_waits_for_the_coordinators_greeting(revision, greets, code, monkeypatch):
-    monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", revision.to_bytes(32, "big"))
+def test_a_request_waits_for_the_coordinators_greeting(release, greets, code, monkeypatch):
+    monkeypatch.setattr("cluster.coordinator.coordinator.RELEASE_ID", release.to_bytes(32, "big"))
     world = World(people={"ann": ("treasurer",)})
     world.hook = lambda envelope: [] if envelope.kind is Kind.HELLO else [envelope]
     world.restart("ann")
     link = object.__new__(_Link)
     link.person, link._fault = world.person("ann"), ""
     world.perform("ann", link.person.look(None, world.now, world.entropy()))
-    assert world.run(lambda: link.person.is_loaded) and not link.person.relays
+    assert not world.run(lambda: link.person.relays, ms=3_000)
     if greets:
         world.hook = lambda envelope: [envelope]
     link.connection = SimpleNamespace(

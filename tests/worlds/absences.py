@@ -20,13 +20,13 @@ def cut_off(world, name):
     drop(world, lambda envelope: name in (envelope.sender, envelope.addressee))
 
 
-def never_confirm(world, revision=10):
-    """Make the coordinator greet with this revision, and never say that a node has caught up."""
+def never_confirm(world):
+    """Make the coordinator never say that a node has caught up."""
 
     def alter(envelope):
         if envelope.kind is Kind.HELLO and envelope.sender == "coord":
             hello = stored_message(SignedMessage(envelope.letter, envelope.signature))
-            header = replace(hello.header, request_id=NO_ID, session_id=revision.to_bytes(32))
+            header = replace(hello.header, request_id=NO_ID)
             signed = seal_message(header, hello.body, world.seats["coord"].identity)
             envelope.letter, envelope.signature = signed.letter, signed.signature
         return [envelope]

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from worlds.evil import admit
 from worlds.policed import PolicedWorld
 from worlds.world import TestIdentity
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import MessageSigner
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, SignedMessage
 from cluster.protocol.messages.kinds import Body as MessageBody
 from cluster.protocol.records.journal import ComplaintRecord
@@ -140,7 +141,7 @@ class ChangingWorld(PolicedWorld):
             self.seats[to].identity.public,
             body,
             wallet_id=wallet_id,
-            session_id=REVISION if kind is Kind.HELLO else NO_ID,
+            session_id=RELEASE_ID if kind is Kind.HELLO else NO_ID,
             expires_at_ms=self.now.wall_ms + 60_000,
         )
 
@@ -155,6 +156,7 @@ class ChangingWorld(PolicedWorld):
         """Deliver a message as if it came over its author's connection, and run the resulting events."""
         machine = self.seats[name].machine
         assert machine is not None
+        admit(machine, author.public)
         step = machine.receive(author.public, message.letter, message.signature, self.now, self.entropy())
         self.perform(name, step)
         self.run(ms=100)

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from worlds import channel_log
 from worlds.books import dealt_book
 from worlds.channel_log import PEER_SCRIPT, checked
+from worlds.evil import admit
 from worlds.nested import fresh
 from worlds.policed import FRIENDS, PolicedWorld
 
@@ -20,7 +21,7 @@ from cluster.features.channels.signer.part import channels_of
 from cluster.process.committing import anchor_updater
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import MessageSigner, open_message
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Hello, Kind
 from cluster.protocol.records.log import Anchored, Head
 from cluster.protocol.wallets.channel_wallet import spec_for_channels
@@ -97,15 +98,16 @@ class Nodes(PolicedWorld):
     def tell(self, name, kind, body, sender=HOST, **ids):
         """Give a node a coordinator's message, and return the step."""
         signed, key = self.signed(sender, kind, name, body, **ids), self.seats[sender].identity.public
+        admit(self.node(name), key)
         step = self.node(name).receive(key, signed.letter, signed.signature, self.now, self.entropy())
         self.perform(name, step)
         return step
 
-    def greet(self, name, sender=HOST, revision=REVISION, *, is_first=True):
+    def greet(self, name, sender=HOST, *, is_first=True):
         if is_first and (channels := channels_of(self.node(name))):
             channels._boots.clear()
         hello = Hello(PROTOCOL_VERSION, SCHEMES, self.roster_digest, 0, bytes(32), self.now.wall_ms, ())
-        return self.tell(name, Kind.HELLO, hello, sender, session_id=revision)
+        return self.tell(name, Kind.HELLO, hello, sender, session_id=RELEASE_ID)
 
     def replies(self, name, outgoing):
         """Return the header and the payload of each message about channels that a node sent."""

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from worlds.bolt_peer import BoltPeer
 from worlds.books import dealt_book
 from worlds.channel_members import HOST, OTHER, TIP, Nodes, made
+from worlds.evil import admit
 from worlds.nested import fresh
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
@@ -490,6 +491,7 @@ class Cluster(Nodes):
         for _ in range(30):
             signed = self.signed("client", kind, to, body, DAY_MS, **ids)
             if (machine := self.seats[to].machine) is not None:
+                admit(machine, key)
                 self.perform(
                     to, machine.receive(key, signed.letter, signed.signature, self.now, self.entropy())
                 )

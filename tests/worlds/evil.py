@@ -11,7 +11,7 @@ from worlds.world import START_MS, World
 
 from cluster.protocol.machine.step import Outgoing
 from cluster.protocol.messages.codec import Message, MessageSigner, encode, open_message, seal_message
-from cluster.protocol.messages.hello import REVISION, Hello
+from cluster.protocol.messages.hello import RELEASE_ID, Hello
 from cluster.protocol.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
@@ -33,7 +33,7 @@ from cluster.signer.node.owner_commands import Answer
 from policy.judging.tags import WAIT
 
 HELD = {Kind.HELD_LIST, Kind.HELD_WORD, Kind.HELD_PARTS}
-UNASKED = {Kind.HELLO, Kind.CLOCK_ASK, Kind.HEARTBEAT, Kind.HEAD_ASK, *HELD}
+UNASKED = {Kind.HELLO, Kind.CATCH_UP, Kind.CLOCK_ASK, Kind.HEARTBEAT, Kind.HEAD_ASK, *HELD}
 """The message kinds that nodes send unprompted."""
 
 
@@ -76,7 +76,7 @@ class EvilCoordinator:
         world.perform(node, world.node(node).tick(world.now, world.entropy()))
         query_id = world.node(node).catch_up.query_for(world.seats["coord"].identity.public)
         hello = Hello(PROTOCOL_VERSION, SCHEMES, NO_ID, 0, NO_ID, world.now.wall_ms, ())
-        self.tell(node, Kind.HELLO, hello, request_id=query_id, session_id=REVISION)
+        self.tell(node, Kind.HELLO, hello, request_id=query_id, session_id=RELEASE_ID)
 
     def hand_over(self, node: str, signed: SignedMessage) -> list[Message]:
         """Deliver an already signed message and return the replies, without the unprompted kinds."""
@@ -84,6 +84,7 @@ class EvilCoordinator:
         machine = world.seats[node].machine
         assert machine is not None
         sender = world.seats["coord"].identity.public
+        admit(machine, sender)
         step = machine.receive(sender, signed.letter, signed.signature, world.now, world.entropy())
         world.perform(node, step)
         return [message for message in self.opened(node, step.send) if message.header.kind not in UNASKED]
@@ -132,6 +133,11 @@ class EvilCoordinator:
     ) -> list[Message]:
         """Order a node to sign a session and return the replies."""
         return self.tell(node, Kind.ORDER, Order(entries), wallet_id=wallet_id, request_id=request_id)
+
+
+def admit(machine: object, peer: bytes) -> None:
+    """Let a machine take a peer's messages as if it had greeted, which any attacker can do."""
+    getattr(machine.members, "sync", machine.members).gate.admitted.add(peer)
 
 
 def resigned(world: World, envelope: Envelope, **changes: object) -> Envelope:

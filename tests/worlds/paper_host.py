@@ -49,9 +49,9 @@ class PaperHost:
         client = SimpleNamespace(roster=roster, call_host=self._call, send_closes=self._unreachable)
         client.book = SimpleNamespace(hosts={})
         client.has_greeted = lambda coordinator: False  # it has no payments to be asked about
-        client.has_revision = lambda coordinator, revision: False  # nor any movements
         client.payees = SimpleNamespace(carriers={})
         line = SimpleNamespace(client=client, send=lambda step: None, wait=lambda until, timeout_s: until())
+        line.release_error = lambda host: PeerError("another release", code="coordinator-too-old")
         patch.setattr(ClientSession, "line", lambda session: nullcontext(line))
         patch.setattr("assent._client.channels.host_link.is_channel_wallet", lambda charter: True)
         spec = ChannelSpec("", 1, self.host.identity[:8])
@@ -96,7 +96,7 @@ class PaperHost:
         [host] = call.coordinators
         self.addressee = host
         if self.is_older:
-            call.older.add(host)
+            call.refused.add(host)
         if self.is_older or (self.is_away and host == self.host.identity):
             return
         asks = decode(call.payload, Request).asks

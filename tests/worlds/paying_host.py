@@ -2,6 +2,7 @@
 
 from worlds.channel_members import HOST
 from worlds.channels import Cluster
+from worlds.evil import admit
 
 from cluster.features.channels.protocol.payments import MAX_BATCH, AskQuote, PayInvoices
 from cluster.protocol.messages.codec import header_of
@@ -78,6 +79,7 @@ class Payers(Cluster):
             "client", kind, HOST, body, wallet_id=self.wallet.wallet_id, request_id=request_id
         )
         key = self.seats["client"].identity.public
+        admit(self.coordinator, key)
         self.perform(
             HOST, self.coordinator.receive(key, signed.letter, signed.signature, self.now, self.entropy())
         )

@@ -15,7 +15,7 @@ from assent._client.channels.dealing.files import BookFile, check_disk, finish, 
 from assent._client.channels.dealing.sizes import BookSize, dealing_s, file_bytes, megabytes
 from assent._client.channels.dealing.streaming import cores, deal_into
 from assent._client.channels.events import BookProgressed
-from assent._client.channels.host_link import HostLink, older_coordinator, refusal_error
+from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.listing import BookInfo, book_info
 from assent._client.channels.mainnet import check_dealer
 from assent._client.keeping import keep
@@ -331,8 +331,6 @@ def _upload_copy(link: HostLink, path: Path, datadir: DataDir, progress: Progres
 def upload_book(link: HostLink, book: BookFile, datadir: DataDir, progress: Progress) -> BookInfo:
     """Send a book to the host, and keep a copy for the next host. A repeat continues where the host's copy ends."""
     header, status = book.header, link.ask()
-    if header.bits > OLD_MAX_BITS and status.acceptance is None:
-        raise older_coordinator(link.host().name)
     is_in_use = any(channel.proposal.book == header for channel in status.state.channels)
     if header.id in status.state.used_ids and not is_in_use:
         raise Refused(

@@ -85,7 +85,7 @@ class ForwardWatch:
         return bool(new)
 
     def _ask(self, host: bytes) -> None:
-        if host not in self._calls or self._calls[host].older:
+        if host not in self._calls or self._calls[host].refused:
             self._calls[host] = self._line.send(AskForwards(self._cursor(host)), host)
 
     def _cursor(self, host: bytes) -> ForwardCursor:

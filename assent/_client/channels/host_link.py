@@ -24,7 +24,6 @@ from cluster.features.channels.protocol.orders import Refused as HostRefusal
 from cluster.features.channels.protocol.requests import BookPiece, PieceTaken, Query, Request, Status
 from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic
-from cluster.protocol.messages.hello import too_old_text
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.roster.roster import CoordinatorEntry, Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -34,7 +33,6 @@ from lightning.values import decode, encode
 
 __all__ = [
     "HOST_AWAY",
-    "older_coordinator",
     "run_call",
     "HostLink",
     "channel_wallet",
@@ -73,11 +71,6 @@ def channel_wallet(book: ClientWallets, name: str) -> Proposed:
         raise ConfigError(f"wallet {name} is not a channel wallet; {advice}", code="no-channel-wallet")
     require_complete(entry.wallet)
     return entry
-
-
-def older_coordinator(name: str) -> PeerError:
-    """Return the error for a coordinator whose release is too old."""
-    return PeerError(too_old_text(f"coordinator {name}"), code="coordinator-too-old")
 
 
 def refusal_error(refusal: HostRefusal, lead: str) -> ClusterError:
@@ -168,8 +161,8 @@ class HostLink:
             run_call(self.connection, call, self.answer_s, self._has_moved)
             if not self._has_moved():
                 break
-        if call.older:
-            raise older_coordinator(host.name)
+        if call.refused:
+            raise self.connection.release_error(host.identity)
         if not call.replies:
             raise PeerError(
                 f"coordinator {host.name} did not answer about the channels; check that it runs (`assent run`), and "

@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from assent._client.channels.host_link import ANSWER_S, older_coordinator, run_call
+from assent._client.channels.host_link import ANSWER_S, run_call
 from assent._client.channels.host_search import HostSearch, known_change, known_host
 from assent._client.session import ClientSession
 from cluster.devices.host_call import HostCall
@@ -107,8 +107,8 @@ class NewsLine:
 
     def answer(self, call: HostCall) -> News | None:
         """Return the answer to a call, or None if it has not come. Raise as `ask` does if none can be used."""
-        if call.older:
-            raise older_coordinator(self.host.name)
+        if call.refused:
+            raise self.connection.release_error(self.host.identity)
         return self._read(next(iter(call.replies.values()))) if call.replies else None
 
     def silence(self) -> PeerError:

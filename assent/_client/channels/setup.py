@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from assent._client.channels.events import CoordinatorUnchecked
-from assent._client.channels.host_link import older_coordinator, run_call
+from assent._client.channels.host_link import run_call
 from assent._client.new_wallets.keygen import Proposal, make_wallet, prepare_proposal, present_nodes
 from assent._client.session import ClientSession
 from cluster.devices.charter_text import Template
@@ -135,8 +135,8 @@ def _check_coordinators(client: ClientSession, proposal: Proposal) -> None:
     with client.line() as connection:
         run_call(connection, call, _GREETING_S)
     for entry in roster.coordinators:
-        if entry.identity in call.older:
-            raise older_coordinator(entry.name)
+        if entry.identity in call.refused:
+            raise connection.release_error(entry.identity)
         if entry.identity in call.replies:
             continue
         if entry.identity.startswith(spec.host_prefix):

@@ -96,7 +96,8 @@ def catch_up(client: ClientSession) -> MembersShown:
         # A coordinator lists its changes right after its greeting, or not at all if it has none. So the list is known
         # once it has answered a later question.
         connection.wait(
-            lambda: sync.has_greeted(machine.coordinator) or machine.coordinator in sync.unable, _CATCH_UP_S
+            lambda: sync.has_greeted(machine.coordinator) or machine.coordinator in sync.gate.refused,
+            _CATCH_UP_S,
         )
         search, step = machine.look_for_wallets(system_clock(), os.urandom(32))
         connection.send(step)
@@ -105,7 +106,7 @@ def catch_up(client: ClientSession) -> MembersShown:
                 search.answered
                 and (
                     sync.is_level(machine.coordinator, with_countdowns=True)
-                    or machine.coordinator in sync.unable
+                    or machine.coordinator in sync.gate.refused
                 )
             ),
             _CATCH_UP_S,

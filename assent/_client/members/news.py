@@ -9,7 +9,6 @@ from assent._client.members.known import known_members
 from cluster.admin.member_replies import SPLIT_ADVICE, MembersShown
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.messages.hello import UPGRADE_ADVICE
 
 __all__ = ["News", "member_news", "members_if_known", "older_releases", "rival_news", "unacknowledged_names"]
 
@@ -98,14 +97,6 @@ def _resharing_news(shown: MembersShown) -> Iterator[News]:
 
 
 def older_releases(shown: MembersShown) -> Iterator[News]:
-    """Yield a warning about the nodes, and one about the coordinators, that run an older release."""
-    if shown.older_nodes:
-        text = (
-            f"node {', '.join(shown.older_nodes)} runs an older release (before 0.14) and is refused: "
-            "it ignores changes of members, and keeps obeying a removed party"
-        )
-        yield News("older-release", text, UPGRADE_ADVICE)
-    if shown.older_coordinators:
-        effect = "it is not used" if shown.can_change else "nothing is signed and members cannot be changed"
-        text = f"coordinator {', '.join(shown.older_coordinators)} runs an older release (before 0.14), so {effect}"
-        yield News("older-release", text, UPGRADE_ADVICE)
+    """Yield a warning about each machine that runs another release."""
+    for line in shown.other_releases:
+        yield News("older-release", line, "until then it counts as switched off")

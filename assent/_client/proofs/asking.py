@@ -247,7 +247,7 @@ def _ask(
     if error is None:
         client.progress(parts.followed[-1].signed_event(client))
         return [request.view.asked for request in stored]
-    if isinstance(error, Refused) or error.code.endswith("-too-old"):
+    if isinstance(error, Refused):
         # Nobody must be asked any longer for a proof that has failed.
         unsigned = [request.id for request in stored if request.view.signed is None]
         close_requests(client, requests[0].subject.wallet.wallet_id, unsigned)

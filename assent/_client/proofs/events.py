@@ -158,17 +158,6 @@ class PartSigned(Event, frozen=True):
         return f"signed {self.done} of {self.total} requests"
 
 
-class NodesTooOld(Event, frozen=True):
-    """These nodes run a release without proofs. The others may still be enough."""
-
-    level: ClassVar[Level] = Level.WARNING
-    nodes: tuple[str, ...]
-
-    def describe(self) -> str:
-        """Return the nodes to upgrade."""
-        return f"too old to sign proofs: {', '.join(self.nodes)}; upgrade to Assent 0.15 or later"
-
-
 class KeyPathNotUsed(Event, frozen=True):
     """The signers were not those of the key path, so the signature is by a script."""
 

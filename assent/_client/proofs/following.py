@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from assent._client.proofs.events import ApprovalNeeded, NodesTooOld, PartSigned, SignerOffline
-from assent._client.proofs.refusals import too_old_error, too_old_nodes, with_way_back
+from assent._client.proofs.events import ApprovalNeeded, PartSigned, SignerOffline
+from assent._client.proofs.refusals import with_way_back
 from assent._client.session import ClientSession
 from assent._client.signing.errors import RESUME, outcome_error
 from assent._client.signing.events import ActsAwaited, ApprovalAwaited, RoundTripNeeded
@@ -29,7 +29,6 @@ class Parts:
         self._client = client
         self._total = total
         self._unsigned = len(followed)
-        self._too_old: set[str] = set()
         self._reported: set[Event] = set()
 
     def is_done(self) -> bool:
@@ -37,10 +36,6 @@ class Parts:
         for part in self.followed:
             if part.view.open_at:
                 self.seen_open.add(part.view.subject.request_id)
-            too_old = too_old_nodes(part.view, self._client.party.need_roster())
-            if new := sorted(too_old - self._too_old):
-                self._too_old |= too_old
-                self._client.progress(NodesTooOld(tuple(new)))
             self._report(part, part.news())
         unsigned = [part.view for part in self.followed if part.view.final is None]
         if len(unsigned) < self._unsigned and self._total > 1:
@@ -56,8 +51,6 @@ class Parts:
         part = min(unsigned, key=lambda it: it.view.open and not it.view.hopeless)
         for each in unsigned if part.view.open else [part]:
             self._report(each, each.verdicts.events(each.view))
-        if (error := too_old_error(connection, part.view, self._too_old)) is not None:
-            return error
         heard = connection.client.cluster.heard
         resume = RESUME
         if len(unsigned) > 1:

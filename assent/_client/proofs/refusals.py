@@ -1,17 +1,12 @@
-"""The errors of a proof that cannot be requested, or that a machine is too old for."""
+"""The errors of a proof that cannot be requested, or that was refused."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
 from cluster.devices.client_views import SigningView
-from cluster.errors import ClusterError, PeerError, Refused, UsageError
-from cluster.process.device_connection import ClientConnection
+from cluster.errors import ClusterError, Refused, UsageError
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.proof_requests import PROOFS_REVISION
 from cluster.protocol.requests.votes import is_owners_refusal
-from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from taproot.message_text import text_fault
@@ -22,8 +17,6 @@ __all__ = [
     "claim_error",
     "outer_space",
     "pasted_character",
-    "too_old_error",
-    "too_old_nodes",
     "with_way_back",
 ]
 
@@ -84,43 +77,3 @@ def with_way_back(error: ClusterError, view: SigningView) -> ClusterError:
     )
     advised.facts.update(error.facts)
     return advised
-
-
-def too_old_nodes(view: SigningView, roster: Roster) -> set[str]:
-    """Return the names of the nodes that cannot read a request for a proof."""
-    return {roster.name_of(key) for key in _too_old(view)}
-
-
-def _too_old(view: SigningView) -> set[bytes]:
-    return {
-        key
-        for key, node in view.nodes.items()
-        if node.reach == "version-mismatch" or (node.verdict and _takes_it_for_a_psbt(node.verdict.codes))
-    }
-
-
-def _takes_it_for_a_psbt(codes: Collection[str]) -> bool:
-    """A machine that knows proofs never gives this code for one."""
-    return "malformed" in codes
-
-
-def too_old_error(
-    connection: ClientConnection, view: SigningView, names: Collection[str]
-) -> ClusterError | None:
-    """Return the error for a request that failed because the coordinator, or the nodes `names`, are too old."""
-    client = connection.client
-    is_old = client.has_greeted(client.coordinator) and not client.has_revision(
-        client.coordinator, PROOFS_REVISION
-    )
-    if view.state == StatusState.REJECTED and (is_old or _takes_it_for_a_psbt(view.codes)):
-        return PeerError(
-            f"{connection.where} is too old for proofs; upgrade it to Assent 0.15 or later",
-            code="coordinator-too-old",
-        )
-    old = view.subject.wallet.charter.participants(_too_old(view))
-    if old and not view.subject.possible_without(old):
-        return PeerError(
-            f"too few nodes can sign proofs; upgrade {', '.join(sorted(names))} to Assent 0.15 or later",
-            code="node-too-old",
-        )
-    return None

@@ -45,15 +45,11 @@ class OtherClientsUnknown(Event, frozen=True):
     """No coordinator listed the payments of the wallet's other clients."""
 
     level: ClassVar[Level] = Level.WARNING
-    coordinator_too_old: bool
 
     def describe(self) -> str:
         """Return a warning that another client may be making the same payment or spending the same coins."""
-        cause = (
-            "upgrade the coordinator" if self.coordinator_too_old else "no coordinator listed them in time"
-        )
         return (
-            f"cannot see the other clients' payments ({cause}); "
+            "cannot see the other clients' payments (no coordinator listed them in time); "
             "one of them may be making the same payment or spending the same coins"
         )
 
@@ -105,7 +101,7 @@ def fetch_activity(
         connection.send(step)
         _wait(connection, search, is_urgent=is_urgent)
     if search is None or not search.complete:
-        client.progress(OtherClientsUnknown(search is not None and bool(search.too_old)))
+        client.progress(OtherClientsUnknown())
     if search is None:
         return WalletActivity((), is_complete=False)
     entries = [
@@ -127,8 +123,8 @@ def fetch_own_requests(
 ) -> WalletActivity:
     """Return the verified on-chain requests that the coordinators list as this client's, if their ids are `is_lost`.
 
-    A coordinator of release 14 is not asked, and does not count as silent. If pages are still arriving at the
-    deadline of a `timed` question, every coordinator counts as silent, since the unfinished list may be the true one.
+    If pages are still arriving at the deadline of a `timed` question, every coordinator counts as silent, since
+    the unfinished list may be the true one.
     """
     roster, search = client.party.need_roster(), None
     earlier = None if timed is None else timed.unfinished
@@ -143,7 +139,7 @@ def fetch_own_requests(
         is_unfinished = not _wait_for_all(connection, search, deadline)
     if search is None:
         return WalletActivity((), is_complete=False, silent=_silent(roster, ()))
-    silent = _silent(roster, () if is_unfinished else search.complete | search.too_old)
+    silent = _silent(roster, () if is_unfinished else search.complete)
     if timed is not None:
         timed.unfinished = search if is_unfinished else None
         timed.unheard = frozenset(silent) if timed.unheard is None else timed.unheard.intersection(silent)

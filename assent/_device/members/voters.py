@@ -224,7 +224,7 @@ class ApproverVoter:
         connection, person = self.connection, self._person
 
         def is_older() -> bool:
-            return person.coordinator in person.members.unable
+            return person.coordinator in person.members.gate.refused
 
         for _ in connection.rounds():
             # A coordinator lists its changes right after its greeting, or not at all if it has none. So the list is

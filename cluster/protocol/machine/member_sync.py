@@ -1,6 +1,6 @@
 """Keeps a machine's board of roster changes level with those of its peers, by exchanging inventories.
 
-Nothing is sent while no change has ever been proposed and no node is too old, or to a peer whose release is too old.
+Nothing is sent while no change has ever been proposed and all machines run one release.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from cluster.protocol.machine.pacing import transfer_ms
-from cluster.protocol.machine.step import Notice
+from cluster.protocol.machine.release_gate import NotAdmitted, ReleaseGate
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import (
@@ -26,10 +26,10 @@ from cluster.protocol.members.exchange import (
     without_countdowns,
 )
 from cluster.protocol.members.statements import statement_id
-from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.hello import is_too_old, too_old_text
+from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Header, Kind
-from cluster.protocol.messages.members import Held, Members, WalletProof
+from cluster.protocol.messages.members import Held, Members, OtherRelease, WalletProof
+from cluster.protocol.messages.release import RELEASE, mismatch_text
 from cluster.protocol.records.members import LinkRecord
 
 RETRY_MS = 4_000
@@ -51,7 +51,7 @@ class _Peer:
     sent: tuple[int, frozenset[Held] | None] | None = None
     """The board's version and the peer's inventory when the last message was sent."""
     due_ms: int = 0
-    sent_older: tuple[bytes, ...] = ()
+    sent_refused: tuple[OtherRelease, ...] = ()
     offered: frozenset[Held] = frozenset()
     """The statements in its last message. The board had the version `offered_at` once it had read them."""
     offered_at: int = -1
@@ -68,17 +68,14 @@ class MemberSync:
         With `peers_only_reply`, a peer's silence does not mean that it is gone.
         """
         self.board = board
-        self.older: dict[bytes, tuple[bytes, ...]] = {}
-        """The nodes of an older release, as each coordinator lists them."""
-        self.unable: set[bytes] = set()
-        """The peers whose latest `Hello` showed a release that is too old."""
+        self.gate = ReleaseGate(board)
+        self.reported: dict[bytes, tuple[OtherRelease, ...]] = {}
+        """The machines of another release, as each coordinator lists them."""
         self.carried: frozenset[Held] | None = None
         """The inventory of a coordinator that is not in the roster yet, if the process exchanges items with one."""
         self._with_statements = with_statements
         self._peers_only_reply = peers_only_reply
         self._peers: dict[bytes, _Peer] = {}
-        self._old_boots: dict[bytes, bytes] = {}
-        self._named: set[bytes] = set()
         self._catalogues: dict[tuple[bool, bool], tuple[int, dict[Held, Item], frozenset[Held]]] = {}
         self._assembled_version = -1
 
@@ -86,35 +83,35 @@ class MemberSync:
         """Return when each peer that has greeted was last heard."""
         return {key: peer.heard_at_ms for key, peer in self._peers.items()}
 
+    def admit(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
+        """Pass a message through the gate, and forget a peer that it refuses. Call this before the body is read."""
+        try:
+            self.gate.check(sender, message, signature, turn)
+        except NotAdmitted:
+            self._peers.pop(sender, None)
+            self.reported.pop(sender, None)
+            raise
+
     def heard(self, header: Header, now_ms: int) -> None:
         """Note the header of any verified message from a peer."""
         sender, peer = header.sender, self._peers.get(header.sender)
-        if header.kind is Kind.HELLO and is_too_old(header.session_id):
-            self.unable.add(sender)
-            self._old_boots[sender] = header.boot_id
-        elif sender in self.unable and (header.kind is Kind.HELLO or self._is_restarted_device(header)):
-            self.unable.remove(sender)
-        if sender in self.unable:
-            self._peers.pop(sender, None)
-        elif header.kind in {Kind.HELLO, Kind.MEMBERS} and (peer is None or peer.boot_id != header.boot_id):
+        if header.kind in {Kind.HELLO, Kind.MEMBERS} and (peer is None or peer.boot_id != header.boot_id):
             self._peers[sender] = _Peer(header.boot_id, now_ms)
-            self.older.pop(sender, None)
+            self.reported.pop(sender, None)
         elif peer is not None:
             peer.heard_at_ms = now_ms
 
-    def refuse_too_old(self, sender: bytes, turn: Turn) -> None:
-        """Raise BadMessage if a peer's release is too old, and notify the owner the first time. Call `heard` first."""
-        if sender in self.unable:
-            text = too_old_text(self.board.roster.name_of(sender))
-            if sender not in self._named:
-                self._named.add(sender)
-                turn.notify(Notice(sender, "", text, "version-mismatch"))
-            raise BadMessage("version-mismatch", text)
-
-    def _is_restarted_device(self, header: Header) -> bool:
-        # A device greets only the coordinator that it uses, so the others would never learn of its upgrade.
-        is_device = self.board.roster.role_of(header.sender) not in {"node", "coordinator", ""}
-        return is_device and header.boot_id != self._old_boots.get(header.sender)
+    def mismatches(self) -> dict[bytes, str]:
+        """Return, for each machine that this one or a coordinator refuses, the line that names both releases."""
+        roster = self.board.roster
+        lines = {
+            other.identity: mismatch_text(roster.name_of(other.identity), other.release, entry.name)
+            for entry in roster.coordinators
+            for other in self.reported.get(entry.identity, ())
+            if other.release != RELEASE
+        }
+        lines |= {peer: self.gate.text(peer) for peer in self.gate.refused}
+        return {key: line for key, line in lines.items() if roster.role_of(key)}
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Store what is new and valid in a peer's message. Call `heard` first."""
@@ -129,7 +126,7 @@ class MemberSync:
         versions = {statement_id(statement)[:16] for statement in statements}
         peer.offered = frozenset(held for held in body.inventory if held.version in versions)
         peer.offered_at = self.board.version
-        self.older[sender] = body.older
+        self.reported[sender] = body.refused
 
     def assemble(self, proofs: Callable[[], Iterable[WalletProof]], turn: Turn) -> None:
         """Store the links that the nodes' votes and certificates complete. `proofs` lists the finished wallets."""
@@ -140,29 +137,29 @@ class MemberSync:
                 turn.store(LinkRecord(turn.now.wall_ms, link))
             self._assembled_version = self.board.version
 
-    def send(self, turn: Turn, older: Callable[[], tuple[bytes, ...]] = tuple) -> None:
+    def send(self, turn: Turn, listed: tuple[OtherRelease, ...] = ()) -> None:
         """Send each peer what it lacks, or this machine's inventory if the two differ or the peer asked.
 
-        `older` lists the nodes of an older release. A change of that list is sent too.
+        `listed` has the machines that a coordinator refuses. A change of that list is sent too.
         """
-        now_ms, listed = turn.now.monotonic_ms, older()
+        now_ms = turn.now.monotonic_ms
         for key, peer in self._peers.items():
             is_gone = not self._peers_only_reply and now_ms - peer.heard_at_ms > SILENT_AFTER_MS
-            if is_gone or (peer.inventory is None and self.board.is_empty and listed == peer.sent_older):
+            if is_gone or (peer.inventory is None and self.board.is_empty and listed == peer.sent_refused):
                 continue
             items, inventory = self._catalogue(key)
             differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)
             is_fresh = state != peer.sent or now_ms >= peer.due_ms
-            if ((differs or peer.wants_reply) and is_fresh) or listed != peer.sent_older:
+            if ((differs or peer.wants_reply) and is_fresh) or listed != peer.sent_refused:
                 offer = Offer() if peer.inventory is None else lacking(items, peer.inventory)
                 sent = turn.send(
                     Kind.MEMBERS, key, Members(tuple(items), offer.links, offer.statements, differs, listed)
                 )
-                peer.wants_reply, peer.sent, peer.sent_older = False, state, listed
+                peer.wants_reply, peer.sent, peer.sent_refused = False, state, listed
                 peer.due_ms = now_ms + transfer_ms(len(sent.letter)) + RETRY_MS
 
     def has_greeted(self, key: bytes) -> bool:
-        """Return True if a peer has been heard, and is not too old."""
+        """Return True if a peer has greeted with this release."""
         return key in self._peers
 
     def is_level(self, key: bytes, *, with_countdowns: bool = False) -> bool:

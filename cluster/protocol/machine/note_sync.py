@@ -20,9 +20,6 @@ from cluster.protocol.records.members import NoteKept
 from cluster.protocol.roster.device_notes import Noted, open_note
 from cluster.protocol.roster.roster import Roster
 
-NOTES_REVISION = 10
-"""The first revision that reads `DeviceNotes`."""
-
 SILENT_AFTER_MS = 15_000
 """Nothing is sent to a peer that has been silent for this long."""
 
@@ -37,7 +34,6 @@ class _Run:
 
     boot_id: bytes
     heard_ms: int = 0
-    revision: int = 0
     held: dict[bytes, int] | None = None
     offered: tuple[SignedNote, ...] = ()
     pause: Backoff = field(default_factory=Backoff)
@@ -89,8 +85,6 @@ class NoteSync(Part):
         if run is None or run.boot_id != header.boot_id:
             run = self._runs[header.sender] = _Run(header.boot_id)
         run.heard_ms = now_ms
-        if header.kind is Kind.HELLO:
-            run.revision = int.from_bytes(header.session_id, "big")
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Store what is new in a peer's message, and answer with this machine's list. Call `heard` first."""
@@ -107,8 +101,7 @@ class NoteSync(Part):
         now_ms = turn.now.monotonic_ms
         deadlines = []
         for peer, run in self._runs.items() if self.by_node else ():
-            is_present = now_ms - run.heard_ms <= SILENT_AFTER_MS and self._is_peer(peer)
-            if run.revision < NOTES_REVISION or not is_present:
+            if now_ms - run.heard_ms > SILENT_AFTER_MS or not self._is_peer(peer):
                 continue
             lacked = self._lacked(run)
             if lacked != run.offered:

@@ -17,9 +17,6 @@ from cluster.protocol.messages.kinds import Header, Kind
 from cluster.protocol.messages.people import MAX_OFFERED, MAX_PASSED_REPLIES, PassedReply, Rejections
 from cluster.protocol.roster.roster import Roster
 
-REJECTIONS_REVISION = 10
-"""The first revision that reads `Rejections`."""
-
 SILENT_AFTER_MS = 15_000
 """Nothing is offered to a peer that has been silent for this long."""
 
@@ -28,12 +25,11 @@ _MAX_BYTES = 800 * 1024
 
 @dataclass(slots=True)
 class _Run:
-    """What is known about a peer since it last started. `revision` is None until it greets."""
+    """What is known about a peer since it last started."""
 
     boot_id: bytes
     answers: RateLimit
     heard_ms: int = 0
-    revision: int | None = None
     confirmed: set[bytes] = field(default_factory=set)
     offered: tuple[bytes, ...] = ()
     wanted: tuple[bytes, ...] = ()
@@ -70,13 +66,11 @@ class RejectionSync:
             before = ended if run is None else ended | run.ended_before
             run = self._runs[header.sender] = _Run(header.boot_id, answers, ended=ended, ended_before=before)
         run.heard_ms = now_ms
-        if header.kind is Kind.HELLO:
-            run.revision = int.from_bytes(header.session_id, "big")
 
     def unconfirmed(self, peer: bytes, wall_ms: int) -> list[Rejection]:
-        """Return the standing rejections that a peer has yet to confirm, unless it is known not to read them."""
+        """Return the standing rejections that a peer has yet to confirm."""
         run = self._runs.get(peer)
-        if run is None or (run.revision is not None and run.revision < REJECTIONS_REVISION):
+        if run is None:
             return []
         shown = self.shown(peer, wall_ms)
         return [kept for kept in shown if kept.approval is None and kept.refusal.id not in run.confirmed]
@@ -144,7 +138,7 @@ class RejectionSync:
         now_ms = turn.now.monotonic_ms
         deadlines = []
         for peer, run in self._runs.items() if self._store.by_topic else ():
-            if (run.revision or 0) < REJECTIONS_REVISION or now_ms - run.heard_ms > SILENT_AFTER_MS:
+            if now_ms - run.heard_ms > SILENT_AFTER_MS:
                 continue
             ended = self._ended(peer, turn.now.wall_ms)
             settled = run.confirmed - run.ended.symmetric_difference(ended)

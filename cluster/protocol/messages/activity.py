@@ -7,8 +7,9 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.signing import Final
+from cluster.protocol.messages.status import AirGap
 from cluster.protocol.messages.tails import Extensible
-from cluster.protocol.messages.types import MAX_NODES, Bytes32, SignedMessage
+from cluster.protocol.messages.types import MAX_NODES, Bytes32, Millis, SignedMessage
 
 MAX_ENTRIES = 64
 """The most requests in one Activity message."""
@@ -18,9 +19,13 @@ MAX_VOTES = MAX_NODES
 
 
 class ActivityQuery(Extensible, frozen=True):
-    """A client's query for the other clients' requests for a wallet, from the first whose id is above `after`."""
+    """A client's query for the other clients' requests for a wallet, from the first whose id is above `after`.
+
+    With `own`, it asks for this client's own requests that are older than `after`, newest first.
+    """
 
     after: Bytes32
+    own: bool = False
 
 
 class ActivityEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -40,8 +45,11 @@ class Activity(Extensible, frozen=True):
     """A coordinator's list of requests for a wallet. Only the signed messages and signatures in it are trustworthy.
 
     A reply to an ActivityQuery is ordered by request id, and `more` says that another page follows. Without a
-    query, it holds the answers to the one request that the header names.
+    query, it holds the answers to the one request that the header names. `seen_ms` has, for each of a
+    client's own requests, when the coordinator stored it.
     """
 
     entries: Annotated[tuple[ActivityEntry, ...], Meta(max_length=MAX_ENTRIES)]
     more: bool
+    seen_ms: Annotated[tuple[Millis, ...], Meta(max_length=MAX_ENTRIES)] = ()
+    air_gap: AirGap | None = None

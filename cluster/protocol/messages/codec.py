@@ -165,16 +165,21 @@ def open_message(message: bytes, signature: bytes, sender: bytes) -> Message:
     Raises:
         BadMessage: the size, signature, encoding, version or sender is invalid.
     """
+    check_signature(sender, message, signature)
+    opened = _decode(message, signature, _body)
+    if opened.header.sender != sender:
+        raise BadMessage("letter-sender", "the sender in the header is not the signer")
+    return opened
+
+
+def check_signature(sender: bytes, message: bytes, signature: bytes) -> None:
+    """Raise BadMessage if a message is too large, or `sender` has not signed it."""
     if len(message) > MAX_MESSAGE_BYTES:
         raise BadMessage(
             "letter-oversize", f"the message has {len(message)} bytes, and the limit is {MAX_MESSAGE_BYTES}"
         )
     if not verify_signature(sender, message, signature):
         raise BadMessage("letter-signature", "the signature does not match the sender's key")
-    opened = _decode(message, signature, _body)
-    if opened.header.sender != sender:
-        raise BadMessage("letter-sender", "the sender in the header is not the signer")
-    return opened
 
 
 def header_of(message: bytes) -> Header:

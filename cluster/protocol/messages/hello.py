@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes32, Code, Count, Millis, Note
 
@@ -25,8 +26,8 @@ class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 class Hello(Extensible, frozen=True):
     """The first message on a connection. It reports the sender's versions, roster hash, records, time and wallets.
 
-    The header's session id is the sender's revision, which says which newer kinds of message it reads. A node that
-    was away sets the request id, and a coordinator repeats it once that node has read all that it holds.
+    The header's session id is the sender's release. A node that was away sets the request id, and a coordinator
+    repeats it once that node has read all that it holds.
     """
 
     protocol: Count
@@ -41,23 +42,15 @@ class Hello(Extensible, frozen=True):
 RESTART_EVERY_MS = 1_000
 """A peer's restarts are acted on at most once in this interval, because each one causes all state to be resent."""
 
-REVISION = (10).to_bytes(32, "big")
-"""The session id in a Hello's header. Release 15 greets with revision 10."""
+RELEASE_ID = RELEASE.to_bytes(32, "big")
+"""The session id in the header of this program's `Hello`."""
 
-CATCH_UP_REVISION = 10
-"""From this revision on, a coordinator says when a node has caught up, and an approver reads expired announcements."""
+GREET_BACK = b"\xff" * 32
+"""The request id of a `Hello` with which a coordinator asks for the peer's."""
 
-OLDEST_REVISION = 9
-"""The revision of release 14. A machine that greets with a lower one is refused."""
-
-UPGRADE_ADVICE = "upgrade Assent there and restart it; a cluster that keeps running must go by way of 0.14"
+MAX_RELEASE = 65_535
 
 
-def is_too_old(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id runs a release before 14."""
-    return int.from_bytes(session_id, "big") < OLDEST_REVISION
-
-
-def too_old_text(name: str) -> str:
-    """Return the sentence that names a machine of a release before 14, with the way to upgrade it."""
-    return f"{name} runs a release older than 0.14 and is refused: {UPGRADE_ADVICE}"
+def release_in(session_id: bytes) -> int:
+    """Return the release that the session id of a `Hello` states."""
+    return min(int.from_bytes(session_id, "big"), MAX_RELEASE)

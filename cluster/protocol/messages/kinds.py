@@ -87,6 +87,7 @@ from cluster.protocol.messages.payees import (
     PayeeReport,
     Payees,
 )
+from cluster.protocol.messages.pending_ids import CatchUpQuery
 from cluster.protocol.messages.people import (
     ApproverReply,
     OpenList,
@@ -242,6 +243,7 @@ class Kind(IntEnum):
     HEAD_ASK = 72
     HEAD_SAID = 73
     HEAD_RELAY = 74
+    CATCH_UP = 75
     DRILL_REQUEST = 83
     DRILL_PROPOSE = 84
     DRILL_NONCES = 85
@@ -318,7 +320,7 @@ class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 Body = (
-    Hello | StatusQuery | Status | ChannelPayload
+    Hello | CatchUpQuery | StatusQuery | Status | ChannelPayload
     | Instruction | CloseRequest | CloseRelay | CloseReceipt | ActivityQuery | Activity
     | Request | Intent | Propose | Verdict | NonceRequest | Nonces | Order | PartialSignatures | Final
     | Gone | Busy | Withdraw | PartlySigned | Cosigned | DeviceNotes
@@ -366,6 +368,7 @@ _EVERYBODY = "node coordinator client person viewer receiver"
 
 KINDS: dict[Kind, KindRule] = {
     Kind.HELLO: _rule(Hello, 16 * 1024, _EVERYBODY, "nothing", "is processed again"),
+    Kind.CATCH_UP: _rule(CatchUpQuery, 1024, "node", "nothing", "another answer, rate-limited"),
     Kind.MEMBERS: _rule(Members, _LARGE, _EVERYBODY, "every item", "is ignored"),
     Kind.REQUEST: _rule(Request, 536 * 1024, "client", "nothing", "the stored state of that request"),
     Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is rejected: valid only inside a request"),

@@ -20,6 +20,9 @@ MAX_STATEMENT_BYTES = 16 * 1024
 MAX_INVENTORY = 12_000
 """The most items that one message can list."""
 
+MAX_REFUSED = 64
+"""The most machines of another release that a coordinator lists."""
+
 MAX_SENT_LINKS = 12
 MAX_SENT_STATEMENTS = 256
 """The most items in one message. The rest follows in the next."""
@@ -80,14 +83,21 @@ class Held(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     version: Bytes16
 
 
+class OtherRelease(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A machine that a coordinator refuses, and the release that it runs."""
+
+    identity: Bytes32
+    release: Count
+
+
 class Members(Extensible, frozen=True):
     """The sender's inventory of links and statements, with those that the addressee lacks.
 
-    `older` is a coordinator's unverified list of the nodes whose release cannot read this message.
+    `refused` is a coordinator's unverified list of the machines that run another release. It is only shown.
     """
 
     inventory: Annotated[tuple[Held, ...], Meta(max_length=MAX_INVENTORY)]
     links: Annotated[tuple[Link, ...], Meta(max_length=MAX_SENT_LINKS)]
     statements: Annotated[tuple[Statement, ...], Meta(max_length=MAX_SENT_STATEMENTS)]
     wants_reply: bool
-    older: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)] = ()
+    refused: Annotated[tuple[OtherRelease, ...], Meta(max_length=MAX_REFUSED)] = ()

@@ -1,35 +1,45 @@
 """The lists in which a node that asks to catch up names what somebody may have cancelled.
 
-They are part of the `Hello` that asks, so a coordinator never has to infer them from messages that can be lost.
+They are part of the message that asks, so a coordinator never has to infer them from messages that can be lost.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import Annotated
 
-from cluster.protocol.messages.hello import CATCH_UP_REVISION, Hello
-from cluster.protocol.messages.tails import Field
+from msgspec import Meta
+
+from cluster.protocol.messages.tails import Extensible
 
 PREFIX_BYTES = 4
 """How much of each id is listed. A collision can only make a node wait."""
 
 MAX_LISTED = 28
-"""The most ids in one list. Two full lists fit into a tail."""
+"""The most ids in one list."""
 
-_TOO_MANY = b""
-
-
-def with_ids(hello: Hello, field: Field[bytes], ids: Collection[bytes]) -> Hello:
-    """Return `hello` with a list of ids, or unchanged if there are none."""
-    if not ids:
-        return hello
-    prefixes = b"".join(key[:PREFIX_BYTES] for key in ids) if len(ids) <= MAX_LISTED else _TOO_MANY
-    return field.put(hello, prefixes, [CATCH_UP_REVISION])
+Prefixes = Annotated[bytes, Meta(max_length=PREFIX_BYTES * MAX_LISTED)] | None
+"""The starts of some ids, or None if there are too many to list."""
 
 
-def may_include(prefixes: bytes | None, key: bytes) -> bool:
+class CatchUpQuery(Extensible, frozen=True):
+    """A node's query to catch up, with its pending policy changes and its open requests.
+
+    A node that has neither asks by the request id of its `Hello`.
+    """
+
+    changes: Prefixes = b""
+    requests: Prefixes = b""
+
+
+def prefixes_of(ids: Collection[bytes]) -> Prefixes:
+    """Return the list of these ids."""
+    return b"".join(key[:PREFIX_BYTES] for key in ids) if len(ids) <= MAX_LISTED else None
+
+
+def may_include(prefixes: Prefixes, key: bytes) -> bool:
     """Return False if an id is surely not among those of a list."""
     if prefixes is None:
-        return False
+        return True
     starts = range(0, len(prefixes), PREFIX_BYTES)
-    return prefixes == _TOO_MANY or any(prefixes.startswith(key[:PREFIX_BYTES], start) for start in starts)
+    return any(prefixes.startswith(key[:PREFIX_BYTES], start) for start in starts)

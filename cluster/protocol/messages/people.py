@@ -54,7 +54,7 @@ class PassedReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class Rejections(Extensible, frozen=True):
-    """One step in passing on the approvers' rejections of the last 7 days. Only revision 10 and later get it.
+    """One step in passing on the approvers' rejections of the last 7 days.
 
     The ids in `offered` are answered with those that are `wanted`, and those with the `replies`. `confirmed` has
     the ids that the sender has stored, or has read and does not keep. A node lists in `ended` all that it keeps

@@ -10,9 +10,6 @@ from cluster.protocol.messages.policies import MAX_TEXT_BYTES
 from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes32, Bytes33, SignedMessage
 
-POLICY_QUERY_REVISION = 10
-"""The first revision that reads these messages."""
-
 MAX_SEALED_BYTES = 2 * MAX_TEXT_BYTES + 1024
 
 
@@ -32,10 +29,7 @@ class PolicyAnswer(Extensible, frozen=True):
 
 
 class PolicyQueryRelay(Extensible, frozen=True):
-    """A query for `node` or its answer, relayed unchanged. With neither, the coordinator cannot ask that node.
-
-    Only revision 10 and later get it.
-    """
+    """A query for `node` or its answer, relayed unchanged. With neither, the coordinator cannot ask that node."""
 
     node: Bytes32
     letter: SignedMessage | None

@@ -7,7 +7,10 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.tails import Extensible
-from cluster.protocol.messages.types import MAX_NODES, Bytes32, Code, SignedMessage
+from cluster.protocol.messages.types import MAX_NODES, Bytes32, Code, Count, SignedMessage
+
+AirGap = tuple[Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)], bool]
+"""The participants that answer by bundles and are away, and whether the request was drafted for a round trip."""
 
 
 class StatusQuery(Extensible, frozen=True):
@@ -45,3 +48,4 @@ class Status(Extensible, frozen=True):
     state: Code
     codes: Annotated[tuple[Code, ...], Meta(max_length=64)]
     nodes: Annotated[tuple[NodeStatus, ...], Meta(max_length=MAX_NODES)]
+    air_gap: AirGap | None = None

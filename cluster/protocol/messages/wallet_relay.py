@@ -13,8 +13,6 @@ from cluster.protocol.messages.types import Bytes16, Count, Millis
 MAX_RELAYED_BYTES = 960 * 1024
 """The size limit of a request to the wallet service, and of its answer."""
 
-SERVICE_REVISION = 10
-"""From this revision on, a coordinator passes calls to a wallet service on another machine."""
 
 OFFER_EVERY_MS = 10_000
 

@@ -19,7 +19,7 @@ from msgspec import structs
 
 from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.messages.tails import AirGap
+from cluster.protocol.messages.status import AirGap
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS, conditions_of
 from cluster.protocol.requests.report_codes import (
     CATCHING_UP,

@@ -22,9 +22,6 @@ MAGIC = b"proof\xff"
 
 MAX_PATHS = 250
 
-PROOFS_REVISION = 10
-"""The first revision of the wire protocol whose machines can read a request for a proof."""
-
 _MAX_BYTES = 8_192
 
 _Number = Annotated[int, Meta(ge=0, lt=2**31)]

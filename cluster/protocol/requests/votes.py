@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import ApproverReply, Decision, SignedMessage, Verdict
-from cluster.protocol.messages.tails import AirGap
+from cluster.protocol.messages.status import AirGap
 from cluster.protocol.requests.approvals import check_person_about, read_person, read_verdict
 from cluster.protocol.requests.report_codes import wait_in
 from cluster.protocol.requests.subject import Subject

@@ -180,7 +180,6 @@ class Handlers:
         self.members.may_ripen = self.signing.tickets.may_ripen = self.catch_up.may_ripen
         self.freezes.is_caught_up = self.catch_up.may_ripen
         self.dealing.is_frozen = self.freezes.stops_dealing
-        self.catch_up.is_level = self._is_level
         self.heads.lacks_code = self.chain.lacks_code = self.parts.lacks
         self.signing.intake.load_proofs = lambda: self.parts.load_now(PROOFS_FEATURE)
         self.keygen.tip_height = lambda: self.chain.tip[0] or None
@@ -243,12 +242,6 @@ class Handlers:
 
     def _serving_coordinators(self) -> list[bytes]:
         return [key for key in self._coordinators if not self._is_rescue_only(key)]
-
-    def _is_level(self, coordinator: bytes) -> bool:
-        payees = self.policies.payees
-        return self.members.sync.is_level(coordinator) and (
-            payees is None or payees.sync.is_level(coordinator)
-        )
 
     def _route(self) -> None:
         """Give each kind of message that the core reads its handler."""

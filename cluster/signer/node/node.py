@@ -13,11 +13,13 @@ from typing import TYPE_CHECKING
 
 from cluster.protocol.machine.complaints import proof_in
 from cluster.protocol.machine.parts import RESTART_NEEDED, Pace
+from cluster.protocol.machine.release_gate import NotAdmitted
 from cluster.protocol.machine.scheduler import SIGNING
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.exchange import accept
 from cluster.protocol.messages.codec import BadMessage, Message, open_message
+from cluster.protocol.messages.hello import GREET_BACK
 from cluster.protocol.messages.kinds import KINDS, NO_ID, OPTIONAL_KINDS, PROTOCOL_VERSION, Hello
 from cluster.protocol.messages.offline import BundleAsk
 from cluster.protocol.records.clocks import BootRecord, ClockRecord
@@ -67,6 +69,8 @@ class Node(Handlers):
         """Start the node: log the start, greet the coordinators, and show the owner any unanswered prompts again."""
         turn = self._turn(now, entropy)
         turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
+        for coordinator in self._coordinators:  # it reads nothing before that
+            self._send_hello(coordinator, turn)
         self.heads.start(turn)
         self.signing.resume(turn)
         for question in self.questions(now):
@@ -79,6 +83,7 @@ class Node(Handlers):
         if self.next_roster is not None:  # the handlers would obey removed parties
             return self._step(turn)
         try:
+            self._admit(sender, message, signature, turn)
             self.handle(sender, message, signature, turn)
         except BadMessage as bad:
             self.complaints.reject(sender, bad, turn, proof_in(sender, message, signature, bad.code))
@@ -293,7 +298,7 @@ class Node(Handlers):
         wakes += self.parts.tick(Pace.LATE, turn)
         is_urgent = self.channel_duties is not None and self.channel_duties.is_heartbeat_due()
         if is_urgent or self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
-            for coordinator in self._coordinators:
+            for coordinator in () if self._hello_at_ms is None else self._coordinators:  # `start` has greeted
                 self._send_hello(coordinator, turn)
             if self.heads.speaks:
                 self.beats.send(self.heads.deeds, turn, self.chain.tip)
@@ -374,6 +379,17 @@ class Node(Handlers):
             wallets=tuple(self.policies.state_of(plan) for plan in self.keygen.begun),
         )
 
+    def _admit(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
+        """Raise NotAdmitted unless a coordinator has greeted with this release. Channel members check none."""
+        if sender not in self._coordinators:
+            return
+        try:
+            self.members.sync.admit(sender, message, signature, turn)
+        except NotAdmitted:
+            if sender in self.routers:
+                self.routers.remove(sender)
+            raise
+
     def handle(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
         """Verify a message and pass it to its handler. Raises BadMessage if it is invalid."""
         if sender not in self._coordinators:
@@ -386,12 +402,13 @@ class Node(Handlers):
         if isinstance(opened.body, Hello):
             self.beats.clocks.receive(sender, opened.body.clock_ms, turn.now)
         self._verifier.check(opened.header, turn.now.wall_ms)
+        if isinstance(opened.body, Hello) and opened.header.request_id == GREET_BACK:
+            return self._send_hello(sender, turn)  # it would drop anything that came before this
         self.rejections.sync.heard(opened.header, turn.now.monotonic_ms)
         self.notes.heard(opened.header, turn.now.monotonic_ms)
         self.members.sync.heard(opened.header, turn.now.monotonic_ms)
         if isinstance(opened.body, Hello) and sender in self.routers:
             self.routers.remove(sender)  # `_greeted` adds it again, unless it is refused
-        self.members.sync.refuse_too_old(sender, turn)
         if self._is_rescue_only(sender):
             self._rescues.check(opened)
         else:

@@ -11,10 +11,9 @@ from dataclasses import dataclass
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.hello import CATCH_UP_REVISION, REVISION, Hello
+from cluster.protocol.messages.hello import RELEASE_ID, Hello
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
-from cluster.protocol.messages.pending_ids import with_ids
-from cluster.protocol.messages.tails import OPEN_REQUESTS, PENDING_CHANGES
+from cluster.protocol.messages.pending_ids import CatchUpQuery, prefixes_of
 from cluster.protocol.records.clocks import CutOffRecord
 from cluster.protocol.records.log import Body
 from cluster.signer.judge.timekeeper import CLOCK_EVERY_MS
@@ -23,9 +22,6 @@ from curve import tagged_hash
 
 CONNECT_MS = 10_000
 """How long a coordinator has to answer before it counts as unreachable: one reconnection and one greeting."""
-
-OLDER_COORDINATOR_MS = 30_000
-"""How long a connection must last to a coordinator that cannot say when it has sent everything."""
 
 PATIENCE_MS = 10 * 60_000
 """How long a node stays behind while it is connected, so that no coordinator can stop a change for ever."""
@@ -47,13 +43,10 @@ class CatchUp:
     def __init__(self, boot_id: bytes, coordinators: Callable[[], Collection[bytes]]) -> None:
         """`coordinators` lists those that serve more than a rescue."""
         self._coordinators = coordinators
-        self.is_level: Callable[[bytes], bool] = lambda coordinator: True
-        """Returns False if a coordinator has listed payees or votes that this node has yet to exchange with it."""
         self.is_offline = False
         """True on an air-gapped signer, whose bundle has all that the coordinator holds for it."""
         self._query_id = tagged_hash("assent/catch-up", boot_id)
         self._connections: dict[bytes, _Connection] = {}
-        self._can_answer: dict[bytes, bool] = {}
         self._unasked: set[bytes] = set()
         self._last: Now | None = None
         self._is_caught_up = False
@@ -95,7 +88,6 @@ class CatchUp:
     def take_over(self, previous: CatchUp) -> None:
         """Go on where the same process stood before a change of the roster."""
         self._connections = previous._connections
-        self._can_answer = previous._can_answer
         self._last = previous._last
         self._is_caught_up = previous._is_caught_up
         self._awake_ms = previous._awake_ms
@@ -139,21 +131,23 @@ class CatchUp:
         requests: Collection[bytes],
         turn: Turn,
     ) -> None:
-        """Send a `Hello`. If it asks to catch up, it lists this node's pending changes and open requests."""
+        """Send a `Hello`, and ask to catch up if that is due, with this node's pending changes and open requests."""
         query_id = self.query_for(coordinator)
+        has_lists = query_id != NO_ID and bool(changes or requests)
+        # A query without the lists would say that they are empty.
+        turn.send(
+            Kind.HELLO, coordinator, hello, request_id=NO_ID if has_lists else query_id, session_id=RELEASE_ID
+        )
         self._unasked.discard(coordinator)
-        if query_id != NO_ID and (changes or requests):
-            if self._can_answer.get(coordinator):
-                hello = with_ids(hello, PENDING_CHANGES, changes)
-                hello = with_ids(hello, OPEN_REQUESTS, requests)
-            else:  # it may not read the lists, and a query without them would say that they are empty
-                query_id = NO_ID
-                self._unasked.add(coordinator)
-        turn.send(Kind.HELLO, coordinator, hello, request_id=query_id, session_id=REVISION)
+        if has_lists and coordinator in self._connections:
+            query = CatchUpQuery(prefixes_of(changes), prefixes_of(requests))
+            turn.send(Kind.CATCH_UP, coordinator, query, request_id=query_id)
+        elif has_lists:
+            self._unasked.add(coordinator)
 
     def ready_to_ask(self) -> list[bytes]:
-        """Return the coordinators whose query waited for their revision, and can now be sent."""
-        return sorted(filter(self._can_answer.get, self._unasked))
+        """Return the coordinators whose query waited for their greeting, and can now be sent."""
+        return sorted(self._unasked & self._connections.keys())
 
     def heard(self, header: Header, now_ms: int) -> bool:
         """Note a coordinator's verified message. Return True if it begins a connection."""
@@ -161,12 +155,7 @@ class CatchUp:
         link = self._connections.setdefault(header.sender, _Connection(now_ms, now_ms))
         link.heard_ms = now_ms
         if header.kind is Kind.HELLO:
-            is_older = int.from_bytes(header.session_id, "big") < CATCH_UP_REVISION
-            self._can_answer[header.sender] = not is_older
-            has_lasted = is_older and now_ms - link.since_ms >= OLDER_COORDINATOR_MS
-            link.is_read |= (
-                self.is_level(header.sender) if has_lasted else header.request_id == self._query_id
-            )
+            link.is_read |= header.request_id == self._query_id
         if self._is_caught_up:
             self._cut_off_ms = 0
         return is_new

@@ -16,7 +16,6 @@ from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, ope
 from cluster.protocol.messages.heads import MAX_WALLETS, TAG_BYTES
 from cluster.protocol.messages.kinds import Beats, Heartbeat, Kind, SignedMessage, WalletBeat
 from cluster.protocol.messages.statements import Statement, read_statement, statement_of
-from cluster.protocol.messages.tails import OLDER_VOTERS
 from cluster.protocol.records.heads import PeerDoubted, PeerHead, PeerHeads, PeerTrusted
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster
@@ -89,7 +88,6 @@ class BeatHandler:
         self._last_contact_ms: int | None = None
         self._stored_at_ms: int | None = None
         self.started_ms: int | None = None
-        self._older = b""
 
     # Records.
 
@@ -138,13 +136,6 @@ class BeatHandler:
         """Return the block height in the latest heartbeat of each other node, or of each other member of `wallet`."""
         members = self.peers if wallet is None else {member.identity for member in wallet.charter.members}
         return [peer.beat.tip_height for key, peer in self.peers.items() if peer.beat and key in members]
-
-    def older_voters(self) -> tuple[str, ...]:
-        """Return the nodes and approvers that a coordinator last saw with release 13 or earlier, for advice only."""
-        starts = {self._older[at : at + 4] for at in range(0, len(self._older), 4)}
-        return tuple(
-            each.name for each in (*self._roster.nodes, *self._roster.people) if each.identity[:4] in starts
-        )
 
     # Sending.
 
@@ -236,7 +227,6 @@ class BeatHandler:
     def receive(self, beats: Beats, turn: Turn) -> None:
         """Handle relayed heartbeats of other nodes. Raises BadMessage if one is invalid."""
         strangers = []
-        self._older = OLDER_VOTERS.get(beats) or b""
         for signed in beats.beats:
             message = open_inner(signed, Kind.HEARTBEAT)
             if message.header.cluster_id != self._roster.cluster_id:

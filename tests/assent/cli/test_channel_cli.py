@@ -21,7 +21,7 @@ from assent._client.moving.successor import plan_move
 from assent._client.session import ClientSession
 from assent.cli.channel.commands import channel
 from assent.cli.commands import run
-from cluster.errors import UsageError
+from cluster.errors import PeerError, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.copies import open_backup
@@ -198,11 +198,12 @@ def test_a_channel_wallet_is_neither_moved_nor_a_successor(home):
 )
 def test_set_up_proposes_nothing_to_an_older_or_silent_host(at_home, monkeypatch, is_older, expected):
     def greet(call, *_):
-        call.older.update(call.coordinators if is_older else ())
+        call.refused.update(call.coordinators if is_older else ())
 
     line = SimpleNamespace(
         client=SimpleNamespace(call_host=greet), send=lambda step: None, wait=lambda *_: False
     )
+    line.release_error = lambda host: PeerError("another release", code="coordinator-too-old")
     monkeypatch.setattr(ClientSession, "line", lambda session: nullcontext(line))
     assert at_home("channel", "setup", "--name", "second", *PASS, fails=7) == expected
 

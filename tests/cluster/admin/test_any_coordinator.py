@@ -8,7 +8,6 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 from worlds.members import MemberWorld
-from worlds.older_release import run_older
 from worlds.pairings import raises_code
 from worlds.policed import FRIENDS
 from worlds.world import World
@@ -226,12 +225,6 @@ def test_no_device_or_coordinator_uses_up_the_calls_of_another(world):
     assert states == ["forwarded"] * MAX_OPEN + ["busy"]
     assert world.pass_on(world.question(device="ann"))[0].state == "forwarded"
     assert world.pass_on(world.question(), FIRST)[0].state == "forwarded"
-
-
-def test_a_coordinator_of_release_14_gets_no_offer(world):
-    run_older(world, "relay", revision=9)
-    world.serve()
-    assert (len(world.offered(FIRST)), world.offered("relay")) == (1, [])
 
 
 class Caller:

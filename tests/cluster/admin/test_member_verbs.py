@@ -18,6 +18,7 @@ from cluster.admin.requests import Decide
 from cluster.coordinator.awaited import awaited
 from cluster.errors import UsageError
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.members import OtherRelease
 
 COMPANY = """\
 schema: 1
@@ -215,11 +216,14 @@ def test_a_file_brings_a_node_that_no_coordinator_reaches_into_the_epoch(world):
     assert code_of(lambda: call(world, "node2", foreign)) == "foreign-members-file"
 
 
-def test_older_releases_are_named_and_an_older_coordinator_stops_changes(world):
+def test_other_releases_are_named_and_a_refused_coordinator_stops_changes(world):
     board, sync = world.board("node0"), world.node("node0").members.sync
-    sync.older[world.key("coord")] = (world.key("node2"), world.key("ann"))
+    sync.reported[world.key("coord")] = (
+        OtherRelease(world.key("node2"), 1),
+        OtherRelease(world.key("ann"), 1),
+    )
     assert (shown(world).older_nodes, shown(world).can_change) == (("node2",), True)
     alone = type(sync)(board, with_statements=lambda _: True)
-    alone.unable.add(world.key("coord"))
+    alone.gate.refused[world.key("coord")] = 1
     view = members_shown(board, alone)
     assert (view.older_coordinators, view.can_change) == (("coord",), False)

@@ -26,6 +26,7 @@ from cluster.protocol.members.dealing_statements import Contributed
 from cluster.protocol.members.exchange import Offer
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.messages.members import OtherRelease
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
 from cluster.signer.node.owner_commands import MembersImported
@@ -166,11 +167,11 @@ def test_a_liar_is_named_with_the_command_that_replaces_it():
     assert "`assent member replace node2 --stolen`" in advice(world)
 
 
-def test_a_node_of_an_older_release_is_named(world):
+def test_a_node_of_another_release_is_named(world):
     world.stop("node2")
     carry_out(world, refreshment(cluster_at(world)), "node1")
     assert newest(world).not_certified == ("node2",) and "upgrade" not in advice(world)
-    world.node("node0").members.sync.older[world.key("coord")] = (world.key("node2"),)
+    world.node("node0").members.sync.reported[world.key("coord")] = (OtherRelease(world.key("node2"), 1),)
     assert "the release on node2" in advice(world)
 
 

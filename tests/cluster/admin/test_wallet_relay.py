@@ -5,7 +5,7 @@ import threading
 from functools import partial
 
 import pytest
-from worlds.older_release import run_older
+from worlds.other_release import greet_as
 from worlds.terminals import ask_sessions
 from worlds.world import World
 
@@ -140,7 +140,7 @@ def test_the_node_signs_nothing_but_a_wallet_request(relay):
 def test_nothing_is_sent_to_a_coordinator_that_may_not_read_it(relay, is_older, code):
     at = relay()
     world = at.world
-    run_older(world, "coord") if is_older else world.stop("coord")
+    greet_as(world, "coord") if is_older else world.stop("coord")
     world.restart("node1")
     world.run(ms=200)
     node = world.node("node1")

@@ -6,7 +6,7 @@ from collections.abc import Container
 
 import pytest
 from msgspec.structs import replace
-from worlds.older_release import run_older
+from worlds.other_release import greet_as
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
@@ -189,15 +189,6 @@ def test_a_client_gets_its_own_requests_until_a_page_has_none_that_it_lacks(monk
     assert own_search(world, ()).pages == 1
 
 
-def test_a_coordinator_of_release_14_is_asked_only_for_the_others_requests() -> None:
-    world = Office()
-    run_older(world, "coord", revision=9)
-    world.restart("client")
-    search = own_search(world, ())
-    assert (len(search.too_old), search.pages) == (1, 0)
-    assert world.search("client").complete
-
-
 def test_only_a_clients_newest_signed_requests_are_kept(monkeypatch) -> None:
     monkeypatch.setattr("cluster.protocol.requests.recent.MAX_SIGNED", 1)
     world = Office()
@@ -247,12 +238,12 @@ def test_forged_misplaced_and_outdated_votes_are_dropped() -> None:
     assert "node0" not in decisions(votes, world)
 
 
-def test_an_older_coordinator_is_not_asked() -> None:
+def test_a_coordinator_of_another_release_is_not_asked() -> None:
     world = Office()
-    run_older(world, "coord")
+    greet_as(world, "coord")
     world.restart("other")
     search = world.search()
-    assert (len(search.too_old), search.complete) == (1, set())
+    assert (len(search.refused), search.complete) == (1, set())
 
 
 def test_a_clients_verdicts_include_the_approvers_replies() -> None:

@@ -35,7 +35,7 @@ from cluster.process.device_connection import PersonConnection
 from cluster.protocol.machine.step import Outgoing, Step
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.drills import MAX_ROUNDS, DrillFinal, DrillOrder, DrillPropose, DrillPsigs
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
@@ -383,7 +383,7 @@ def test_a_false_clock_keeps_nobody_from_speaking() -> None:
     world.perform("ann", ann.look(None, world.now, world.entropy()))
     assert world.run(lambda: request_id in ann.views, ms=10_000)
     early = Hello(PROTOCOL_VERSION, SCHEMES, bytes(32), 0, NO_ID, world.now.wall_ms - 3_600_000, ())
-    evil.tell("ann", Kind.HELLO, early, session_id=REVISION)
+    evil.tell("ann", Kind.HELLO, early, session_id=RELEASE_ID)
     world.perform("ann", ann.says(request_id, True, world.now, world.entropy()))
     assert world.run(lambda: len(ann.views[request_id].acknowledged_nodes()) == 3, ms=10_000)
 

@@ -18,7 +18,7 @@ from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.devices.client_views import SigningView
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import MessageSigner, encode, header_of, open_message, seal_message
-from cluster.protocol.messages.hello import RESTART_EVERY_MS, REVISION
+from cluster.protocol.messages.hello import RELEASE_ID, RESTART_EVERY_MS
 from cluster.protocol.messages.kinds import (
     NO_ID,
     Body,
@@ -283,7 +283,7 @@ def test_a_coordinator_that_always_starts_is_not_told_everything_each_time() -> 
     def told(life: int) -> bool:
         message_signer = MessageSigner(coordinator, world.roster.cluster_id, bytes([life]) * 16)
         hello = message_signer.send(
-            Kind.HELLO, node, greeting, session_id=REVISION, expires_at_ms=world.now.wall_ms + 1_000
+            Kind.HELLO, node, greeting, session_id=RELEASE_ID, expires_at_ms=world.now.wall_ms + 1_000
         )
         said = len(world.seats["node1"].said)
         world.deliver(Envelope("coord", "node1", hello.letter, hello.signature))

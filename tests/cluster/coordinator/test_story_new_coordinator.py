@@ -7,7 +7,7 @@ from collections.abc import Iterable
 import msgspec
 import pytest
 from worlds.company import PEOPLE, TWO
-from worlds.evil import signed_by
+from worlds.evil import admit, signed_by
 from worlds.losing import asks, codes, is_final, lose, txids
 from worlds.outside import Outsiderly
 from worlds.policed import PolicedWorld
@@ -250,6 +250,7 @@ class Flood:
             **ids,
         )
         sender = world.seats["node0"].identity.public
+        admit(world.coordinator, sender)
         step = world.coordinator.receive(sender, signed.letter, signed.signature, world.now, world.entropy())
         world.perform("coord", step)
         return step.send

@@ -19,6 +19,7 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
     Verdict,
 )
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.journal import ApproverReplyRecord, SignedRecord
 from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import Freeze, Thaw
@@ -47,17 +48,17 @@ def test_a_person_reads_wallet_and_request_alone() -> None:
     assert company.world.person("ann").wallets.keys() == ann.wallets.keys()
 
 
-@pytest.mark.parametrize("revision", [8, 9])
-def test_a_person_sends_wallet_requests_only_to_a_coordinator_that_takes_them(revision, monkeypatch) -> None:
+@pytest.mark.parametrize("release", [RELEASE + 1, RELEASE])
+def test_a_person_sends_wallet_requests_only_to_a_coordinator_that_takes_them(release, monkeypatch) -> None:
     world = Company().world
-    monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", revision.to_bytes(32, "big"))
+    monkeypatch.setattr("cluster.coordinator.coordinator.RELEASE_ID", release.to_bytes(32, "big"))
     world.restart("ann")
     world.run(ms=1_000)
     ann = world.person("ann")
     world.perform("ann", ann.call_service(b"a request", world.now, world.entropy())[1])
     world.perform("ann", ann.look_at_nodes(world.now, world.entropy()))
     world.run(ms=1_000)
-    expected = (1, 3) if revision == 9 else (0, 0)
+    expected = (1, 3) if release == RELEASE else (0, 0)
     assert (len(world.coordinator.wallet_requests.take_new()), len(ann.nodes)) == expected
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 from worlds.company import DAY_MS, PEOPLE, TWO
+from worlds.evil import admit
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.world import World
@@ -15,7 +16,7 @@ from cluster.coordinator.people import MAX_REPLIES
 from cluster.devices.client_views import SigningView
 from cluster.devices.person import MAX_INDEX, Person
 from cluster.protocol.messages.codec import MessageSigner, encode, open_message, seal_message
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
@@ -67,10 +68,11 @@ class Stage:
             body,
             wallet_id=wallet_id,
             request_id=request_id,
-            session_id=REVISION if kind is Kind.HELLO else NO_ID,
+            session_id=RELEASE_ID if kind is Kind.HELLO else NO_ID,
             expires_at_ms=world.now.wall_ms + 60_000,
         )
         sender = world.seats["coord"].identity.public
+        admit(self.ann, sender)
         world.perform(
             "ann", self.ann.receive(sender, signed.letter, signed.signature, world.now, world.entropy())
         )

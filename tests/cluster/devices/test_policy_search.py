@@ -5,7 +5,6 @@ from msgspec.structs import replace
 from profiles.shipped import texts
 from worlds.evil import EvilCoordinator, resigned
 from worlds.members import MemberWorld
-from worlds.older_release import run_older
 from worlds.treasurers import Connection
 
 from assent._client.approver.policies import read_policies
@@ -129,20 +128,6 @@ def test_a_node_answers_only_a_present_approvers_fresh_query_about_its_wallet():
     assert not states("ann", replace(query, key=bytes(33)))
     replies = evil.tell("node0", Kind.POLICY_QUERY_RELAY, PolicyQueryRelay(query.node, None))
     assert Kind.POLICY_ANSWER not in {reply.header.kind for reply in replies}
-
-
-@pytest.mark.parametrize("older", ["coord", "node0"])
-def test_release_14_gets_no_query(older):
-    firm = Firm()
-    run_older(firm, older, revision=9)
-    firm.restart("ann")
-    firm.run(ms=6_000)
-    result = firm.read()
-    assert not [sent for sent in firm.sent if sent.kind in KINDS and sent.addressee == older]
-    if older == "coord":
-        assert code_of(result) == "policies-unanswered"
-    else:
-        assert missing(result) == {"node0": "no-answer"}
 
 
 def test_the_largest_texts_arrive_even_if_they_are_no_policy(monkeypatch):

@@ -15,7 +15,7 @@ from assent.cli.commands import run
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import active_policies, opened
 from cluster.protocol.messages.codec import MessageSigner, encode, open_message
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.wallets.scheme_table import SCHEMES
@@ -75,7 +75,12 @@ def told(company: Company, kind: Kind, body: Status | Hello) -> None:
     coord, ann = world.seats["coord"].identity, world.seats["ann"].identity.public
     message_signer = MessageSigner(coord, world.roster.cluster_id, world.entropy()[:16])
     signed = message_signer.send(
-        kind, ann, body, request_id=request_id, session_id=REVISION, expires_at_ms=world.now.wall_ms + 60_000
+        kind,
+        ann,
+        body,
+        request_id=request_id,
+        session_id=RELEASE_ID,
+        expires_at_ms=world.now.wall_ms + 60_000,
     )
     step = world.person("ann").receive(
         coord.public, signed.letter, signed.signature, world.now, world.entropy()

@@ -11,7 +11,7 @@ from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
 from cluster.protocol.messages.codec import BadMessage, encode
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import (
     NO_ID,
     Busy,
@@ -309,7 +309,7 @@ def test_messages_for_others_and_of_other_clusters_are_complaints() -> None:
         "letter-addressee": evil.message_signer.send(Kind.HELLO, NO_ID, hello, expires_at_ms=later),
         "letter-role": evil.message_signer.send(Kind.GONE, me, Gone("x"), expires_at_ms=later),
         "version-mismatch": evil.message_signer.send(
-            Kind.HELLO, me, hello, session_id=REVISION, expires_at_ms=later
+            Kind.HELLO, me, hello, session_id=RELEASE_ID, expires_at_ms=later
         ),
     }
     for code, signed in messages.items():

@@ -15,7 +15,7 @@ from assent.cli.output import foreign
 from cluster.coordinator import keygens
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
 from cluster.protocol.messages.codec import MessageSigner, encode
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import Decision, Hello, Kind
 from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.log import Record
@@ -259,7 +259,11 @@ def test_a_node_that_restarts_all_the_time_does_not_make_the_coordinator_shout()
     for i in range(200):
         message_signer = MessageSigner(seat.identity, world.roster.cluster_id, i.to_bytes(16, "big"))
         signed = message_signer.send(
-            Kind.HELLO, coord.identity.public, hello, session_id=REVISION, expires_at_ms=world.now.wall_ms + 1
+            Kind.HELLO,
+            coord.identity.public,
+            hello,
+            session_id=RELEASE_ID,
+            expires_at_ms=world.now.wall_ms + 1,
         )
         world.deliver(Envelope("node0", "coord", signed.letter, signed.signature))
     assert len(coord.said) - before <= 200 + 40

@@ -6,7 +6,6 @@ from worlds.company import DAY_MS
 from worlds.evil import EvilCoordinator
 from worlds.losing import codes, lose
 from worlds.nodes import NodeWorld
-from worlds.older_release import run_older
 from worlds.refusing import OTHER, PEOPLE, READY, Office, draft
 from worlds.rescuing import Rescue
 from worlds.rescuing import lost as lost_world
@@ -431,22 +430,6 @@ def test_many_go_in_several_messages_and_one_too_many_covers_every_payee(monkeyp
     firm.come_back()
     assert len(firm.kept("coord")) == len(firm.kept("node1")) == 3
     assert firm.needs_ann((OTHER, 5_000))
-
-
-@pytest.mark.parametrize("older", [("coord",), QUORUM])
-def test_release_14_is_sent_none_and_is_not_waited_for(older):
-    firm = Firm()
-    world, sent = firm.world, []
-    run_older(world, *older, revision=9)
-    world.run(ms=6_000)
-    world.hook = lambda envelope: (
-        sent.append(envelope)
-        or ([] if envelope.kind is Kind.REJECTIONS and envelope.sender in older else [envelope])
-    )
-    firm.refused()
-    firm.stop("node0")
-    assert older == ("coord",) or firm.needs_ann()
-    assert not [it for it in sent if it.kind is Kind.REJECTIONS and it.addressee in older]
 
 
 def test_nothing_is_sent_once_all_have_it():

@@ -1,7 +1,6 @@
 """A cluster carries the fields of a later release without reading them, and nobody gains by inventing one."""
 
 import pytest
-from worlds.air_gapped import SafeWorld, needing
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.spends import payment
 from worlds.tails import EVEN, ODD, adding, with_tail
@@ -9,18 +8,14 @@ from worlds.values import replace
 from worlds.world import World
 
 from cluster.admin.node_facts import backup_file_of
-from cluster.coordinator.presence import Presence
-from cluster.coordinator.relayed_tails import has_tail
 from cluster.protocol.members.copies import open_backup
 from cluster.protocol.messages.codec import Message, decode, encode, stored_message
 from cluster.protocol.messages.kinds import (
     NO_ID,
     DrillRequest,
-    KeygenRequest,
     Kind,
     Order,
     PolicyChange,
-    Propose,
     Request,
 )
 from cluster.protocol.records.journal import FrozenRecord
@@ -46,18 +41,6 @@ def test_a_cluster_signs_when_every_message_has_an_odd_field():
     for name in ("coord", "node0"):
         world.restart(name)
         assert [request.ext for request in requests_at(world, name)] == [ODD]
-
-
-def test_a_coordinator_relays_no_tail_while_a_peer_has_announced_no_release():
-    world = World(people={"ann": ("treasurer",)})
-    wallet = world.make_wallet()
-    world.stop("ann")
-    world.restart("coord")
-    world.hook = adding(world, ODD, {"node0"})
-    view = world.request(wallet, payment(wallet))
-    assert world.run(lambda: view.final is not None)
-    assert not signed_by(world, "node0")
-    assert not [sent for sent in world.seats["coord"].said if ODD[0][1] in sent.letter]
 
 
 def test_no_request_with_an_unknown_even_field_is_judged():
@@ -127,52 +110,6 @@ def test_a_charter_keeps_an_odd_field_through_a_restart_and_a_backup():
     assert replace(wallet, charter=replace(charter, ext=())).acknowledgement != wallet.acknowledgement
     with pytest.raises(ValueError, match="upgrade"):
         decode(encode(replace(charter, ext=EVEN)), Charter)
-
-
-def test_a_coordinator_relays_no_tail_before_every_peer_has_greeted():
-    world = World()
-    wallet = world.make_wallet()
-    world.stop("node2")
-    world.restart("coord")
-    world.run(ms=10_000)
-    world.hook = adding(world, ODD, {"node0"})
-    world.request(wallet, payment(wallet))
-    world.run(ms=10_000)
-    world.restart("node2")
-    world.hook = lambda envelope: [] if envelope.sender == "node0" else [envelope]
-    world.run(ms=10_000)
-    assert not [sent for sent in world.seats["coord"].said if ODD[0][1] in sent.letter]
-    assert "letter-version" in {code for _, code in world.coordinator.complaints.counts}
-
-
-def test_a_node_s_tail_never_reaches_an_air_gapped_signer_of_an_unknown_release():
-    world = SafeWorld(policy=needing("role2")).with_wallet()
-    world.hook = adding(world, ODD, {world.online[0]})
-    view = world.asks()
-    world.round_trip(view)
-    assert world.is_paid(view)
-    assert not [sent for sent in world.seats["coord"].said if ODD[0][1] in sent.letter]
-
-
-def test_a_tail_is_found_in_a_nested_message_and_in_a_charter():
-    world = World()
-    wallet, client = world.make_wallet(), world.seats["client"].identity
-    request = world.request(wallet, payment(wallet)).request
-    assert not has_tail(Propose(request))
-    assert has_tail(Propose(with_tail(request, ODD, client)))
-    proposals = (KeygenRequest(encode(replace(world.charter(), ext=tail))) for tail in ((), ODD))
-    assert [has_tail(proposal) for proposal in proposals] == [False, True]
-
-
-def test_a_bundle_carries_an_odd_field_to_an_air_gapped_signer(monkeypatch):
-    # A later coordinator may learn the signer's release. This one cannot.
-    monkeypatch.setattr(Presence, "all_read_tails", lambda presence: True)
-    world = SafeWorld(policy=needing("role2")).with_wallet()
-    world.hook = adding(world, ODD, {"client", *world.online})
-    view = world.asks()
-    world.round_trip(view)
-    assert world.is_paid(view)
-    assert [request.ext for request in requests_at(world, world.offline[0])] == [ODD]
 
 
 @pytest.mark.parametrize("name", ["node0", "coord"])

@@ -93,7 +93,7 @@ class ReceiptWatch:
             yield replace(answer, invoices=tuple(items))
 
     def _ask(self, host: bytes) -> None:
-        if host not in self._calls or self._calls[host].older:
+        if host not in self._calls or self._calls[host].refused:
             self._calls[host] = self._line.send(AskReceipts(self._cursor(host)), host)
 
     def _cursor(self, host: bytes) -> bytes:

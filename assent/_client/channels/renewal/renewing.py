@@ -16,7 +16,7 @@ from assent._client.channels.books import ensure_book, needs_book
 from assent._client.channels.closing import Closing, close_channel
 from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.funding import Funding
-from assent._client.channels.host_link import HostLink, host_link, older_coordinator
+from assent._client.channels.host_link import HostLink, host_link
 from assent._client.channels.invoices.invoices import refresh_invoices
 from assent._client.channels.listing import find_channel
 from assent._client.channels.offers import offers_of
@@ -175,8 +175,6 @@ class _Renewer:
         with self._link() as link:
             self._status = link.demand()
             self._listing = link.listing(self._status)
-            if self._status.acceptance is None:
-                raise older_coordinator(link.host().name)
         self.old = find_channel(self._listing.channels, self._prefix)
 
     # The successor.

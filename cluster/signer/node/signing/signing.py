@@ -23,7 +23,6 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
 )
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.messages.tails import VOTES_AIR_GAP
 from cluster.protocol.records.past import RecordLog
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
@@ -123,7 +122,7 @@ class SigningHandler:
         for entry in activity.entries[:1]:
             self.receive_votes(entry, turn)
             if (ticket := self.tickets.whole.get(entry.request_id)) is not None:
-                ticket.votes.air_gap = VOTES_AIR_GAP.get(activity)
+                ticket.votes.air_gap = activity.air_gap
 
     def receive_votes(self, entry: ActivityEntry, turn: Turn) -> None:
         """Keep the other nodes' verdicts on a request, and store their refusals."""

@@ -5,7 +5,6 @@ from worlds.air_gapped import DAY_MS, SafeWorld
 from worlds.audited_worlds import audit_of
 from worlds.couples import ANN, BOB, SPARE, CoupleWorld
 from worlds.message_proofs import TEXT, approve_proof, request_proof
-from worlds.older_release import run_older
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.proof_texts import part
 from worlds.spends import payment
@@ -14,8 +13,6 @@ from cluster.admin.answered import Answered
 from cluster.admin.precedent_lines import precedents_at_approver, precedents_at_node
 from cluster.admin.request_shown import request_shown
 from cluster.coordinator.refusals import MAX_KEPT
-from cluster.protocol.messages.codec import header_of
-from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.offline import Outcome
 from cluster.protocol.records.table import read
 from cluster.protocol.requests import precedents
@@ -147,7 +144,7 @@ def test_a_refused_text_that_a_node_cannot_read_stops_no_payment(world):
     assert not known.refusals_of(world.request(world.wallet, payment(world.wallet)).subject)
 
 
-def test_owners_refusals_of_texts_displace_none_of_payments_and_reach_no_older_node():
+def test_owners_refusals_of_texts_displace_none_of_payments():
     world = PolicedWorld(FRIENDS.replace("then: approve", "then: ask"))
     world.wallet = world.make_wallet()
     world.stop("node2")
@@ -159,18 +156,6 @@ def test_owners_refusals_of_texts_displace_none_of_payments_and_reach_no_older_n
         assert world.run(lambda view=view: view.state == "refused")
     oldest = next(record for record in world.seats["coord"].disk if record.kind == "kept-verdict")
     assert world.coordinator.refusals.needs(read(oldest), oldest.wallet_id)
-    run_older(world, "node2", revision=9)
-    shown, deliver = [], world.deliver
-
-    def watched(envelope):
-        if (envelope.kind, envelope.addressee) == (Kind.ACTIVITY, "node2"):
-            shown.append(header_of(envelope.letter).request_id)
-        deliver(envelope)
-
-    world.deliver = watched
-    world.restart("node2")
-    world.run(ms=10_000)
-    assert set(shown) == {paying.subject.request_id}
 
 
 def test_an_air_gapped_signer_is_brought_the_rejection_of_a_text():

@@ -6,14 +6,12 @@ from worlds.evil import signed_by
 from worlds.message_proofs import PATHS, TEXT, approve_proof, prove, request_proof, signatures_of
 from worlds.misdeeds import Bad, lies
 from worlds.nodes import OPEN, started
-from worlds.older_release import run_older
 from worlds.oracles import OracleWorld
 from worlds.outside import Outsiderly
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import payment
 
 from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
-from cluster.coordinator.awaited import awaited
 from cluster.features.airgap.device.judge import OfflineJudge
 from cluster.features.oracles.signer.part import oracles_of
 from cluster.features.phone.device.vault import AskingJudge
@@ -21,7 +19,7 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.evidence.file import read_evidence
 from cluster.protocol.evidence.proof import prove as prove_misdeed
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request
+from cluster.protocol.messages.kinds import NO_ID, Decision, Request
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.proof_requests import MAX_PATHS, read_witnesses, witnesses_of, write_claim
@@ -244,34 +242,6 @@ def test_a_coordinator_that_lost_its_disk_finishes_an_open_proof():
     approve_proof(world, view, world.node_names)
     assert world.run(lambda: view.final is not None)
     assert complaints(world) == []
-
-
-def test_older_approvers_are_not_listed_a_proof_and_older_nodes_get_no_reply_to_one():
-    world = PolicedWorld(BY_TREASURERS, people=TREASURERS)
-    wallet = world.make_wallet()
-    run_older(world, "bob", "node2", revision=9)
-    world.restart("bob")
-    world.run(ms=6_000)
-    relayed, deliver = [], world.deliver
-
-    def without_verdicts(envelope):
-        relayed.append((envelope.kind, envelope.addressee))
-        if (envelope.kind, envelope.sender) != (Kind.VERDICT, "node2"):
-            deliver(envelope)
-
-    world.deliver = without_verdicts
-    view = request_proof(world, wallet)
-    world.run(ms=2_000)
-    assert awaited(world.coordinator, world.now)[view.subject.request_id] == {
-        world.seats["ann"].identity.public
-    }
-    world.perform("bob", world.person("bob").look(None, world.now, world.entropy()))
-    world.says("ann", view.subject.request_id, False)
-    world.run(ms=5_000)
-    assert view.state == "refused"
-    assert not world.person("bob").listed
-    assert (Kind.PERSON_RELAY, "node1") in relayed
-    assert (Kind.PERSON_RELAY, "node2") not in relayed
 
 
 def test_a_false_partial_signature_of_a_proof_is_blamed_and_the_others_finish():

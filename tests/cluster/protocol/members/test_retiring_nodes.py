@@ -17,7 +17,6 @@ from assent._device.members.reviewing import suspendable
 from cluster.admin.precedent_lines import precedents_at_node
 from cluster.admin.requests import EndQuarantine
 from cluster.coordinator.awaited import awaited
-from cluster.coordinator.presence import Presence
 from cluster.devices.taking import is_common
 from cluster.protocol.members.exchange import everything
 from cluster.protocol.members.nodes import Exit
@@ -83,21 +82,17 @@ def test_a_retiring_node_cannot_stay_by_withholding_its_acknowledgement():
     assert is_out(world)
 
 
-@pytest.mark.parametrize("why", ["suspended", "older node1", "older node0"])
-def test_a_refused_retiring_node_neither_signs_nor_uses_up_the_request(why, monkeypatch):
+def test_a_suspended_retiring_node_neither_signs_nor_uses_up_the_request():
     world = stalled()
-    if why == "suspended":
-        assert suspendable(shown(world, "node1"), ["node0"])[0].identity == world.key("node0").hex()
-        world.suspend("node0", "node1")
-    else:
-        monkeypatch.setattr(Presence, "revision", lambda _, who: 9 if who == world.key(why[-5:]) else 10)
+    assert suspendable(shown(world, "node1"), ["node0"])[0].identity == world.key("node0").hex()
+    world.suspend("node0", "node1")
     wallet = world.current(world.wallet)
     world.stop("node2")
     orders = []
     world.hook = lambda message: orders.append(message.kind is Kind.ORDER) or [message]
     view = world.request(wallet, payment(wallet, script=STRANGER))
     assert not world.run(lambda: view.final is not None, ms=40_000)
-    assert sum(orders) == (2 if why == "suspended" else 0)
+    assert sum(orders) == 2
     world.restart("node2")
     assert world.run(lambda: view.final is not None, ms=40_000)
 

@@ -6,7 +6,6 @@ import pytest
 from msgspec.structs import replace
 from worlds.bereft import SPARE, BereftWorld
 from worlds.noting import ACME, HOME, PHONE, SIGNER, THIEF, NotingWorld
-from worlds.older_release import run_older
 from worlds.spends import STRANGER, payment
 
 from cluster.features.pairing.protocol.tiers import Tiers
@@ -94,16 +93,6 @@ def test_a_flood_of_notes_is_not_stored():
         world.coordinator.notes.keep(world.forged(HOME, text), turn)
         world.perform("coord", world.coordinator._end(turn))
     assert 0 < stored(world, "coord") - before <= 16
-
-
-@pytest.mark.parametrize("older", ["coord", PHONE])
-def test_a_machine_of_release_14_is_sent_no_note(older):
-    world = NotingWorld()
-    run_older(world, older, revision=9)
-    world.devices.pop(older, None)
-    world.seats[older].disk = [it for it in world.seats[older].disk if it.kind != "device-note"]
-    world.restart(older)
-    assert older not in sent_notes(world, 20_000)
 
 
 def test_a_note_leaves_out_payees_that_do_not_fit_and_lists_that_may_be_traps():

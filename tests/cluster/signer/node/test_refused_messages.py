@@ -30,7 +30,7 @@ from cluster.protocol.messages.codec import BadMessage, MessageSigner, encode, s
 from cluster.protocol.messages.drills import MAX_ROUNDS, DrillOrder, DrillPropose, DrillRequest
 from cluster.protocol.messages.dry_runs import DryRunRelay
 from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
-from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
@@ -554,7 +554,7 @@ def test_a_coordinator_relays_only_its_own_list_of_payees(scene):
 def test_a_coordinator_must_speak_this_protocol_version(scene):
     hello = Hello(PROTOCOL_VERSION + 1, SCHEMES, NO_ID, 0, NO_ID, scene.world.now.wall_ms, ())
     with refuses(scene.world, "node0", "version-mismatch"):
-        scene.evil.tell("node0", Kind.HELLO, hello, session_id=REVISION)
+        scene.evil.tell("node0", Kind.HELLO, hello, session_id=RELEASE_ID)
 
 
 def test_a_message_that_is_meant_for_approvers_is_refused(scene):

@@ -10,11 +10,10 @@ from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorl
 
 from cluster.admin.member_verbs import members_at
 from cluster.admin.policies import own_change
-from cluster.protocol.messages.codec import stored_message
-from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
+from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.report_codes import CATCHING_UP
-from cluster.signer.peers.catch_up import OLDER_COORDINATOR_MS, PATIENCE_MS
+from cluster.signer.peers.catch_up import PATIENCE_MS
 
 LOOSER = COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 2btc").partition("\ntests:")[0] + "\n"
 DELAYED = HEAD.replace("then: approve", "then: {wait: {delay: 1h, cancel: [guard]}}")
@@ -262,18 +261,6 @@ def test_the_veto_of_a_forgotten_change_does_not_delay_a_node_with_another_chang
     assert world.run(world.node("node0").catch_up.may_ripen, ms=1_000)
 
 
-@pytest.mark.parametrize("revision", [9, 10])
-def test_an_older_coordinator_is_sent_no_list_of_pending_changes(revision, monkeypatch):
-    monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", revision.to_bytes(32))
-    world = ChangingWorld()
-    world.loosen()
-    sent = []
-    drop(world, sent.append)
-    come_back(world, "node0")
-    hellos = (SignedMessage(it.letter, it.signature) for it in sent if it.kind is Kind.HELLO)
-    assert any(stored_message(hello).body.ext for hello in hellos) == (revision == 10)
-
-
 def test_a_change_that_ended_without_a_connection_is_not_listed_as_pending():
     world = ChangingWorld(WITH_PEOPLE)
     change_id = world.loosen(policy=WITH_PEOPLE).terms.id
@@ -312,15 +299,14 @@ def test_an_earlier_time_without_a_coordinator_does_not_count_again():
     assert to_do(world) == ["connect-or-run"]
 
 
-@pytest.mark.parametrize(("revision", "patience_ms"), [(9, OLDER_COORDINATOR_MS), (10, PATIENCE_MS)])
-def test_a_coordinator_that_never_confirms_delays_a_change_only_so_long(revision, patience_ms):
+def test_a_coordinator_that_never_confirms_delays_a_change_only_so_long():
     world = ChangingWorld()
     world.propose_policy("node0", looser(OWNER_ALONE))
     world.stop("node1")
     world.stop("node2")
-    never_confirm(world, revision)
+    never_confirm(world)
     world.advance(2 * DAY_MS)
-    world.run(ms=patience_ms - 5_000)
+    world.run(ms=PATIENCE_MS - 5_000)
     assert to_do(world) == ["catch-up"]
     world.run(ms=11_000)
     assert world.limit() == "60_000sat"

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 from worlds.channel_changes import Changing
 from worlds.channel_members import HOST
 from worlds.channels import ADDRESS, SATS, Cluster
-from worlds.older_release import run_older
+from worlds.other_release import greet_as
 from worlds.paying_host import Payers
 
 from assent._client.channels.health import health_of
@@ -36,13 +36,13 @@ def test_a_new_wallet_takes_the_rules_in_its_first_entry_although_a_coordinator_
 def test_a_refused_member_holds_the_upgrade_back_and_payments_go_on():
     world = Payers(3, 4, rules=3)
     assert world.settle_orders(world.ordered())[0].preimage
-    run_older(world, "node3")
+    greet_as(world, "node3")
     world.restart("node3")
     world.run(ms=20_000)
     world.allow_upgrade()
     assert awaited(world) == ("node3",)
     assert world.settle_orders(world.ordered())[0].preimage and world.state.rules == 2
-    run_older(world)
+    greet_as(world)
     world.restart("node3")
     world.wait(lambda: world.state.rules == 4)
     assert world.settle_orders(world.ordered())[0].preimage

@@ -7,7 +7,6 @@ import pytest
 from btclib_wallet.descriptors import add_checksum
 from profiles.shipped import texts
 from worlds.members import DAY_MS, MemberWorld
-from worlds.older_release import run_older
 from worlds.pairings import raises_code
 from worlds.seated_phone import SeatedPhone
 from worlds.spends import STRANGER, payment
@@ -117,14 +116,6 @@ def test_a_suspended_treasurer_no_longer_sees_the_rules(phone):
     phone.world.suspend("ben", *phone.world.node_names)
     reply = phone.read()
     assert (reply["groups"], reply["payees"], set(missing(reply).values())) == ([], [], {"refused"})
-
-
-@pytest.mark.parametrize(("older", "silent"), [("node0", ["node0"]), ("coord", ["node0", "node1", "node2"])])
-def test_release_14_leaves_a_gap(phone, older, silent):
-    run_older(phone.world, older, revision=9)
-    phone.open()
-    phone.world.run(ms=6_000)
-    assert missing(phone.read()) == dict.fromkeys(silent, "no-answer")
 
 
 def test_a_lost_connection_is_not_blamed_on_the_nodes_and_ends_the_query(phone):

@@ -1,0 +1,76 @@
+"""Refuses the messages of every peer that has not greeted with this program's release.
+
+Only the signed header decides, so another release may change every body and add kinds. A hostile peer can claim any
+release, so a refusal grants nothing: the peer just counts as switched off.
+"""
+
+from __future__ import annotations
+
+from cluster.protocol.machine.step import Notice
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board
+from cluster.protocol.messages.codec import BadMessage, check_signature, header_of
+from cluster.protocol.messages.hello import release_in
+from cluster.protocol.messages.kinds import Header, Kind
+from cluster.protocol.messages.release import RELEASE, mismatch_text
+
+
+class NotAdmitted(BadMessage):
+    """A peer runs another release, or has not greeted. `is_greeting` is True if the message was its `Hello`."""
+
+    def __init__(self, text: str, *, is_greeting: bool) -> None:
+        super().__init__("peer-release", text)
+        self.is_greeting = is_greeting
+
+
+class ReleaseGate:
+    """The release of each peer's latest `Hello`, in memory only.
+
+    It is kept by key and not by boot id, because a stored request or approval is resent as an earlier run signed it.
+    """
+
+    def __init__(self, board: Board) -> None:
+        self._board = board
+        self.admitted: set[bytes] = set()
+        self.refused: dict[bytes, int] = {}
+        """The peers that run another release, each with that release."""
+        self._notified: set[bytes] = set()
+
+    def check(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
+        """Raise NotAdmitted unless a peer's latest `Hello`, which may be this message, states this release."""
+        hello = self._hello_in(sender, message)
+        if hello is not None or sender not in self.admitted:
+            check_signature(sender, message, signature)
+        if hello is not None:
+            self._note(sender, release_in(hello.session_id), turn)
+        if sender not in self.admitted:
+            raise NotAdmitted(self.text(sender), is_greeting=hello is not None)
+
+    def text(self, peer: bytes) -> str:
+        """Say why a peer is not admitted."""
+        name_of = self._board.roster.name_of
+        if peer not in self.refused:
+            return f"{name_of(peer)} has not stated its release yet"
+        return mismatch_text(name_of(peer), self.refused[peer], name_of(self._board.me))
+
+    def _hello_in(self, sender: bytes, message: bytes) -> Header | None:
+        """Return the header of a `Hello` to this machine. An expired one counts, since a clock may be wrong."""
+        try:
+            header = header_of(message)
+        except BadMessage:
+            return None
+        expected = (Kind.HELLO, self._board.roster.cluster_id, sender, self._board.me)
+        return (
+            header if (header.kind, header.cluster_id, header.sender, header.addressee) == expected else None
+        )
+
+    def _note(self, peer: bytes, release: int, turn: Turn) -> None:
+        if release == RELEASE:
+            self.admitted.add(peer)
+            self.refused.pop(peer, None)
+            return
+        self.admitted.discard(peer)
+        self.refused[peer] = release
+        if peer not in self._notified:
+            self._notified.add(peer)
+            turn.notify(Notice(peer, "", self.text(peer), "version-mismatch"))

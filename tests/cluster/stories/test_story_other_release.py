@@ -1,0 +1,149 @@
+"""A machine of another release is refused and named, and is welcome again once it is upgraded."""
+
+import pytest
+from msgspec import msgpack
+from worlds.other_release import greet_as, restart_as
+from worlds.spends import payment
+from worlds.wire import Envelope
+from worlds.world import World
+
+from assent._client.members.news import member_news
+from assent._device.monitoring.checks import _node_faults
+from cluster.admin.member_views import members_shown
+from cluster.admin.node_handler import NodeHandler
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.release import RELEASE, mismatch_text
+
+NEWER = RELEASE + 1
+
+
+@pytest.fixture
+def world():
+    world = World()
+    world.wallet = world.make_wallet()
+    return world
+
+
+def upgrade(world, name):
+    greet_as(world)
+    world.restart(name)
+    world.run(ms=6_000)
+
+
+def named_at(world, name):
+    return [notice.text for notice in world.seats[name].told if notice.code == "version-mismatch"]
+
+
+def news_at(world, name):
+    """Return the findings about members that `assent status` and `assent doctor` show at a node."""
+    members = world.node(name).members
+    return [news.text for news in member_news(members_shown(members.board, members.sync))]
+
+
+def is_signed(world, view):
+    return world.run(lambda: view.final is not None, ms=30_000)
+
+
+def complaints(world):
+    return [record for seat in world.seats.values() for record in seat.disk if record.kind == "complaint"]
+
+
+def lose_greetings(world, name):
+    world.hook = lambda sent: [] if (sent.sender, sent.kind) == (name, Kind.HELLO) else [sent]
+
+
+@pytest.mark.parametrize("release", [10, NEWER])
+def test_a_node_of_another_release_signs_nothing_until_it_is_upgraded(world, release):
+    world.stop("node1")
+    restart_as(world, "node2", release=release)
+    view = world.request(world.wallet, payment(world.wallet))
+    assert not is_signed(world, view) and not world.node("node2").signing.tickets.whole
+    assert view.nodes[world.node("node2").me].reach == "version-mismatch"
+    line = mismatch_text("node2", release, "coord")
+    assert named_at(world, "coord") == news_at(world, "node0") == [line]
+    assert list(world.client.members.mismatches().values()) == [line]
+
+    upgrade(world, "node2")
+    assert is_signed(world, view) and not news_at(world, "node0") and not complaints(world)
+
+
+def test_a_node_that_was_upgraded_while_the_coordinator_was_stopped_is_no_longer_named(world):
+    restart_as(world, "node2")
+    assert news_at(world, "node0")
+    world.stop("coord")
+    upgrade(world, "node2")
+    upgrade(world, "coord")
+    assert not news_at(world, "node0")
+
+
+def test_nothing_is_signed_for_a_client_of_another_release(world):
+    restart_as(world, "client")
+    assert not is_signed(world, world.request(world.wallet, payment(world.wallet)))
+    assert not world.coordinator.signing.jobs.whole
+    assert news_at(world, "node0") == [mismatch_text("client", NEWER, "coord")]
+
+    upgrade(world, "client")
+    assert is_signed(world, world.request(world.wallet, payment(world.wallet, label="later")))
+
+
+def test_a_restarted_coordinator_takes_no_request_before_the_clients_greeting(world):
+    lose_greetings(world, "client")
+    world.restart("coord")
+    view = world.request(world.wallet, payment(world.wallet))
+    assert not is_signed(world, view) and not world.coordinator.signing.jobs.whole
+    world.hook = lambda sent: [sent]
+    assert is_signed(world, view) and not complaints(world)
+
+
+def test_a_node_reads_nothing_before_the_coordinators_greeting(world):
+    lose_greetings(world, "coord")
+    world.restart("node0")
+    assert is_signed(world, world.request(world.wallet, payment(world.wallet)))
+    assert not world.node("node0").signing.tickets.whole
+
+
+def test_nobody_obeys_a_coordinator_of_another_release(world):
+    restart_as(world, "coord")
+    view = world.request(world.wallet, payment(world.wallet))
+    assert not is_signed(world, view) and not world.node("node0").routers
+    assert world.client.trouble == mismatch_text("coord", NEWER, "client")
+    assert named_at(world, "node0") == news_at(world, "node0") == [mismatch_text("coord", NEWER, "node0")]
+
+    upgrade(world, "coord")
+    assert is_signed(world, view) and not news_at(world, "node0") and world.node("node0").routers
+
+
+def test_a_node_whose_only_coordinator_runs_another_release_is_unhealthy(world):
+    def faults():
+        node = world.node("node0")
+        status, _ = NodeHandler(node, b"", node.judge).handle({"do": "status"}, world.now, b"")
+        return list(_node_faults(status))
+
+    restart_as(world, "coord")
+    assert faults() == ["coordinator-unreachable"]
+    upgrade(world, "coord")
+    assert faults() == []
+
+
+@pytest.mark.parametrize(
+    ("sender", "addressee"), [("node0", "coord"), ("coord", "node0"), ("coord", "client")]
+)
+def test_the_signed_header_alone_states_the_release(world, sender, addressee):
+    """These bytes may never change: every release reads them from every other."""
+    author, reader = world.seats[sender].identity, world.seats[addressee].identity
+
+    def send(kind, signer=author):
+        ids = (world.roster.cluster_id, bytes(32), bytes(32), (99).to_bytes(32), author.public, reader.public)
+        header = b"\x9b\x01" + bytes([kind]) + b"".join(b"\xc4\x20" + key for key in ids)
+        letter = b"\x92" + header + b"\xc4\x10" + bytes(16) + b"\x01\x01" + msgpack.encode({"any": "body"})
+        world.deliver(Envelope(sender, addressee, letter, signer.sign(b"assent/letter/v1\x00" + letter)))
+
+    send(1, signer=reader)
+    assert not named_at(world, addressee)
+    stored = len(world.seats[addressee].disk)
+    send(1)
+    send(127)  # a kind that this release lacks
+    members = world.seats[addressee].machine.members
+    [line] = getattr(members, "sync", members).mismatches().values()
+    assert line == f"{addressee} runs 0.{RELEASE} and {sender} runs 0.99; upgrade {addressee}"
+    assert len(world.seats[addressee].disk) == stored
