@@ -9,8 +9,6 @@ from collections.abc import Sequence
 
 __all__ = ["main", "run"]
 
-_SERVICE_COMMANDS = ("serve-wallets", "serve-phones", "carry-payment")
-
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command that the arguments name, and return its exit code."""
@@ -24,7 +22,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def _dispatch(arguments: Sequence[str]) -> int:
-    if arguments and arguments[0] in _SERVICE_COMMANDS:
+    if arguments and arguments[0] == "serve-wallets":
         from assent.service.commands import run as run_service_command
 
         return run_service_command(arguments)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from assent._device.directory.locating import find_datadir
 from assent._device.processes.program import handed_seed, replace_process
-from assent.errors import ClusterError, ConfigError, StateError
+from assent.errors import ClusterError, ConfigError
 from assent.service.event_logging import EventLog
 from assent.service.service_socket import ServiceSocket
 from assent.service.serving import serve
@@ -31,16 +31,8 @@ _GC_THRESHOLD = 2_000
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Run `serve-wallets`, and return the exit code.
-
-    A process of release 3 that is still running may start `serve-phones`, which does the same, or `carry-payment`.
-    """
+    """Run `serve-wallets`, and return the exit code."""
     try:
-        if arguments[0] == "carry-payment":
-            raise StateError(
-                "Assent was upgraded while it ran; restart it with `assent stop` and `assent run`",
-                code="restart-needed",
-            )
         if (fault := ownership_fault()) is not None:
             raise ConfigError(fault, code="package-conflict")
         conceal_process()

@@ -71,7 +71,7 @@ def test_the_table_of_packages_is_complete():
     packages = [
         file.parent for top in ("assent", "cluster", "policy") for file in ROOT.glob(f"{top}/*/__init__.py")
     ]
-    named += ["cluster/members/", "cluster/wallets/"]  # they hold only aliases
+    named += ["cluster/wallets/"]  # it holds only an alias
     assert [package for package in packages if f"{package.relative_to(ROOT)}/" not in named] == []
 
 

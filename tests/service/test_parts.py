@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from assent.__main__ import run
 from assent.service.event_logging import EventLog
 from assent.service.events import ServiceTrouble, StatusChanged
 from assent.service.retrying import Retry
@@ -56,11 +55,6 @@ def test_a_recurring_event_is_logged_once(capsys: pytest.CaptureFixture[str]) ->
     for payment in ("a", "b", "a", "a"):
         log(StatusChanged(payment, "signed"))
     assert len(capsys.readouterr().err.splitlines()) == 2
-
-
-def test_the_subprocess_of_an_earlier_service_asks_for_a_restart(capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(["carry-payment", "ab" * 32, "1", "--seed-fd", "9"]) == 3
-    assert "`assent run`" in capsys.readouterr().err
 
 
 def test_one_thread_does_not_release_the_database_locks_of_another(tmp_path: Path) -> None:

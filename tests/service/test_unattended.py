@@ -495,21 +495,3 @@ def memory_of(pid: int) -> bytes:
             with suppress(OSError):  # it was unmapped meanwhile
                 parts.append(os.pread(memory.fileno(), int(end, 16) - int(start, 16), int(start, 16)))
     return b"".join(parts)
-
-
-def test_the_command_line_of_release_3_starts_the_service(wallet: ServedWallet) -> None:
-    """A process that ran during the upgrade starts `serve-phones`, with the directory of the whole device."""
-    cluster = wallet.cluster
-    cluster.stop_service()
-    wallet.fund(1_000_000)
-    instruct(wallet, 60_000)
-    seed = unseal_seed(cluster.client, PASSPHRASE.encode()).expose()
-    words = ["serve-phones", "--datadir", str(cluster.datadir("home")), "--json", "--network", "regtest"]
-    with started(words, seed, option="--seed-fd") as service:
-        try:
-            assert json.loads(service.stdout.readline()) == {"ready": True}
-            assert cluster.service_pid() == service.pid
-            assert eventually(lambda: wallet.paid_sats(FRIEND)) == [60_000]
-        finally:
-            service.terminate()
-    assert service.returncode == 0

@@ -23,7 +23,7 @@ _ROLES = {
     "node run": "node",
     "coordinator run": "coordinator",
     "service run": "service",
-    **dict.fromkeys(("serve-wallets", "serve-phones", "carry-payment"), "service"),
+    "serve-wallets": "service",
 }
 
 

@@ -1,17 +1,14 @@
-"""`assent pages` prints a page by any name that it has had, and searches for anything else."""
+"""`assent pages` prints a page by its name, and searches for anything else."""
 
 import json
-from pathlib import Path
 
 import pytest
 
 from assent._device.shipped import shipped
 from assent.cli.commands import run
-from assent.cli.manual.names import MOVED_PAGES, all_files, named
+from assent.cli.manual.names import all_files, named
 from assent.cli.manual.passages import under_heading
 from assent.cli.manual.search import MAX_QUERY_LENGTH, search
-
-FORMER_NAMES = (Path(__file__).parents[2] / "pages/former_names.txt").read_text().split()
 
 
 @pytest.fixture
@@ -29,10 +26,10 @@ def pages(capsys):
         ("start", "docs", "start/README.md"),
         ("security/", "docs", "security/README.md"),
         ("policy", "docs", "reference/policy.md"),
-        ("design/policy", "docs", "internals/policy.md"),
+        ("internals/policy", "docs", "internals/policy.md"),
         ("../internals/policy.md", "docs", "internals/policy.md"),
         ("air-gapped-signer", "docs", "guides/air-gapped-signer.md"),
-        ("what-can-be-lost#a-heading-that-is-gone", "docs", "guides/recover.md"),
+        ("recover#a-heading-that-is-gone", "docs", "guides/recover.md"),
         ("inheritance", "docs", "guides/inheritance.md"),
         ("inheritance.yaml", "configs", "inheritance.yaml"),
         ("./deploy/prometheus/alerts.yml", "deploy", "prometheus/alerts.yml"),
@@ -53,17 +50,6 @@ def test_a_name_prints_its_file(name, folder, file, pages):
 def test_the_other_one_is_named(name, other, capsys):
     assert run(["pages", name]) == 0
     assert f"`assent pages {other}`" in capsys.readouterr().err
-
-
-def test_every_name_that_a_page_has_had_still_opens_a_page():
-    files = all_files()
-    names = [
-        name
-        for old in (*FORMER_NAMES, *MOVED_PAGES)
-        for name in (old, f"docs/{old}.md", Path(old).name, f"{Path(old).name}.md")
-    ]
-    assert [name for name in names if not named(name, files)] == []
-    assert {files[named(name, files)[0]].suffix for name in names} == {".md"}
 
 
 def test_no_new_page_takes_the_name_of_a_policy():

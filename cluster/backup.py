@@ -1,5 +1,0 @@
-"""An alias that keeps release 1's import path of `read_backup` working."""
-
-from cluster.protocol.wallets.backup import read_backup
-
-__all__ = ["read_backup"]

@@ -1,1 +1,0 @@
-"""Holds only the alias `cluster.members.copies`. The code is in `cluster.protocol.members`."""
