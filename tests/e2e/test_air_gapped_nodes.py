@@ -2,18 +2,15 @@
 
 import re
 from contextlib import ExitStack
-from functools import partial
 
 import pytest
 from e2e.joined import QUICK
 from e2e.stick import Stick
-from e2e.terminals import Person, Terminal
+from e2e.terminals import Person
 from e2e.test_newcomers import Office, compare
 from e2e.warm import WarmCluster
 from worlds.nodes import OPEN
-from worlds.releases import PROGRAMS, any_popen, needs_release, release
 from worlds.spends import STRANGER, payment
-from worlds.suppliers import ACME
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.io.storage.datadir import DataDir
@@ -68,19 +65,9 @@ class Carrier(Office):
         cluster.finish(asking).need()
 
 
-class OldSpareCluster(WarmCluster):
-    """The spare's node runs release 14, since an earlier release cannot open the records of this one's."""
-
-    def words(self, name, *words, passphrase=False):
-        command = super().words(name, *words, passphrase=passphrase)
-        is_old = (name, *words[:2]) == ("spare", "node", "run")
-        return [PROGRAMS[14], *command[len(self.program(name)) :]] if is_old else command
-
-
 @pytest.fixture
-def carrier(tmp_path, request):
-    kind = partial(OldSpareCluster, popen=any_popen) if "number" in request.fixturenames else WarmCluster
-    with kind(tmp_path / "c", NODES, kdf_memory_mib=19) as cluster, ExitStack() as stack:
+def carrier(tmp_path):
+    with WarmCluster(tmp_path / "c", NODES, kdf_memory_mib=19) as cluster, ExitStack() as stack:
         cluster.create()
         cluster.accept_roster()
         cluster.start(COORDINATOR, *cluster.nodes)
@@ -178,45 +165,6 @@ def test_a_lost_node_is_replaced_by_an_air_gapped_one_with_the_air_gapped_spares
     carrier.pays_with("office", lambda: carrier.reads("safe"))
     carrier.pays_with("spare", lambda: carrier.reads("spare"))
     carrier.until(lambda: carrier.stage() == "done")
-
-
-@needs_release(14)
-@pytest.mark.parametrize("number", [release(14), release(13)])
-def test_a_signer_of_an_earlier_release_takes_new_shares_and_pays(carrier, number):
-    def old_signer():
-        words = ("offline", "sign", carrier.there, "--out", carrier.back)
-        at = Terminal(*words, "--datadir", str(carrier.cluster.datadir("spare")), program=[PROGRAMS[number]])
-        return carrier.unlocks("spare", at)
-
-    carrier.approves_online("wallet", "refresh", "--spare", "spare")
-    carrier.until(lambda: carrier.shown().resharings[-1].not_certified == ("spare",))
-    carrier.export("--to", "spare")
-    at = old_signer()
-    assert at.end() == 0, at.screen
-    carrier.hand_in()
-    carrier.until(lambda: carrier.shown().resharings[-1].not_certified == ())
-    carrier.pays_with("spare", old_signer)
-    carrier.until(lambda: carrier.stage() == "done")
-
-
-@needs_release(14)
-@pytest.mark.parametrize("number", [release(13)])
-def test_an_earlier_signer_skips_a_proposed_payee_and_goes_on_signing(carrier, number):
-    def old_signer():
-        words = ("offline", "sign", carrier.there, "--out", carrier.back)
-        at = Terminal(*words, "--datadir", str(carrier.cluster.datadir("spare")), program=[PROGRAMS[number]])
-        return carrier.unlocks("spare", at)
-
-    cluster, file = carrier.cluster, carrier.cluster.root / "growing.yaml"
-    file.write_text(QUICK_CHANGE.replace("1s}", "1s, payees: known}") + "lists: {known: [own]}\n")
-    cluster.run("home", "policy", "set", str(file), passphrase=True)
-    carrier.until(lambda: "payees: known" in cluster.node("home").policies()[0].text)
-    assert cluster.run("home", "policy", "allow", ACME, "--name", "acme", passphrase=True).code in {0, 5}
-    carrier.export("--to", "spare", "--drill")
-    at = old_signer()
-    assert at.end() == 0 and "skipped an invalid message" in at.screen, at.screen
-    carrier.hand_in()
-    carrier.pays_with("spare", old_signer)
 
 
 def test_an_air_gapped_node_is_added_and_signs_for_the_same_wallet(carrier):

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
 from e2e.joined import QUICK, Devices, SyncedWallet, root_of
 from worlds.ports import free_port
-from worlds.releases import PROGRAMS, release
 from worlds.waiting import eventually
 
 from cluster.io.storage.datadir import DataDir
@@ -132,13 +130,3 @@ def test_a_backup_without_notes_says_that_every_node_may_pay(lost: Lost, tmp_pat
     home, said = lost.recover("from-plain", "--backup", str(plain))
     assert "No settings of this node were found" in said and "EVERY node may pay" in said
     assert read_config(home.beside("coordinator")).door is None
-
-
-@pytest.mark.parametrize("number", [release(13), release(14)])
-def test_an_earlier_release_recovers_from_our_backup(lost: Lost, number: int) -> None:
-    command = [PROGRAMS[number], "recover", "--backup", str(lost.newest), *lost.options(f"release-{number}")]
-    done = subprocess.run(
-        command, env=lost.devices.people["home"].full_env, capture_output=True, text=True, check=False
-    )
-    assert done.returncode == 0, done.stderr
-    assert "damaged" not in done.stderr

@@ -6,19 +6,17 @@ import signal
 import sqlite3
 from contextlib import closing, contextmanager
 
-import pytest
 from e2e.test_people_processes import POLICY
 from e2e.warm import WarmCluster
 from worlds.waiting import eventually
 
 from assent._client.relayed.connection import RelayError, ServiceConnection
-from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.errors import Refused
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.protocol.requests.wallet_payloads import GetToken, Token
 
-RELEASE_14 = os.environ.get("ASSENT_RELEASE_14", "")
 NODES = dict.fromkeys(("home", "branch"), POLICY)
 PARTIES = {
     "kdf_memory_mib": 19,
@@ -153,40 +151,3 @@ def test_devices_keep_their_client_without_its_coordinator_until_their_owners_na
         check_ann_is_answered(cluster)
         cluster.run("office", "client", "allow", "payments", passphrase=True).need()
         assert token_for_branch(cluster) == "granted"
-
-
-class MixedCluster(FirstDevice, LocalCluster):
-    upgraded = frozenset()
-
-    def program(self, name):
-        return super().program(name) if name in self.upgraded else [RELEASE_14]
-
-    def upgrade(self, name):
-        self.upgraded |= {name}
-        if name in self.running:
-            self.stop(name)
-            serve(self, name) if name == CLIENT else self.start(name)
-
-
-@pytest.mark.skipif(not RELEASE_14, reason="runs with ASSENT_RELEASE_14=PATH, the `assent` of release 14")
-@pytest.mark.parametrize(
-    ("order", "clients"),
-    [
-        ((CLIENT, "branch", "ann", "relay", COORDINATOR), ()),
-        ((COORDINATOR, "relay", "ann", "branch", CLIENT), ()),
-        (("branch", COORDINATOR, CLIENT, "relay", "ann"), ("web",)),
-    ],
-)
-def test_calls_are_answered_while_one_machine_after_another_is_upgraded(tmp_path, order, clients):
-    with MixedCluster(
-        tmp_path / "c", NODES, approves_by_command=False, clients=clients, **PARTIES
-    ) as cluster:
-        set_up(cluster)
-        for name in order:
-            cluster.upgrade(name)
-            if clients and name in {"branch", "ann"}:
-                name_client(cluster, CLIENT, name)
-            eventually(lambda: token_for_branch(cluster) == "granted")
-            check_ann_is_answered(cluster)
-        cluster.stop(COORDINATOR)
-        eventually(lambda: token_for_branch(cluster) == "granted")

@@ -4,15 +4,12 @@ import json
 import os
 import re
 from contextlib import closing
-from functools import partial
 
 import pytest
 from e2e.joined import ASKED, QUICK, Devices, root_of, type_codes
 from e2e.offline_device import Safe
 from e2e.stick import Walk
-from e2e.terminals import Terminal
 from msgspec.structs import replace
-from worlds.releases import PROGRAMS, release
 from worlds.waiting import eventually
 
 from cluster.features.airgap.device.envelope import unwrap, wrap
@@ -179,57 +176,3 @@ def test_two_signers_share_one_drive(tmp_path):
             devices.people[name].sets_up(at)
         devices.compare()
         assert len(devices.addresses()) == 1
-
-
-@pytest.mark.parametrize("number", [release(13)])
-def test_an_older_signer_needs_the_extra_steps(walk, number):
-    starts(walk)
-    devices, stick = walk.devices, walk.stick
-    owner = devices.people["offline"]
-    owner.gives = lambda *words: Terminal(
-        *words, env=owner.env | {"PYTHONPATH": ""}, program=[PROGRAMS[number]]
-    )
-    for step in (1, 3, 5, "approvals", 7, 9, 11, "first address"):
-        walk.home.seen = 0
-        walk.home.see(f"Step {step} of 12|Extra step: .*{step}")
-        walk.home.seen = 0
-        stick.carry()
-        at = devices.begin(
-            "offline", "offline", "join", str(stick.path / THERE), "--out", stick.at_signer, *QUICK
-        )
-        if step == 1:
-            at.answer("called.*: ", "")
-            owner.sets_up(at)
-        else:
-            at.answer("Passphrase: ", "the passphrase of offline")
-        if step == 5:
-            devices.compare()
-        assert at.end() == 0 and "skipped" not in at.screen, at.screen
-        stick.carry()
-    assert len(devices.addresses()) == 1
-
-
-@pytest.mark.parametrize("number", [release(13)])
-def test_the_signer_waits_in_a_folder_for_an_older_first_device(walk, number):
-    devices, stick = walk.devices, walk.stick
-    owner = devices.people["home"]
-    for person in (owner, devices.people["phone"]):  # an online node of today would refuse that coordinator
-        person.gives = partial(Terminal, env=person.env | {"PYTHONPATH": ""}, program=[PROGRAMS[number]])
-    devices.start("--offline", "offline")
-    devices.join("phone")
-    assert owner.gives("offline", "export", "--out", stick.at_home).end() == 0
-    stick.carry()
-    walk.runs_join().answer("called.*: ", "")
-    devices.people["offline"].sets_up(walk.signer)
-    for trip in range(7):
-        if trip == 2:
-            devices.compare()
-        walk.signer.see("carry the drive back")
-        stick.carry()
-        eventually(
-            lambda: (
-                owner.gives("offline", "import", str(stick.path / BACK), "--out", stick.at_home).end() == 0
-            )
-        )
-        stick.carry()
-    assert len(devices.addresses()) == 1

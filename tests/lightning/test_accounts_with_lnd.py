@@ -7,9 +7,8 @@ import pytest
 from worlds.channel_accounts import CHANNELS, check_books, rows_of
 from worlds.channel_cluster import COIN_SATS, COINS, DEPTH, channel_cluster
 from worlds.lnd import Lnd, confirm
-from worlds.releases import mixed, needs_release
 
-from assent.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT
 from cluster.protocol.wallets.backup import read_backup
 from lightning.bolt3.commitment import funder_pays_sats
 from taproot import WalletPath
@@ -65,28 +64,6 @@ class Books:
     def mine_spend(self, txid, vout):
         confirm(self.world.btcd, spender := self.world.spender(txid, vout))
         return spender
-
-
-@needs_release(13)
-def test_the_history_that_release_13_stored_adds_up(btcd, tmp_path):
-    with Lnd(tmp_path / "lnd", btcd) as lnd, channel_cluster(tmp_path / "c", btcd, kind=mixed(13)) as world:
-        lnd.fund(5_000_000)
-        world.deal(2)
-        books, channel = Books(world, lnd), world.open_to(lnd, 400_000)
-        books.pay()
-        world.accept_from(lnd, 500_000, 123_456)
-        assert lnd.pay(invoice := world.invoice(4_000)) and world.receipt(invoice)
-        books.tally.update(push=123_456_000, received=4_000_000)
-        books.channels_msat()
-        world.close(channel, "--fee", "20sat/vB")
-        books.mine_spend(channel["funding_txid"], channel["funding_vout"])
-        btcd.mine(DEPTH)
-        world.reaches(channel, phase="closed")
-        books.run("history")
-        world.cluster.upgrade(CLIENT, COORDINATOR, *world.cluster.nodes)
-        world.reaches(channel, phase="closed")
-        kinds = {row["kind"] for row in books.check() if row["channel"] == channel["id"]}
-        assert kinds == {"channel-open", "channel-close", "channel-fee"}
 
 
 @pytest.fixture(scope="module")

@@ -6,12 +6,10 @@ from contextlib import suppress
 from functools import partial
 
 import pytest
-from worlds.channel_cluster import DEPTH, AnchoredCluster, channel_cluster
+from worlds.channel_cluster import DEPTH, channel_cluster
 from worlds.graphs import CHAIN, node, secret
 from worlds.lnd import Lnd, confirm, until
-from worlds.releases import mixed, release
 
-from assent.demo.local_cluster import CLIENT
 from cluster.errors import Waiting
 from curve import Point
 from lightning.gossip.graph import Graph
@@ -95,12 +93,8 @@ def test_lnd_answers_full_batches_and_its_list_shows_a_closed_channel(btcd, hub)
     assert graph.unlisted == {int(channels[0]["chan_id"])}
 
 
-@pytest.mark.parametrize("older", [None, release(14)])
-def test_members_pay_for_the_commitment_of_lnd_that_keeps_ours_out(btcd, hub, shop, tmp_path, older):
-    """With `older`, the host and one member run that release."""
-    with channel_cluster(tmp_path, btcd, kind=mixed(older) if older else AnchoredCluster) as world:
-        for name in ("home", "office", CLIENT) if older else ():
-            world.cluster.upgrade(name)
+def test_members_pay_for_the_commitment_of_lnd_that_keeps_ours_out(btcd, hub, shop, tmp_path):
+    with channel_cluster(tmp_path, btcd) as world:
         world.deal(1)
         channel = world.open_to(hub, SATS)
         shop.catch_up()

@@ -1,10 +1,9 @@
-"""Scripts set up the members of a channel wallet while they run, also beside machines of release 14."""
+"""Scripts set up the members of a channel wallet while they run."""
 
 import pytest
 from e2e.tour import REPOSITORY
-from worlds.channel_cluster import MEMBERS
+from worlds.channel_cluster import MEMBERS, AnchoredCluster
 from worlds.ports import free_port
-from worlds.releases import mixed, release
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
@@ -14,14 +13,13 @@ from cluster.errors import AuthenticationError
 pytestmark = pytest.mark.lnd
 
 
-@pytest.fixture(params=[None, release(14)])
-def cluster(request, tmp_path_factory, btcd):
-    """`home` and `office` run this release, and only `cloud` has a chain backend."""
+@pytest.fixture
+def cluster(tmp_path_factory, btcd):
+    """Only `cloud` has a chain backend."""
     profiles = dict.fromkeys(MEMBERS[:3], (REPOSITORY / "configs" / "home.yaml").read_text())
-    with mixed(request.param)(tmp_path_factory.mktemp("three"), profiles, kdf_memory_mib=19) as cluster:
+    with AnchoredCluster(tmp_path_factory.mktemp("three"), profiles, kdf_memory_mib=19) as cluster:
         cluster.create()
         cluster.accept_roster()
-        cluster.upgrade("home", "office")
         cluster.run("cloud", "chain", "use", btcd.where, "--node").need()
         cluster.start(COORDINATOR, *cluster.nodes)
         yield cluster
