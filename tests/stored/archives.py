@@ -16,18 +16,9 @@ VERSION = PROJECT["project"]["version"]
 RELEASE = int(VERSION.split(".")[1])
 """Version 0.N.x is release N."""
 
-FILES = (
-    "release-{}.tar.gz",
-    "devices-{}.tar.gz",
-    "release-{}-commands.json",
-    "release-{}-names.json",
-    "release-{}-formats.txt",
-)
-"""The files of a sample."""
-
 
 def releases(name: str) -> list[Any]:
-    """Return one pytest parameter for each release that has this one of `FILES`."""
+    """Return one pytest parameter for each release that has an archive of this name, such as `devices-{}.tar.gz`."""
     files = sorted(STORED.glob(name.format("*")))
     assert files, f"no {name.format('*')} in {STORED}"
     return [pytest.param(file, id=file.name.partition(".")[0]) for file in files]

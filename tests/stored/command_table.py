@@ -11,7 +11,7 @@ Table = dict[str, dict[str, Any]]
 
 
 def table_of(command: click.Command, words: str) -> Table:
-    """Return the table of a command and its subcommands, in the format of `release-*-commands.json`."""
+    """Return the table of a command and its subcommands, in the format of `interfaces/commands.json`."""
     options = [one for one in command.params if isinstance(one, click.Option)]
     arguments = [one for one in command.params if isinstance(one, click.Argument)]
     table: Table = {
@@ -33,21 +33,19 @@ def table_of(command: click.Command, words: str) -> Table:
 
 def taken_away(before: Table, now: Table) -> list[str]:
     """List the changes that would break users of the old commands. Additions are allowed."""
-    found = [f"{words} is gone" for words in before if words not in now]
+    found = [f"`{words}` is gone" for words in before if words not in now]
     for words, old in before.items():
         if words in now:
-            found += [f"{words}: {what}" for what in _missed(old, now[words])]
+            found += [f"`{words}`: {what}" for what in _missed(old, now[words])]
     return found
 
 
 def _missed(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
-    found = [f"{option} is gone" for option in old["options"] if option not in new["options"]]
+    found = [f"`{option}` is gone" for option in old["options"] if option not in new["options"]]
     if new["arguments"][: len(old["arguments"])] != old["arguments"]:
         found.append(f"its arguments were {old['arguments']} and are {new['arguments']}")
-    # The table of release 1 does not say which of its arguments were required.
-    known = {*old["required"], *old["arguments"]}
-    found += [f"{name} is required now" for name in new["required"] if name not in known]
+    found += [f"`{name}` is required now" for name in new["required"] if name not in old["required"]]
     for option, choices in old["choices"].items():
         left = new["choices"].get(option, choices)  # without a list, any word is taken
-        found += [f"{option} {choice} is gone" for choice in choices if choice not in left]
+        found += [f"`{option} {choice}` is gone" for choice in choices if choice not in left]
     return found

@@ -1,4 +1,4 @@
-"""Tabulates a release's public Python names, and finds incompatible changes."""
+"""Tabulates the Python names that the manual shows, and finds incompatible changes."""
 
 from __future__ import annotations
 
@@ -16,23 +16,10 @@ Table = dict[str, dict[str, list[str]]]
 
 PACKAGES = PROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
 
-OFFERED_AS = {
-    "cluster.features.audit": "cluster.audit",
-    "cluster.io.state_store": "cluster.state_store",
-    "cluster.io.transport": "cluster.transport",
-}
-"""The packages whose names are offered through an alias."""
-
 
 def offered() -> list[str]:
-    """List `__all__` of every package that has one, the methods of the API, and the names that the pages import."""
-    names = []
-    for file in sorted(file for package in PACKAGES for file in (ROOT / package).rglob("__init__.py")):
-        module = ".".join(file.parent.relative_to(ROOT).parts)
-        names += [
-            f"{OFFERED_AS.get(module, module)}:{name}"
-            for name in getattr(import_module(module), "__all__", ())
-        ]
+    """List the names of the package `assent`, the methods of its API, and the names that the pages import."""
+    names = [f"assent:{name}" for name in import_module("assent").__all__]
     for kind in ("Wallet", "Node"):
         members = described(getattr(import_module("assent"), kind))["members"]
         names += [f"assent:{kind}.{member}" for member in members]
@@ -77,19 +64,18 @@ def described(value: Any) -> dict[str, list[str]]:
 
 def taken_away(before: Table, now: Table) -> list[str]:
     """List what breaks a program that was written for `before`."""
-    gone = [f"{name} does not import" for name in before if name not in now]
+    gone = [f"`{name}` does not import" for name in before if name not in now]
     kept = [name for name in before if name in now]
-    return gone + [f"{name}: {what}" for name in kept for what in _broken(before[name], now[name])]
+    return gone + [f"`{name}`: {what}" for name in kept for what in _broken(before[name], now[name])]
 
 
 def _broken(old: dict[str, list[str]], new: dict[str, list[str]]) -> list[str]:
-    found = [f"member {name} is gone" for name in old["members"] if name not in new["members"]]
+    found = [f"member `{name}` is gone" for name in old["members"] if name not in new["members"]]
     if "parameters" not in old or "parameters" not in new:
         return found
     public = [name for name in old["parameters"] if not name.startswith("_")]
-    found += [f"parameter {name} is gone" for name in public if name not in new["parameters"]]
-    found += [f"{name} is required now" for name in new["required"] if name not in old["required"]]
-    # The table of release 2 does not say which parameters were positional.
-    positional = [name for name in old.get("positional", new["positional"]) if name in public]
+    found += [f"parameter `{name}` is gone" for name in public if name not in new["parameters"]]
+    found += [f"`{name}` is required now" for name in new["required"] if name not in old["required"]]
+    positional = [name for name in old["positional"] if name in public]
     moved = (name for name in positional if new["positional"][public.index(name) :][:1] != [name])
-    return found + [f"parameter {name} has moved" for name in moved if name in new["parameters"]]
+    return found + [f"parameter `{name}` has moved" for name in moved if name in new["parameters"]]

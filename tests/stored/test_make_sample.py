@@ -7,13 +7,14 @@ from stored.archives import RELEASE
 
 @pytest.fixture
 def sample(tmp_path):
-    file = tmp_path / f"release-{RELEASE}-formats.txt"
+    file = tmp_path / "releases" / f"release-{RELEASE}.tar.gz"
+    file.parent.mkdir()
     file.write_text("released\n")
     return file
 
 
 def test_it_refuses_a_version_that_has_a_sample(sample, capsys):
-    assert make_sample.main(["--out", str(sample.parent)]) == 2
+    assert make_sample.main(["--out", str(sample.parents[1])]) == 2
     assert "raise the version" in capsys.readouterr().err
     assert sample.read_text() == "released\n"
 
@@ -22,9 +23,9 @@ def test_a_run_that_fails_halfway_writes_nothing(sample, monkeypatch):
     def fail(root, port):
         raise TimeoutError
 
-    monkeypatch.setattr(make_sample, "make_cluster", lambda root, port: {})
-    monkeypatch.setattr(make_sample, "make_devices", fail)
+    monkeypatch.setitem(make_sample.CLUSTERS, "release", lambda root, port: {})
+    monkeypatch.setitem(make_sample.CLUSTERS, "devices", fail)
     with pytest.raises(TimeoutError):
-        make_sample.main(["--replace", "--out", str(sample.parent)])
+        make_sample.main(["--replace", "--out", str(sample.parents[1])])
     assert list(sample.parent.iterdir()) == [sample]
     assert sample.read_text() == "released\n"
