@@ -447,9 +447,8 @@ class Node(Process):
     def open_invitation(
         self, coordinator: bytes, secret: bytes, inviter_key: bytes, *, is_further: bool = False
     ) -> bool:
-        """Ask a coordinator to relay an invitation. Return False if it is not connected or of an older release."""
-        kind = member_requests.OpenFurtherInvitation if is_further else member_requests.OpenInvitation
-        return self._call(kind(coordinator, secret, inviter_key)).sent
+        """Ask a coordinator to relay an invitation. Return False if it is not connected."""
+        return self._call(member_requests.OpenInvitation(coordinator, secret, inviter_key, is_further)).sent
 
     def import_members(self, file: str) -> MembersShown:
         """Verify and store the links, proposals and votes in the text of a members file."""

@@ -70,7 +70,5 @@ class OpenInvitation(Request[InvitationSent], frozen=True, tag="open-invitation"
     coordinator: Id
     secret: Hex
     inviter_key: Id
-
-
-class OpenFurtherInvitation(OpenInvitation, frozen=True, tag="open-further-invitation"):
-    """Ask a coordinator to relay an invitation for a change of nodes, beside this node's other ones."""
+    is_further: bool = False
+    """True in a change of nodes, to leave this node's other invitations open."""

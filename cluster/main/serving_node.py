@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.admin.channel_requests import SettingsTaken, UseSettings
-from cluster.admin.member_requests import OpenFurtherInvitation, OpenInvitation
+from cluster.admin.member_requests import OpenInvitation
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.verbs import Proof, Result, Verb, VerbTable, query
 from cluster.errors import StateError
@@ -240,7 +240,6 @@ class _NodeProcess:
                 query("evidence", lambda request, now: _evidence_of_node(party, node).handle(request)),
                 query("news", partial(_news, party, node)),
                 Verb(OpenInvitation, Proof.NONE, invite),
-                Verb(OpenFurtherInvitation, Proof.NONE, invite),
                 Verb(UseSettings, Proof.OWNER, self._use_settings),
             ]
         )

@@ -81,7 +81,6 @@ def node_verbs() -> dict[str, type[requests.Request]]:
     ) | requests.by_verb(
         requests.GetEvidence,
         member_requests.OpenInvitation,
-        member_requests.OpenFurtherInvitation,
         channel_requests.UseSettings,
     )
 

@@ -39,7 +39,7 @@ def test_the_dialogue_asks_only_for_the_address_and_a_resumed_start_keeps_it(tmp
         devices.close()
 
 
-def test_a_start_that_release_14_began_without_a_pin_resumes_with_the_app(tmp_path):
+def test_a_start_that_began_without_a_pin_resumes_with_the_app(tmp_path):
     with closing(Devices(tmp_path, names=("home", "phone"))) as devices:
         devices.start("--rescue-to", FRIEND).kill()
         (root_of(devices, "home").beside("coordinator").path / "gateway.pin").unlink()

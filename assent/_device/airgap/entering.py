@@ -22,7 +22,6 @@ from cluster.features.airgap.device.envelope import InvitationEnvelope
 from cluster.features.pairing.process.pending import store_pending
 from cluster.features.pairing.protocol.admission.messages import (
     InviterMessage,
-    NodeWelcome,
     already_used,
     read_inviter_message,
     seat_keys,
@@ -60,7 +59,7 @@ def answer_invitation(
     """Answer one of an inviter's bundles, first creating this device's seed and data directory if needed."""
     heard = read_inviter_message(bundle.heard)
     welcome = heard.welcome
-    if not isinstance(welcome, NodeWelcome) or [seat.kind for seat in welcome.seats] != ["node"]:
+    if not welcome.is_of_nodes or [seat.kind for seat in welcome.seats] != ["node"]:
         raise Refused("an air-gapped device can join only as a node", code="pairing-conflict")
     check_network(welcome.network, options.network)
     datadir = DataDir.locate(options.root, welcome.network)

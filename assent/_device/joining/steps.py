@@ -19,7 +19,6 @@ from cluster.features.airgap.device.envelope import (
     ServerEnvelope,
 )
 from cluster.features.pairing.protocol.admission.messages import (
-    NodeNewcomerMessage,
     read_inviter_message,
     read_newcomer_message,
 )
@@ -78,8 +77,8 @@ def step_of(content: Content) -> Step | None:
                 offer = read_inviter_message(heard)
                 return Step(5 if offer.opening else 3 if offer.plan else 1, ADMISSION_STEPS)
             case NewcomerEnvelope(said=message):
-                answer = read_newcomer_message(message, NodeNewcomerMessage)
-                if isinstance(answer, NodeNewcomerMessage):
+                answer = read_newcomer_message(message)
+                if answer is not None:
                     has_decided = answer.agrees or answer.refuses or answer.declines
                     return Step(6 if has_decided else 4 if answer.opening else 2, ADMISSION_STEPS)
     return None

@@ -18,7 +18,7 @@ from assent._device.members.line import Line
 from cluster.errors import StateError, UsageError, Waiting
 from cluster.features.airgap.device.envelope import InvitationEnvelope, unwrap, wrap
 from cluster.features.pairing.protocol.admission.messages import (
-    NodeNewcomerMessage,
+    NewcomerMessage,
     ended,
     read_inviter_message,
     read_newcomer_message,
@@ -104,10 +104,10 @@ def hand_in(datadir: DataDir, message: bytes) -> OpenInvitation | None:
     return None
 
 
-def answered(datadir: DataDir, message: bytes) -> tuple[OpenInvitation, NodeNewcomerMessage]:
+def answered(datadir: DataDir, message: bytes) -> tuple[OpenInvitation, NewcomerMessage]:
     """Decode a newcomer's answer, and return it after its invitation. Raise UsageError if that is not open."""
-    said = read_newcomer_message(message, NodeNewcomerMessage)
-    if not isinstance(said, NodeNewcomerMessage):
+    said = read_newcomer_message(message)
+    if said is None:
         raise UsageError(
             "this answer is damaged; run `assent offline join` again on the air-gapped signer",
             code="malformed-answer",
@@ -115,7 +115,7 @@ def answered(datadir: DataDir, message: bytes) -> tuple[OpenInvitation, NodeNewc
     return _invitation(datadir, said.meeting), said
 
 
-def deliver(datadir: DataDir, message: bytes) -> NodeNewcomerMessage:
+def deliver(datadir: DataDir, message: bytes) -> NewcomerMessage:
     """Leave a newcomer's answer for the inviter's command, and return it decoded."""
     invitation, said = answered(datadir, message)
     write_private(_files(datadir, invitation.name)[2], message)
@@ -126,14 +126,14 @@ def unanswered(datadir: DataDir, name: str) -> OpenInvitation | None:
     """Return the inviter's newest message for the newcomer `name`, unless it has been answered."""
     back = _files(datadir, name)[2]
     invitation = next((found for found in open_invitations(datadir) if found.name == name), None)
-    said = read_newcomer_message(read_private(back), NodeNewcomerMessage) if exists(back) else None
-    if invitation and isinstance(said, NodeNewcomerMessage) and said.meeting == invitation.envelope.meeting:
+    said = read_newcomer_message(read_private(back)) if exists(back) else None
+    if invitation and said is not None and said.meeting == invitation.envelope.meeting:
         has_decided = said.agrees or said.refuses or said.declines
         return invitation if not has_decided and _follows(invitation, said) else None
     return invitation
 
 
-def _follows(invitation: OpenInvitation, said: NodeNewcomerMessage) -> bool:
+def _follows(invitation: OpenInvitation, said: NewcomerMessage) -> bool:
     heard = read_inviter_message(invitation.envelope.heard)
     return bool(heard.opening if said.opening else heard.plan)
 

@@ -28,6 +28,7 @@ from cluster.features.pairing.protocol.admission.newcomer import Done, Newcomer
 from cluster.features.pairing.protocol.admission.plan import NodePlan
 from cluster.features.pairing.protocol.admission.steps import Compare, Review
 from cluster.features.pairing.protocol.pairing import Abort, Send, check_network
+from cluster.features.pairing.protocol.releases import PROBE
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import is_onion, listening_at
@@ -149,13 +150,15 @@ def _line(invitation: MemberInvitation, options: EnterOptions) -> AbstractContex
     plain = invitation.invitation
     if invitation.is_to_coordinator:
         return listening(plain, options.bind or listening_at(plain.endpoint))
-    return relayed(plain.endpoint, invitation.server_key, guest_key(plain.secret).secret, options.socks)
+    return relayed(
+        plain.endpoint, invitation.server_key, guest_key(plain.secret).secret, options.socks, PROBE
+    )
 
 
 def _await_welcome(line: Line, invitation: MemberInvitation) -> Welcome:
     where = invitation.invitation.where
     deadline = time.monotonic() + (ONION_S if is_onion(invitation.invitation.endpoint) else FIRST_REPLY_S)
-    while not (reply := line.ask(b"")):
+    while not (reply := line.ask(PROBE)):
         if line.is_refused():
             raise Refused(
                 "this invitation has expired or been used, or the inviter's command has ended; ask for a new one",

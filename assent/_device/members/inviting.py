@@ -40,7 +40,8 @@ from cluster.protocol.keys.seed import Seed, TransportKey
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.unsigned import UNSIGNED, FurtherInvite, Invite
+from cluster.protocol.messages.release import mismatch_text
+from cluster.protocol.messages.unsigned import UNSIGNED, Invite
 from cluster.protocol.roster.roster import CoordinatorEntry
 
 __all__ = ["Host", "Inviting", "phone_gateway"]
@@ -68,6 +69,9 @@ class Host(CodeReader, Protocol):
 
     def show_arrival(self, seats: Sequence[Seat], awaited: int) -> None:
         """Show that a newcomer has answered, and how many have not. The codes come when all have."""
+
+    def show_refusal(self, text: str) -> None:
+        """Show that a device of another release has answered. The invitation stays open."""
 
 
 def phone_gateway(datadir: DataDir, link: str, *, for_app: bool = False) -> GatewayLink:
@@ -164,7 +168,7 @@ class Inviting:
             inviter = meeting.inviter
             match inviter.step(now().wall_ms):
                 case Send(message):
-                    inviter.receive(meeting.line.ask(message))
+                    _exchange(meeting, message, host)
                     meeting.keep_open()
                 case Compare() as comparison:
                     compare(inviter, comparison, host)
@@ -208,13 +212,12 @@ class Inviting:
             with calling(invitation, config.socks, message) as line:
                 yield _Meeting(inviter, line, MemberInvitation.to_coordinator(invitation), lambda: None)
             return
-        is_of_nodes = isinstance(self.vacancy, NodeVacancy)
         for listed in self.board.roster.coordinators:
             if listed.name in self.older_coordinators:
                 continue
             entry = replace(listed, endpoint=config.coordinators.get(listed.name, listed.endpoint))
             key = TransportKey(os.urandom(32))
-            invite = (FurtherInvite if is_of_nodes else Invite)(secret, key.public)
+            invite = Invite(secret, key.public, is_further=isinstance(self.vacancy, NodeVacancy))
             ask = partial(self._ask_to_relay, entry, invite, config.socks)
             ask()
             with relayed(entry.endpoint, entry.transport, key.secret, config.socks, message) as line:
@@ -223,9 +226,8 @@ class Inviting:
                     invitation = Invitation(_public_address(listed, entry), secret)
                     yield _Meeting(inviter, line, MemberInvitation(invitation, entry.transport), keep_open)
                     return
-        start = "start one that runs Assent 0.7 or later" if is_of_nodes else "start one"
         raise PeerError(
-            f"no coordinator can relay an invitation; {start}, or if it is lost, replace it first with "
+            "no coordinator can relay an invitation; start one, or if it is lost, replace it first with "
             "`assent member replace COORDINATOR --listen HOST:PORT`",
             code="coordinator-unreachable",
         )
@@ -236,7 +238,7 @@ class Inviting:
                 entry.identity,
                 invite.secret,
                 invite.inviter_key,
-                is_further=isinstance(invite, FurtherInvite),
+                is_further=invite.is_further,
             )
             return
         seed = self.unlock(self.datadir)
@@ -248,6 +250,14 @@ class Inviting:
                 time.sleep(0.02)
             connection.send(encode(invite), UNSIGNED)
             time.sleep(0.2)  # closing drops what is unsent
+
+
+def _exchange(meeting: _Meeting, message: bytes, host: Host) -> None:
+    inviter = meeting.inviter
+    had_refused = inviter.refused_release is not None
+    inviter.receive(meeting.line.ask(message))
+    if inviter.refused_release is not None and not had_refused:
+        host.show_refusal(mismatch_text("the newcomer", inviter.refused_release, "this device"))
 
 
 def _keeping_open(line: Line, ask: Callable[[], None]) -> Callable[[], None]:

@@ -35,6 +35,7 @@ from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.process.config import read_config
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.statements import Edits
+from cluster.protocol.messages.release import RELEASE, release_name
 
 __all__ = ["FolderHost", "TerminalHost", "invite", "next_steps"]
 
@@ -52,12 +53,9 @@ _FOR_PHONES = (
 class TerminalHost(TerminalCodes):
     """The inviter's prompts. Implements `Host`."""
 
-    def __init__(
-        self, call: Call, gateway: GatewayLink | None, *, is_several: bool = False, is_of_nodes: bool = False
-    ) -> None:
+    def __init__(self, call: Call, gateway: GatewayLink | None, *, is_several: bool = False) -> None:
         super().__init__(call)
         self._gateway, self._is_several = gateway, is_several
-        self._version = "0.7" if is_of_nodes else "0.6"
 
     def show_codes(self, comparison: Compare) -> None:
         """Print the common words and this device's code, which differ for each newcomer."""
@@ -75,8 +73,9 @@ class TerminalHost(TerminalCodes):
         """Print the command, and any link for a phone."""
         talk = self._call.output.talk
         device = f"the device of {seats[0].name}" if self._is_several else "the newcomer's device"
-        version = "0.15" if any(seat.role == "receiver" for seat in seats) else self._version
-        talk(f"\nRun this on {device}, with Assent {version} or later:\n\n    assent join {invitation}\n")
+        talk(
+            f"\nRun this on {device}, with Assent {release_name(RELEASE)}:\n\n    assent join {invitation}\n"
+        )
         if any(seat.kind == "coordinator" for seat in seats):
             talk(_FOR_PHONES)
         if self._gateway is not None:
@@ -88,8 +87,9 @@ class TerminalHost(TerminalCodes):
     def show_bundles(self, seats: Sequence[Seat]) -> None:
         """Print the commands that carry the invitation to an air-gapped newcomer."""
         name = seats[0].name
+        release = release_name(RELEASE)
         self._call.output.talk(
-            f"\nLeave this command running, and make three round trips to {name}, which needs Assent 0.7 or later:\n\n"
+            f"\nLeave this command running, and make three round trips to {name}, with Assent {release}:\n\n"
             f"    assent offline export --to {name}   (once, in another terminal here)\n"
             f"    assent offline join to-{name}.bundle   (on the new device)\n"
             f"    assent offline import from-{name}.bundle   (here; it writes the next bundle)\n\n"
@@ -101,12 +101,16 @@ class TerminalHost(TerminalCodes):
         if awaited:
             self._call.output.talk(f"{seats[0].name} has answered; the codes come when {awaited} more have")
 
+    def show_refusal(self, text: str) -> None:
+        """Warn that a device of another release has answered."""
+        self._call.output.talk(text, Level.WARNING)
+
 
 class FolderHost(TerminalHost):
     """The prompts of an inviter who reaches the air-gapped newcomers `names` through a folder."""
 
     def __init__(self, call: Call, folder: Path, names: tuple[str, ...]) -> None:
-        super().__init__(call, None, is_several=len(names) > 1, is_of_nodes=True)
+        super().__init__(call, None, is_several=len(names) > 1)
         self.relay, self._exchange = (
             FolderRelay(folder, call.output.talk),
             AdmissionExchange(call.locate(), names),

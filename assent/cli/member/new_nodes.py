@@ -113,7 +113,7 @@ def invite_nodes(
         )
         is_several = len(vacancy.places) > 1
         if options.out is None:
-            plan = inviting.run(TerminalHost(call, gateway, is_several=is_several, is_of_nodes=True))
+            plan = inviting.run(TerminalHost(call, gateway, is_several=is_several))
         else:
             host = FolderHost(call, options.out, tuple(offer.choices))
             with host.relay:

@@ -1,7 +1,9 @@
 """The requests that a coordinator's process answers without its state machine.
 
 They need no signature: the connection proves the sender, nothing is passed on in its name, and every link and
-statement proves itself. `UNSIGNED` takes the signature's place. No older release is sent one.
+statement proves itself. `UNSIGNED` takes the signature's place.
+
+They state no release. A relayed message states its own, so that a device of another one can name both.
 """
 
 from __future__ import annotations
@@ -23,10 +25,8 @@ class Invite(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, t
 
     secret: Bytes16
     inviter_key: Bytes32
-
-
-class FurtherInvite(Invite, frozen=True, tag=4):
-    """An `Invite` for a change of nodes, which leaves the sender's other invitations open. Release 6 ignores it."""
+    is_further: bool = False
+    """True in a change of nodes, to leave the sender's other invitations open."""
 
 
 class Relayed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=2):
@@ -41,7 +41,7 @@ class Carried(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, 
     members: Members
 
 
-Unsigned = Invite | FurtherInvite | Relayed | Carried
+Unsigned = Invite | Relayed | Carried
 
 _decoder: msgspec.msgpack.Decoder[Unsigned] = msgspec.msgpack.Decoder(Unsigned)
 

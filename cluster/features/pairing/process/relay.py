@@ -24,7 +24,6 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.unsigned import (
     UNSIGNED,
     Carried,
-    FurtherInvite,
     Invite,
     Relayed,
     read_unsigned,
@@ -66,7 +65,7 @@ class Relay:
     def open(self, inviter: bytes, invite: Invite, taken: frozenset[bytes]) -> None:
         """Open an invitation, unless it would use a key that is `taken` or in another invitation.
 
-        It replaces the inviter's earlier ones. A `FurtherInvite` replaces only the oldest, if there are too many.
+        It replaces the inviter's earlier ones. A further one replaces only the oldest, if there are too many.
         """
         keys, now_s = {guest_key(invite.secret).public, invite.inviter_key}, self._clock()
         with self._lock:
@@ -75,7 +74,7 @@ class Relay:
                 (guest,) = keys - {invite.inviter_key}
                 ends_at_s = now_s + INVITATION_MS / 1000 + IDLE_S
                 own = [held for held in self._open if held.inviter == inviter]
-                kept = own[1 - MAX_PLACES :] if isinstance(invite, FurtherInvite) else []
+                kept = own[1 - MAX_PLACES :] if invite.is_further else []
                 new = _Invitation(
                     inviter, PairingSeal(invite.secret), guest, invite.inviter_key, ends_at_s, now_s
                 )

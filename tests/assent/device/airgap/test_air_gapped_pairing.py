@@ -18,7 +18,7 @@ from assent._device.members.new_device import EnterOptions
 from cluster.errors import Misbehaviour, StateError, UsageError
 from cluster.features.airgap.device.attend import RunOptions
 from cluster.features.airgap.device.envelope import InvitationEnvelope, ServerEnvelope
-from cluster.features.pairing.protocol.admission.messages import NodeInviterMessage, NodeWelcome, Seat
+from cluster.features.pairing.protocol.admission.messages import InviterMessage, Seat, Welcome
 from cluster.features.pairing.protocol.keygen import PATIENCE_MS, Keygen, NodeView, Wait
 from cluster.features.pairing.protocol.messages import ServerReply, read_device_message
 from cluster.features.pairing.protocol.plan import Plan
@@ -29,6 +29,7 @@ from cluster.process.party import unseal_seed
 from cluster.protocol.messages.codec import decode, encode, seal_message
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind
 from cluster.protocol.messages.offline import Bundle
+from cluster.protocol.messages.release import RELEASE
 
 
 def unlock(datadir):
@@ -199,8 +200,8 @@ def test_an_old_or_foreign_bundle_does_not_undo_the_approvals(set_up):
 @pytest.mark.parametrize("trips", [1, 2])
 def test_an_invitation_to_another_wallet_does_not_end_the_pairing(set_up, trips):
     set_up.trips(trips)
-    welcome = NodeWelcome("regtest", "home", (Seat("node", "offline", ("offline",)),), bytes(32))
-    bundle = InvitationEnvelope(os.urandom(32), encode(NodeInviterMessage(welcome)))
+    welcome = Welcome("regtest", "home", (Seat("node", "offline", ("offline",)),), bytes(32), True)
+    bundle = InvitationEnvelope(os.urandom(32), encode(InviterMessage(RELEASE, welcome)))
     answer_invitation(bundle, EnterOptions(set_up.root), SimpleNamespace(unlock=unlock), set_up.events.append)
     assert set_up.trips(3 - trips).yes
 

@@ -15,9 +15,6 @@ from cluster.features.pairing.protocol.admission.draft import Draft
 from cluster.features.pairing.protocol.admission.messages import (
     InviterMessage,
     NewcomerMessage,
-    NodeInviterMessage,
-    NodeNewcomerMessage,
-    NodeWelcome,
     Welcome,
     ended,
     read_newcomer_message,
@@ -27,10 +24,12 @@ from cluster.features.pairing.protocol.admission.steps import Compare, Comparing
 from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, Vacancy
 from cluster.features.pairing.protocol.pairing import Abort, Send
 from cluster.features.pairing.protocol.plan import commitment
+from cluster.features.pairing.protocol.releases import other_release
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import Statement
+from cluster.protocol.messages.release import RELEASE
 
 __all__ = ["INVITATION_MS", "Inviter", "Propose", "Proposed", "Vacancy"]
 
@@ -77,17 +76,16 @@ class Inviter(Comparing):
         self._position: int = after._position + 1 if after else 0
         self._meeting, self._opening = meeting, opening
         self.seats = vacancy.places[self._position].seats
-        offer = (
+        welcome = Welcome(
             board.roster.network,
             board.roster.name_of(board.me),
             self.seats,
             commitment(board.me, opening),
+            isinstance(vacancy, NodeVacancy),
         )
-        is_of_nodes = isinstance(vacancy, NodeVacancy)
-        self._said = (
-            NodeInviterMessage(NodeWelcome(*offer)) if is_of_nodes else InviterMessage(Welcome(*offer))
-        )
-        self._kind = NodeNewcomerMessage if is_of_nodes else NewcomerMessage
+        self._said = InviterMessage(RELEASE, welcome)
+        self.refused_release: int | None = None
+        """The release of the first device that was ignored for running another one."""
         self._heard: NewcomerMessage | None = None
         self._codes: Codes | None = None
         self.plan: Plan | None = None
@@ -124,7 +122,9 @@ class Inviter(Comparing):
 
     def receive(self, reply: bytes) -> None:
         """Process a newcomer's message. Anything but a valid one of the first newcomer is ignored."""
-        said = read_newcomer_message(reply, self._kind)
+        if reply:
+            self.refused_release = self.refused_release or other_release(reply)
+        said = read_newcomer_message(reply)
         if said is None or said.meeting != self._meeting or self._draft.error is not None:
             return
         if self._heard is None:
@@ -178,7 +178,7 @@ class Inviter(Comparing):
     def _follow(self, said: NewcomerMessage, plan: Plan) -> None:
         if len(said.opening) != 32 or commitment(said.keys[0].identity, said.opening) != said.commitment:
             return
-        if isinstance(said, NodeNewcomerMessage) and said.declines:
+        if said.declines:
             self._draft.end("declined", ended("declined"))
         elif said.refuses:
             self._draft.end("rejected", ended("rejected"))

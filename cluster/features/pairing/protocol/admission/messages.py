@@ -1,7 +1,7 @@
 """The messages that an inviter and a newcomer exchange through a relay.
 
 Each repeats the sender's whole state, so losing or resending one is harmless. None has free text, which could show
-a false confirmation code. A change of nodes uses the `Node...` kinds, which release 6 refuses as another version.
+a false confirmation code.
 """
 
 from __future__ import annotations
@@ -15,9 +15,11 @@ from nacl.signing import VerifyKey
 
 from cluster.errors import PeerError, Refused
 from cluster.features.pairing.protocol.plan import could_be_words
+from cluster.features.pairing.protocol.releases import MAX_RELEASE, check_release
 from cluster.protocol.members.statements import Member, MemberKind, NewNode, OneWallet
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.members import Statement
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import LISTED_KEYS, Bytes32, Bytes33, Bytes64
 from cluster.protocol.roster.public_part import PublicPart
@@ -76,7 +78,7 @@ class Seat(Extensible, frozen=True):
 
     def node(self, keys: SeatKeys, policy: bytes) -> NewNode:
         """Return the node that holds this seat with these keys and policy digest. Raises ValueError."""
-        if not isinstance(keys, NodeKeys) or not keys.host_pubkeys or len(self.roles) != 1:
+        if not keys.host_pubkeys or len(self.roles) != 1:
             raise ValueError("a node needs host keys and one role")
         entry = NodeEntry(
             self.name, keys.identity, keys.transport, keys.host_pubkeys, keys.signing_pubkeys, self.roles[0]
@@ -85,15 +87,10 @@ class Seat(Extensible, frozen=True):
 
 
 class SeatKeys(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The newcomer's public keys for one seat."""
+    """The newcomer's public keys for one seat. Only a node has more than the first two."""
 
     identity: Bytes32
     transport: Bytes32
-
-
-class NodeKeys(SeatKeys, frozen=True):
-    """The newcomer's public keys for one seat in a change of nodes. Only a node has the further ones."""
-
     host_pubkeys: Annotated[tuple[Bytes33, ...], Meta(max_length=LISTED_KEYS)] = ()
     signing_pubkeys: Annotated[tuple[Bytes33, ...], Meta(max_length=LISTED_KEYS)] = ()
 
@@ -101,7 +98,7 @@ class NodeKeys(SeatKeys, frozen=True):
 def seat_keys(part: PublicPart) -> SeatKeys:
     """Return the keys with which a party takes its seat."""
     if part.role == "node":
-        return NodeKeys(part.identity, part.transport, part.host_pubkeys, part.signing_pubkeys)
+        return SeatKeys(part.identity, part.transport, part.host_pubkeys, part.signing_pubkeys)
     return SeatKeys(part.identity, part.transport)
 
 
@@ -112,26 +109,19 @@ class Welcome(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     inviter: Name
     seats: Annotated[tuple[Seat, ...], Meta(min_length=1, max_length=MAX_SEATS)]
     commitment: Bytes32
+    is_of_nodes: bool = False
+    """True if the offer is part of a change of nodes, so that a `NodePlan` follows."""
 
 
-class NodeWelcome(Welcome, frozen=True):
-    """An offer that is part of a change of nodes, so that a `NodePlan` follows."""
-
-
-class InviterMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag="admission-1"):
+class InviterMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The inviter's state. The fields of later steps are still empty."""
 
+    release: Annotated[int, Meta(ge=1, le=MAX_RELEASE)]
     welcome: Welcome
     plan: Annotated[bytes, Meta(max_length=MAX_PLAN_BYTES)] = b""
     opening: _Digest = b""
     proposal: Statement | None = None
     ending: Ending = ""
-
-
-class NodeInviterMessage(InviterMessage, frozen=True, tag="admission-2"):
-    """The inviter's state in a change of nodes."""
-
-    welcome: NodeWelcome
 
 
 class NewcomerMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -145,16 +135,12 @@ class NewcomerMessage(Struct, array_like=True, frozen=True, forbid_unknown_field
     agrees: bool = False
     refuses: bool = False
     has_proposal: bool = False
-
-
-class NodeNewcomerMessage(NewcomerMessage, frozen=True):
-    """The newcomer's state in a change of nodes. `declines` says that its owner did not accept the terms."""
-
-    keys: Annotated[tuple[NodeKeys, ...], Meta(min_length=1, max_length=MAX_SEATS)]
     declines: bool = False
+    """True if a new node's owner did not accept the terms."""
 
 
 class _Signed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    release: int
     said: bytes
     signature: Bytes64
 
@@ -162,28 +148,27 @@ class _Signed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 def signed(said: NewcomerMessage, identity: Identity) -> bytes:
     """Encode a newcomer's message, signed with the identity key of its first seat."""
     exact = encode(said)
-    return encode(_Signed(exact, identity.sign(_DOMAIN + exact)))
+    return encode(_Signed(RELEASE, exact, identity.sign(_DOMAIN + exact)))
 
 
-def read_newcomer_message(
-    data: bytes, kind: type[NewcomerMessage] = NewcomerMessage
-) -> NewcomerMessage | None:
-    """Decode a newcomer's message, or return None if it is malformed or badly signed."""
+def read_newcomer_message(data: bytes) -> NewcomerMessage | None:
+    """Decode a newcomer's message, or return None if it is malformed, badly signed or of another release."""
     try:
         outer = decode(data, _Signed)
-        said = decode(outer.said, kind)
+        said = decode(outer.said, NewcomerMessage)
         VerifyKey(said.keys[0].identity).verify(_DOMAIN + outer.said, outer.signature)
     except (BadSignatureError, ValueError):
         return None
-    return said
+    return said if outer.release == RELEASE else None
 
 
 def read_inviter_message(data: bytes) -> InviterMessage:
     """Decode the inviter's message. Raise PeerError if it is unreadable, or Refused if the inviter has given up."""
+    check_release(data, "the inviter")
     heard = _inviter_message(data)
     if heard is None:
         raise PeerError(
-            "cannot read the inviter's reply; install the same version of Assent on both devices",
+            "cannot read the inviter's reply; ask for a new invitation",
             code="unreadable-reply",
         )
     if heard.ending:
@@ -192,19 +177,18 @@ def read_inviter_message(data: bytes) -> InviterMessage:
 
 
 def is_admission(reply: bytes) -> bool:
-    """Return True if the reply to an empty message comes from an inviter, and not from a set-up's pairing server."""
+    """Return True if the reply to `PROBE` comes from an inviter, and not from a set-up's pairing server."""
     return _inviter_message(reply) is not None
 
 
 def _inviter_message(data: bytes) -> InviterMessage | None:
-    for kind in (InviterMessage, NodeInviterMessage):
-        with suppress(ValueError):
-            return decode(data, kind)
+    with suppress(ValueError):
+        return decode(data, InviterMessage)
     return None
 
 
 def read_welcome(reply: bytes) -> Welcome:
-    """Return the offer in the reply to an empty message. Raise Refused if the invitation is used or has ended."""
+    """Return the offer in the reply to `PROBE`. Raise Refused if the invitation is used or has ended."""
     heard = read_inviter_message(reply)
     if heard.plan:
         raise already_used()

@@ -1,6 +1,6 @@
 """The state machine of a device that joins a running cluster, shared by the command line and the phone.
 
-First send an empty message, and create keys for the seats in `read_welcome(reply)`. Then run `Newcomer.step` in a
+First send `PROBE`, and create keys for the seats in `read_welcome(reply)`. Then run `Newcomer.step` in a
 loop: save what it says to store, and then carry out its action.
 """
 
@@ -8,15 +8,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from msgspec.structs import astuple, replace
+from msgspec.structs import replace
 
 from cluster.errors import ClusterError, Misbehaviour
 from cluster.features.pairing.protocol.admission.messages import (
     InviterMessage,
     NewcomerMessage,
-    NodeKeys,
-    NodeNewcomerMessage,
-    NodeWelcome,
     SeatKeys,
     Welcome,
     already_used,
@@ -73,12 +70,7 @@ class Newcomer(Comparing):
         super().__init__()
         self._welcome, self._identity, self._opening = welcome, identity, opening
         self._adopt, self._is_accepted = adopt, welcome.seats[0].kind != "node"
-        own = commitment(identity.public, opening)
-        self._said = (
-            NodeNewcomerMessage(meeting, tuple(NodeKeys(*astuple(key)) for key in keys), own)
-            if isinstance(welcome, NodeWelcome)
-            else NewcomerMessage(meeting, keys, own)
-        )
+        self._said = NewcomerMessage(meeting, keys, commitment(identity.public, opening))
         self._plan: Plan | None = None
         self._codes: Codes | None = None
         self._proposal: Statement | None = None
@@ -118,7 +110,7 @@ class Newcomer(Comparing):
     def reject(self) -> None:
         """End the admission on both devices, unless the owner has already confirmed the code and the terms."""
         super().reject()
-        if self.is_confirmed and not self._is_accepted and isinstance(self._said, NodeNewcomerMessage):
+        if self.is_confirmed and not self._is_accepted and self._welcome.is_of_nodes:
             self._said = replace(self._said, declines=True)
             self.is_rejected, self._error = True, ended("declined")
 
@@ -134,7 +126,7 @@ class Newcomer(Comparing):
         if not heard.plan:
             return
         try:
-            plan = decode(heard.plan, NodePlan if isinstance(self._welcome, NodeWelcome) else Plan)
+            plan = decode(heard.plan, NodePlan if self._welcome.is_of_nodes else Plan)
             if self._plan is None:
                 self._check(plan)
         except ValueError:
@@ -163,9 +155,8 @@ class Newcomer(Comparing):
             else not nodes and edits.added == members
         )
         inviter = board.roster.name_of(plan.inviter) if board.may_vote(plan.inviter) else ""
-        if not is_seated or welcome != type(welcome)(
-            board.roster.network, inviter, welcome.seats, plan.inviter_commitment
-        ):
+        offered = (welcome.network, welcome.inviter, welcome.commitment)
+        if not is_seated or offered != (board.roster.network, inviter, plan.inviter_commitment):
             raise ValueError("the plan differs from the offer")
         board.check(edits)
         if nodes:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from cluster.features.pairing.protocol.admission.messages import NodeKeys, Seat, SeatKeys
+from cluster.features.pairing.protocol.admission.messages import Seat, SeatKeys
 from cluster.features.pairing.protocol.admission.policies import Policies, policies_digest
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.node_edits import node_edits
@@ -117,6 +117,4 @@ def _trial_keys(seat: Seat, label: bytes) -> SeatKeys:
         tagged_hash("assent/admission/trial", label, bytes([n])) for n in range(count)
     )
     points = tuple(SecretScalar.from_bytes(value).point().to_bytes() for value in rest)
-    return (
-        NodeKeys(identity, transport, points[::2], points[1::2]) if points else SeatKeys(identity, transport)
-    )
+    return SeatKeys(identity, transport, points[::2], points[1::2])

@@ -24,7 +24,7 @@ from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.io.transport import CoordinatorEndpoint, NodeEndpoint
 from cluster.io.transport.connector import LinkState
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.unsigned import UNSIGNED, FurtherInvite, Invite, Relayed
+from cluster.protocol.messages.unsigned import UNSIGNED, Invite, Relayed
 
 ANN, BEN = b"a" * 32, b"b" * 32
 INVITE = Invite(b"s" * 16, b"i" * 32)
@@ -128,7 +128,7 @@ def test_the_two_kinds_of_invitation_are_told_apart_and_typos_are_caught():
 
 def test_an_inviter_of_nodes_has_several_invitations_but_crowds_out_only_its_own():
     relay = opened()
-    further = [FurtherInvite(bytes([n]) * 16, bytes([n]) * 32) for n in range(MAX_PLACES + 1)]
+    further = [Invite(bytes([n]) * 16, bytes([n]) * 32, True) for n in range(MAX_PLACES + 1)]
     for invite in further:
         relay.open(BEN, invite, frozenset())
     is_open = [invite.inviter_key in keys(relay) for invite in (INVITE, *further)]

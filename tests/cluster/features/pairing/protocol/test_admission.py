@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import pytest
+from msgspec import msgpack
 from msgspec.structs import replace
 from worlds.forging import Forger
 from worlds.members import MemberWorld
 from worlds.world import TestIdentity
 
-from cluster.errors import Refused
+from cluster.errors import PeerError, Refused
 from cluster.features.pairing.protocol.admission.inviter import (
     INVITATION_MS,
     Inviter,
@@ -30,9 +31,11 @@ from cluster.features.pairing.protocol.admission.plan import Plan
 from cluster.features.pairing.protocol.admission.steps import Compare
 from cluster.features.pairing.protocol.pairing import Abort, Send
 from cluster.features.pairing.protocol.plan import commitment
+from cluster.features.pairing.protocol.releases import PROBE
 from cluster.protocol.members.board import Board
 from cluster.protocol.members.statements import Proposal
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.release import RELEASE, UNNUMBERED, mismatch_text
 from curve import tagged_hash
 
 POLICY = """\
@@ -89,6 +92,23 @@ def comparing(world: MemberWorld) -> tuple[Inviter, Newcomer, str, str]:
     newcomer = newcomer_of(inviter)
     exchange(inviter, newcomer)
     return inviter, newcomer, code(inviter.step(0)), code(newcomer.step().action)
+
+
+def test_a_newcomer_of_another_release_is_ignored_and_takes_no_seat():
+    inviter = inviter_of(MemberWorld(POLICY))
+    for message in (b"", PROBE):
+        inviter.receive(message)
+    assert inviter.refused_release is None
+    _, *signed = msgpack.decode(newcomer_of(inviter).message)
+    inviter.receive(encode((RELEASE + 1, *signed)))
+    assert (inviter.refused_release, inviter.has_newcomer) == (RELEASE + 1, False)
+
+
+@pytest.mark.parametrize(("first", "release"), [("admission-1", UNNUMBERED), (RELEASE + 1, RELEASE + 1)])
+def test_a_newcomer_names_the_release_of_another_inviter(first, release):
+    with pytest.raises(PeerError) as refusal:
+        read_welcome(encode((first, "any offer")))
+    assert str(refusal.value) == mismatch_text("the inviter", release, "this device")
 
 
 def test_the_proposal_is_signed_only_after_both_typed_and_the_newcomer_stored():

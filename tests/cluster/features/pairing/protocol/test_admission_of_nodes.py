@@ -13,9 +13,8 @@ from cluster.features.pairing.protocol.admission.inviter import Inviter, Propose
 from cluster.features.pairing.protocol.admission.messages import (
     MAX_NEWCOMER_BYTES,
     InviterMessage,
-    NodeInviterMessage,
-    NodeKeys,
     Seat,
+    SeatKeys,
     read_welcome,
 )
 from cluster.features.pairing.protocol.admission.newcomer import Done, Newcomer
@@ -69,7 +68,7 @@ def inviters_of(world: NodeWorld, vacancy: NodeVacancy) -> list[Inviter]:
 def newcomer_of(world: NodeWorld, inviter: Inviter, seat: str = "") -> Newcomer:
     name = inviter.seats[0].name
     entry = world.new_node(seat or name).entry
-    keys = (NodeKeys(entry.identity, entry.transport, entry.host_pubkeys, entry.signing_pubkeys),)
+    keys = (SeatKeys(entry.identity, entry.transport, entry.host_pubkeys, entry.signing_pubkeys),)
     identity = world.seats[seat or name].identity
     return Newcomer(read_welcome(inviter.message), keys, identity, random(name), random("own"), adopt_first)
 
@@ -196,7 +195,7 @@ def other_host_keys(plan: NodePlan) -> NodePlan:
 def test_a_plan_that_does_not_fit_the_newcomer_is_refused_before_opening(fresh, swap):
     ((inviter, newcomer),) = meeting(fresh, "office")
     inviter.receive(newcomer.message)
-    heard = decode(inviter.message, NodeInviterMessage)
+    heard = decode(inviter.message, InviterMessage)
     newcomer.receive(encode(replace(heard, plan=encode(swap(inviter.plan)))))
     assert failure(newcomer.step().action) == "invalid-plan"
     assert random("own") not in newcomer.message
@@ -237,12 +236,6 @@ def test_one_device_cannot_take_two_places(fresh):
     first, second = inviters_of(fresh, vacancy_of(fresh, "office", "shop"))
     exchange((first, newcomer_of(fresh, first)), (second, newcomer_of(fresh, second, "office")))
     assert failure(first.step(0)) == "pairing-conflict"
-
-
-def test_release_6_cannot_mistake_the_offer_for_one_that_it_knows(fresh):
-    ((inviter, _),) = meeting(fresh, "office")
-    with pytest.raises(ValueError):
-        decode(inviter.message, InviterMessage)
 
 
 def test_a_whole_device_fits_into_a_relayed_message(fresh):
