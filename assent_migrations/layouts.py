@@ -48,6 +48,7 @@ LAYOUTS: dict[str, Layout] = {
     "PaymentBooked": Layout(15, {3: "asked", 215: "lent"}),
     "PaymentRecord": Layout(14, {41: "life_ms", 43: "front_end", 111: "overdue_height", 181: "source"}),
     "PaymentsRolledUp": Layout(2, {5: "asked"}),
+    "PhoneBackup": Layout(2),
     "Seat": Layout(6, {502: "receives_for"}),
     "SignedRecord": Layout(19, {1: "asked"}),
     "StopRecord": Layout(5, {345: "codes"}),

@@ -26,8 +26,8 @@ from cluster.protocol.wallets.backup import (
     BackupError,
     backup_of,
     decode_backup,
-    is_newer,
     made_ms_in,
+    refuse_newer,
     write_backup,
 )
 from cluster.protocol.wallets.backup_channels import channels_in, rules_in, settings_in
@@ -74,8 +74,10 @@ def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[st
 def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletProposal) -> str:
     """Rewrite one file if that is due, and return what to tell the owner, or ""."""
     stored = read_file(file, max_bytes=MAX_FILE_BYTES) if exists(file) else b""
-    if is_newer(stored):
-        return f"the backup {file} is from a newer release, so it is not updated; upgrade Assent"
+    try:
+        refuse_newer(stored)
+    except BackupError as error:
+        return f"{file} is not updated: {error}"
     wallets, history, old = node.keygen.wallets, node.members.board.history, _decoded(stored)
     wallet = wallets[plan.charter.wallet_id]
     own = with_history(

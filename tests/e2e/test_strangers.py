@@ -6,7 +6,6 @@ import json
 import os
 import secrets
 import shutil
-import sqlite3
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -154,17 +153,6 @@ def test_a_second_process_on_a_data_directory_is_refused(cluster: CrashCluster, 
     one_line(second, 3, "datadir-in-use", "assent status")
     assert status(cluster, name)["role"] == role
     assert cluster.running[name].poll() is None
-
-
-def test_a_newer_database_is_refused_and_not_touched(cluster: CrashCluster) -> None:
-    database = place_of(cluster, "home").database
-    with sqlite3.connect(database) as connection:
-        connection.execute("PRAGMA user_version = 7")
-    connection.close()
-    before = database.read_bytes()
-    done = cluster.run("home", "node", "run", passphrase=True)
-    one_line(done, 3, "unsupported-version", str(database), "schema 7", "schema 2")
-    assert database.read_bytes() == before
 
 
 def test_a_missing_database_is_never_an_empty_one(cluster: CrashCluster) -> None:

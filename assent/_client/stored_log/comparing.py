@@ -35,7 +35,7 @@ class Comparison:
 
 
 def compare(remote: Remote, seen: Head) -> Comparison:
-    """Compare a store with the local log and with `seen`. Raise StoreFault if it is somebody else's."""
+    """Compare a store with the local log and with `seen`. Raise StoreFault if it is foreign or newer."""
     # The inventory comes first, so that a rewrite fails if anything is written after the comparison.
     inventory = take_inventory(remote.store, remote.writer.sealer)
     position: Position | None
@@ -43,7 +43,7 @@ def compare(remote: Remote, seen: Head) -> Comparison:
         position, has_seen = remote.look(seen)
         ends = [position.end]
     except StoreFault as fault:
-        if fault.finding.code is Code.SWAPPED:
+        if fault.finding.code in {Code.SWAPPED, Code.NEWER}:
             raise
         position = None
         has_seen = not seen.height

@@ -12,7 +12,10 @@ from cluster.io.state_store.findings import Code, StoreFault
 __all__ = ["explained", "not_kept"]
 
 _RENEW = "if this is the right store, run `assent store renew` on the writer to rewrite it"
-_ADVICE = {Code.SWAPPED: "name the right one with `assent store use WHERE`"}
+_ADVICE = {
+    Code.SWAPPED: "name the right one with `assent store use WHERE`",
+    Code.NEWER: "nothing was changed",
+}
 
 
 @contextmanager

@@ -22,6 +22,7 @@ class Code(Enum):
     SWAPPED = "store-swapped"
     EMPTY = "store-empty"
     DAMAGED = "store-damaged"
+    NEWER = "newer-version"
 
 
 _ADVICE = {
@@ -32,6 +33,7 @@ _ADVICE = {
     Code.SWAPPED: "the store is not this node's; check url, path and store_id",
     Code.EMPTY: "the data is gone; if this is the right store, run `assent store renew` to rewrite it from this disk",
     Code.DAMAGED: "the stored data is unusable; run `assent store renew` to rewrite the store from this disk",
+    Code.NEWER: "nothing was changed",
 }
 
 
@@ -45,7 +47,7 @@ class Finding:
     @property
     def fatal(self) -> bool:
         """True if the backup shows that the local records are outdated or forked, so the node must stop signing."""
-        return self.code in {Code.AHEAD, Code.FORKED}
+        return self.code in {Code.AHEAD, Code.FORKED, Code.NEWER}
 
     def line(self, where: str) -> str:
         """Return a one-line message with the code, the store's location, the problem and advice."""

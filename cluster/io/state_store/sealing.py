@@ -2,11 +2,11 @@
 
 An object is
 
-    "assent/store" (12) | format (1) | owner tag (16) | name (32) | version (8) || nonce (24) | ciphertext and tag
+    "assent/store" (12) | release (1) | owner tag (16) | name (32) | version (8) || nonce (24) | ciphertext and tag
 
 Everything before `||`, and the store id, is associated data, so an object decrypts only for its own store, name and
 version. The cleartext header lets a reader report why an object is wrong. The plaintext is a length, the data, and
-zero padding up to a power of two.
+zero padding up to a power of two. No release changes this envelope, so that each can tell who wrote an object.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.protocol import KeyValue
 from cluster.protocol.keys.sealed import seal_with_key, unseal_with_key
 from cluster.protocol.keys.seed import Keys
+from cluster.protocol.messages.release import RELEASE, newer_data_text
 
 __all__ = ["LEAST_BYTES", "Sealer", "batch_role", "default_store_id", "padded_size"]
 
@@ -29,7 +30,6 @@ LEAST_BYTES = 4096
 HEAD_ROLE = b"head"
 
 _MAGIC = b"assent/store"
-_FORMAT = 1
 _TAG_BYTES = 16
 _NAME_BYTES = 32
 _CLEAR = len(_MAGIC) + 1 + _TAG_BYTES + _NAME_BYTES + 8
@@ -76,7 +76,7 @@ class Sealer:
     def seal(self, role: bytes, replaces: int, data: bytes, nonce: bytes) -> KeyValue:
         """Encrypt `data` for upload over version `replaces` (0 if new). `nonce` is 24 fresh random bytes."""
         name = self._name_of(role)
-        clear = _MAGIC + bytes([_FORMAT]) + self.owner_tag + name + (replaces + 1).to_bytes(8, "big")
+        clear = _MAGIC + bytes([RELEASE]) + self.owner_tag + name + (replaces + 1).to_bytes(8, "big")
         plain = len(data).to_bytes(_LENGTH_BYTES, "big") + data
         plain = plain.ljust(padded_size(len(data)), b"\0")
         sealed = seal_with_key(self.sealing_key, plain, context=self._context(clear), nonce=nonce)
@@ -87,10 +87,6 @@ class Sealer:
         clear, sealed = found.value[:_CLEAR], found.value[_CLEAR:]
         if len(clear) < _CLEAR or not clear.startswith(_MAGIC):
             raise StoreFault(Code.DAMAGED, "the store holds an object that Assent did not write")
-        if clear[len(_MAGIC)] != _FORMAT:
-            raise StoreFault(
-                Code.DAMAGED, "the store holds an object written by another version of this program"
-            )
         offset = len(_MAGIC) + 1
         if clear[offset : offset + _TAG_BYTES] != self.owner_tag:
             raise StoreFault(Code.SWAPPED, "the store holds an object that belongs to another node or store")
@@ -98,6 +94,8 @@ class Sealer:
             plain = unseal_with_key(self.sealing_key, sealed, context=self._context(clear))
         except StateError:
             raise StoreFault(Code.DAMAGED, "the store holds an object that was altered") from None
+        if (release := clear[len(_MAGIC)]) > RELEASE:  # checked only now, so that the store cannot claim it
+            raise StoreFault(Code.NEWER, newer_data_text("the store", release))
         name_and_version = clear[offset + _TAG_BYTES :]
         if name_and_version != self._name_of(role) + found.version.to_bytes(8, "big"):
             raise StoreFault(Code.MIXED, "the store returned an object with the wrong name or version")

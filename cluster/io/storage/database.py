@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from collections.abc import Mapping
 from contextlib import closing
 from pathlib import Path
 
@@ -14,10 +13,8 @@ from cluster.io.storage.copying import remove_with_logs
 from cluster.io.storage.files import check_private_file, move
 from cluster.io.storage.schema import (
     MAX_BODY_BYTES,
-    SCHEMA_VERSION,
-    Migration,
     check_layout,
-    checked_version,
+    checked_release,
     create_layout,
 )
 from cluster.io.storage.witness import Witness
@@ -51,8 +48,8 @@ def create_database(path: Path) -> None:
         remove_with_logs(temporary)
 
 
-def open_database(path: Path, migrations: Mapping[int, Migration]) -> tuple[sqlite3.Connection, Witness, int]:
-    """Lock, migrate and check a database. Return it with its witness and the schema version that it had before."""
+def open_database(path: Path) -> tuple[sqlite3.Connection, Witness, int]:
+    """Lock and check a database. Return it with its witness and the release that last wrote to it."""
     if not exists(path):
         raise StateError(
             f"{path}: the database is missing; restore it, or run `assent recover`",
@@ -62,12 +59,8 @@ def open_database(path: Path, migrations: Mapping[int, Migration]) -> tuple[sqli
     connection = connect(path)
     try:
         prepare(connection)
-        version = checked_version(path, connection, migrations)
+        release = checked_release(path, connection)
         _claim(path, connection)
-        if version < SCHEMA_VERSION:
-            from cluster.io.storage.migrating import migrate
-
-            migrate(path, connection, version, SCHEMA_VERSION, migrations)
         check_layout(path, connection)
         witness = Witness(path)
     except (sqlite3.Error, UnicodeError) as error:
@@ -77,7 +70,7 @@ def open_database(path: Path, migrations: Mapping[int, Migration]) -> tuple[sqli
     except BaseException:
         connection.close()
         raise
-    return connection, witness, version
+    return connection, witness, release
 
 
 def connect(path: Path) -> sqlite3.Connection:

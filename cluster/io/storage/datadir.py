@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import re
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -12,7 +13,14 @@ from types import TracebackType
 
 from cluster.errors import StateError
 from cluster.io.presence import exists, is_dir
-from cluster.io.storage.files import check_private_directory, environment_path, fsync_directory
+from cluster.io.storage.files import (
+    check_private_directory,
+    environment_path,
+    fsync_directory,
+    read_file,
+    write_private,
+)
+from cluster.protocol.messages.release import RELEASE, newer_data_text, release_name
 
 __all__ = ["NEXT_KEY", "DataDir", "DataDirLock"]
 
@@ -24,6 +32,7 @@ _FIRST_RETRY_S, _RETRY_S = 0.005, 0.05
 
 _MOST_WAITS = 6
 _MARK_BYTES = 8
+_VERSION = re.compile(rb"0\.([0-9]{1,6})")
 
 
 class DataDirLock:
@@ -187,8 +196,14 @@ class DataDir:
         """The lock file that keeps two processes from using this directory at once."""
         return self.path / "lock"
 
+    @property
+    def release_file(self) -> Path:
+        """The file with the version of the last release that locked this directory, such as `0.16`."""
+        return self.path / "release"
+
     def create(self) -> None:
         """Create the private directory and its parents. Raise StateError if it already holds a seed or a database."""
+        self._checked_release()
         try:
             for directory in (self.root, self.path, self.backup_dir):
                 directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -205,20 +220,50 @@ class DataDir:
             ) from None
 
     def open(self) -> None:
-        """Raise StateError unless the directory exists and only its owner can access it."""
+        """Raise StateError unless the directory exists, is private, and is not a newer release's."""
         if not is_dir(self.path):
             raise StateError(
                 f"{self.path}: no data directory here; create one with `assent init`", code="no-datadir"
             )
         check_private_directory(self.path)
+        self._checked_release()
+
+    def _checked_release(self) -> int:
+        """Return the release in `release_file`, or 0 without one. Raise StateError if it is newer or unreadable."""
+        if not exists(self.release_file):
+            return 0
+        version = _VERSION.fullmatch(read_file(self.release_file).strip())
+        if version is None:
+            raise StateError(
+                f"{self.release_file}: is damaged; write the version that last ran here into it, "
+                f"such as {release_name(RELEASE)}",
+                code="unsupported-version",
+            )
+        if (release := int(version[1])) > RELEASE:
+            raise StateError(newer_data_text(str(self.path), release), code="newer-version")
+        return release
 
     def contention_stamp(self) -> int:
         """Return a number that changes whenever another process waits for the lock."""
         return self.lock_file.stat().st_mtime_ns
 
     def lock(self, patience_s: float = 0, *, file: Path | None = None) -> DataDirLock:
-        """Lock the directory, or only `file`. Raise StateError if another process keeps it for `patience_s` seconds."""
-        file = file or self.lock_file
+        """Lock the directory, or only `file`. Raise StateError if another process keeps it for `patience_s` seconds.
+
+        Whoever holds a lock may write, so this also checks and updates `release_file`.
+        """
+        self._checked_release()
+        lock = self._locked(file or self.lock_file, patience_s)
+        try:
+            if self._checked_release() < RELEASE:  # a newer release may have had the lock meanwhile
+                with suppress(StateError):  # a full disk must not keep a reader out; the log has its own mark
+                    write_private(self.release_file, f"{release_name(RELEASE)}\n".encode())
+        except BaseException:
+            lock.release()
+            raise
+        return lock
+
+    def _locked(self, file: Path, patience_s: float) -> DataDirLock:
         try:
             descriptor = os.open(file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:

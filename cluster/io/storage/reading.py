@@ -15,10 +15,8 @@ from cluster.io.presence import exists
 from cluster.io.storage.database import connect, prepare
 from cluster.io.storage.files import read_private
 from cluster.io.storage.schema import (
-    APPLICATION_ID,
     MAX_BODY_BYTES,
-    SCHEMA_VERSION,
-    SIDE_SCHEMA,
+    checked_release,
     layout_is_ours,
     record_table_is_ours,
     side_layout,
@@ -59,7 +57,7 @@ def read_chain(path: Path) -> StoredChain:
     The database must not be in use. A copy taken during a write may be inconsistent and is then rejected.
 
     Raises:
-        StateError: the file is missing, damaged, not an Assent database, or has another schema version.
+        StateError: the file is missing, damaged, not an Assent database, or from a newer release.
     """
     noted = _witnessed_head(path)
     with tempfile.TemporaryDirectory(prefix="assent-audit-") as name:
@@ -93,14 +91,7 @@ def _witnessed_head(path: Path) -> Head:
 
 def _read(path: Path, connection: sqlite3.Connection, noted: Head) -> StoredChain:
     prepare(connection)
-    if connection.execute("PRAGMA application_id").fetchone()[0] != APPLICATION_ID:
-        raise StateError(f"{path}: not an Assent database", code="not-a-database")
-    version = connection.execute("PRAGMA user_version").fetchone()[0]
-    if version not in (SCHEMA_VERSION, SIDE_SCHEMA):
-        raise StateError(
-            f"{path}: has schema {version}, but this program audits schema {SCHEMA_VERSION} and {SIDE_SCHEMA}",
-            code="unsupported-version",
-        )
+    checked_release(path, connection)
     if not record_table_is_ours(connection):
         return StoredChain((), noted, layout_is_ours=False)
     if connection.execute("PRAGMA quick_check(1)").fetchone()[0] != "ok":

@@ -21,7 +21,7 @@ from pathlib import Path
 from cluster.errors import StateError
 from cluster.io.presence import exists, is_file
 from cluster.io.storage.database import connect, prepare
-from cluster.io.storage.schema import MAX_BODY_BYTES, MIGRATIONS, checked_version, record_table_is_ours
+from cluster.io.storage.schema import MAX_BODY_BYTES, checked_release, record_table_is_ours
 from cluster.io.storage.verifying import Row, row_hash_matches, stream
 from cluster.io.storage.witness import WITNESS_BYTES, Witness
 from cluster.protocol.records.log import Head, Record
@@ -113,7 +113,7 @@ class LogScan:
     def _read(self, opened: _Opener) -> Iterator[tuple[int, Record]]:
         try:
             with opened(self._path) as connection:
-                checked_version(self._path, connection, MIGRATIONS)
+                checked_release(self._path, connection)
                 if not record_table_is_ours(connection):
                     raise StateError(f"{self._path}: its tables were altered", code="database-altered")
                 for row in stream(connection, self.head.height):

@@ -1,30 +1,21 @@
-"""The tables of a record log, their versions, and the checks that a database has exactly these tables."""
+"""The tables of a record log, the release that wrote it, and the checks that a database has exactly these tables."""
 
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.protocol.messages.release import RELEASE, newer_data_text
 
 APPLICATION_ID = 0x41535354
 """The SQLite application id of a record log (`ASST`)."""
-
-SCHEMA_VERSION, SIDE_SCHEMA = 1, 2
-"""The schema of a new log, and that of one with `_SIDE_LAYOUT`, which the first commit with side data adds."""
 
 MAX_BODY_BYTES = 4 * 1024 * 1024
 """The maximum size of a record's body."""
 
 MAX_KIND_BYTES = 64
 """The maximum length of a record's kind."""
-
-Migration = Callable[[sqlite3.Connection], None]
-"""Upgrades a database by one schema version, inside an open transaction."""
-
-MIGRATIONS: Mapping[int, Migration] = {}
-"""The migration from each older schema version to the next. The first version is 1."""
 
 _LAYOUT = (
     f"""CREATE TABLE record (
@@ -54,47 +45,48 @@ def create_layout(connection: sqlite3.Connection) -> None:
     for statement in _LAYOUT:
         connection.execute(statement)
     connection.execute(f"PRAGMA application_id = {APPLICATION_ID}")
-    connection.execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
+    mark_release(connection)
+
+
+def mark_release(connection: sqlite3.Connection) -> None:
+    """Note that this release has written to the log, inside an open transaction."""
+    connection.execute(f"PRAGMA user_version = {RELEASE}")
 
 
 def add_side_layout(connection: sqlite3.Connection) -> None:
     """Add the tables for side data unless they exist, inside an open transaction."""
     if not side_layout(connection):
-        for statement in (*_SIDE_LAYOUT, f"PRAGMA user_version = {SIDE_SCHEMA}"):
+        for statement in _SIDE_LAYOUT:
             connection.execute(statement)
 
 
-def checked_version(path: Path, connection: sqlite3.Connection, migrations: Mapping[int, Migration]) -> int:
-    """Return the database's schema version. Raise StateError if the file is not ours or cannot be migrated."""
+def checked_release(path: Path, connection: sqlite3.Connection) -> int:
+    """Return the number that the log's last writer left. Raise StateError for a newer release's or a foreign file."""
     application_id = connection.execute("PRAGMA application_id").fetchone()[0]
     if application_id != APPLICATION_ID:
         raise StateError(f"{path}: not an Assent database", code="not-a-database")
-    version = int(connection.execute("PRAGMA user_version").fetchone()[0])
-    if version > SIDE_SCHEMA:
-        raise StateError(
-            f"{path}: has schema {version}, but this program reads up to schema {SIDE_SCHEMA}; use a newer program",
-            code="unsupported-version",
-        )
-    if any(older not in migrations for older in range(version, SCHEMA_VERSION)):
-        raise StateError(
-            f"{path}: has schema {version}, but this program reads schema {SCHEMA_VERSION} only",
-            code="unsupported-version",
-        )
-    return version
+    release = int(connection.execute("PRAGMA user_version").fetchone()[0])
+    if release > RELEASE:
+        raise StateError(newer_data_text(str(path), release), code="newer-version")
+    return release
 
 
 def check_layout(path: Path, connection: sqlite3.Connection) -> None:
     """Raise StateError if a table, trigger or view was added or changed, since that could change a query's meaning."""
     if not layout_is_ours(connection):
         raise StateError(
-            f"{path}: the tables do not match schema {SCHEMA_VERSION}; the database was altered",
+            f"{path}: the tables are not those of a record log; the database was altered",
             code="database-altered",
         )
 
 
 def side_layout(connection: sqlite3.Connection) -> tuple[str, ...]:
-    """Return the tables for side data that the database's schema has."""
-    return _SIDE_LAYOUT if connection.execute("PRAGMA user_version").fetchone()[0] == SIDE_SCHEMA else ()
+    """Return the tables for side data if the log has them. The first commit with side data adds them."""
+    return (
+        _SIDE_LAYOUT
+        if connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'side'").fetchall()
+        else ()
+    )
 
 
 def layout_is_ours(connection: sqlite3.Connection) -> bool:

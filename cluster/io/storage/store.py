@@ -9,7 +9,7 @@ to catch attacks.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from types import TracebackType
@@ -20,10 +20,8 @@ from cluster.io.storage.database import create_database, open_database, unreadab
 from cluster.io.storage.schema import (
     MAX_BODY_BYTES,
     MAX_KIND_BYTES,
-    MIGRATIONS,
-    SCHEMA_VERSION,
-    Migration,
     add_side_layout,
+    mark_release,
     side_layout,
 )
 from cluster.io.storage.verifying import (
@@ -39,6 +37,7 @@ from cluster.io.storage.verifying import (
     verified,
 )
 from cluster.io.storage.witness import Witness
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.log import Head, Record, record_hash
 from cluster.protocol.records.snapshots import DELETION
 
@@ -63,6 +62,7 @@ class Store:
         "_fault",
         "_head",
         "_known",
+        "_release",
         "_witness",
         "path",
         "last_appended_kind",
@@ -70,12 +70,15 @@ class Store:
         "snapshot",
     )
 
-    def __init__(self, path: Path, connection: sqlite3.Connection, witness: Witness, found: Verified) -> None:
+    def __init__(
+        self, path: Path, connection: sqlite3.Connection, witness: Witness, found: Verified, release: int
+    ) -> None:
         """Wrap an open, verified database. Do not call this directly; use `create` or `open`."""
         self.snapshot = found.snapshot
         self.last_appended_kind = ""
         self.rest = found.rest
         self._known = found.known
+        self._release = release
         self._witness = witness
         self.path = path
         self._connection = connection
@@ -90,20 +93,18 @@ class Store:
         return cls.open(path)
 
     @classmethod
-    def open(
-        cls, path: Path, *, known: Head | None = None, migrations: Mapping[int, Migration] = MIGRATIONS
-    ) -> Store:
+    def open(cls, path: Path, *, known: Head | None = None) -> Store:
         """Open a database of records, and verify the hashes of the records that start-up will load.
 
         `known` is the record count and hash from when this process last closed the database. Those records are
         not verified again until the first read, so that reopening just to append stays fast.
 
         Raise StateError if the file is missing (never treated as empty), accessible to other users, in use,
-        damaged, altered, or has a newer schema.
+        damaged, altered, or from a newer release.
         """
-        connection, witness, version = open_database(path, migrations)
+        connection, witness, release = open_database(path)
         try:
-            witnessed = witness.read() if version >= SCHEMA_VERSION else Head()
+            witnessed = witness.read()
             verification = verified(path, connection, witnessed, known or Head())
             if verification.head != witnessed or not witnessed.height:  # a write wakes the wallet service
                 witness.write(verification.head)
@@ -113,7 +114,7 @@ class Store:
             if isinstance(error, (sqlite3.Error, UnicodeError, OSError)):
                 raise unreadable(path, error) from None
             raise
-        return cls(path, connection, witness, verification)
+        return cls(path, connection, witness, verification, release)
 
     @property
     def head(self) -> Head:
@@ -143,6 +144,9 @@ class Store:
         try:
             self._connection.execute("BEGIN IMMEDIATE")
             self._connection.executemany("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?)", rows)
+            if self._release != RELEASE:
+                mark_release(self._connection)
+                self._release = RELEASE
             if has_side:
                 add_side_layout(self._connection)
                 side_table.write(self._connection, records, self.height)

@@ -69,14 +69,10 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
 
 
 class _DealingFile(Struct, frozen=True, forbid_unknown_fields=True):
-    """The JSON form of evidence about resharing. Each statement has its author, body and signature.
-
-    Release 6 names the first unknown field before it looks at the version, hence `upgrade`.
-    """
+    """The JSON form of evidence about resharing. Each statement has its author, body and signature."""
 
     format: str
     version: int
-    upgrade: int = msgspec.field(name="upgrade Assent if it cannot read version")
     kind: str
     about: str
     accused: str
@@ -135,7 +131,6 @@ def _dealing_file_of(evidence: DealingEvidence, about: str) -> _DealingFile:
     return _DealingFile(
         FORMAT,
         RESHARED_VERSION,
-        RESHARED_VERSION,
         evidence.kind,
         about,
         evidence.accused.hex(),
@@ -174,7 +169,7 @@ def read_evidence(data: bytes) -> AnyEvidence:
     if head.format != FORMAT or not VERSION <= head.version <= RESHARED_VERSION:
         raise _unsupported(head)
     is_dealing = head.version == RESHARED_VERSION and head.kind in KINDS
-    file = _parsed(data, _DealingFile) if is_dealing else _parsed(data, _File)
+    file = _dealing_file_in(data) if is_dealing else _parsed(data, _File)
     if isinstance(file, _File) and bool(file.links) == (head.version == VERSION):
         raise _unsupported(head)
     try:
@@ -188,6 +183,15 @@ def _parsed[S: Struct](data: bytes, form: type[S]) -> S:
         return msgspec.json.decode(data, type=form)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise EvidenceError(f"this is not an evidence file ({error})") from None
+
+
+def _dealing_file_in(data: bytes) -> _DealingFile:
+    try:
+        return _parsed(data, _DealingFile)
+    except EvidenceError:
+        from assent_migrations.json_files import upgraded_json
+
+        return _parsed(upgraded_json(data), _DealingFile)
 
 
 def _unsupported(head: _Head) -> EvidenceError:

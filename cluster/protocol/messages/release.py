@@ -18,3 +18,10 @@ def mismatch_text(other: str, release: int, own: str) -> str:
     """Name two machines with their releases, and the one to upgrade. `other` runs `release`, and `own` this one."""
     (older, low), (newer, high) = sorted([(other, release), (own, RELEASE)], key=lambda machine: machine[1])
     return f"{older} runs {release_name(low)} and {newer} runs {release_name(high)}; upgrade {older}"
+
+
+def newer_data_text(data: str, release: int, own: str = "this machine") -> str:
+    """Name stored data that a newer release wrote, both releases, and the machine to upgrade."""
+    return (
+        f"{data} was written by {release_name(release)} and {own} runs {release_name(RELEASE)}; upgrade {own}"
+    )

@@ -28,8 +28,8 @@ from cluster.protocol.wallets.backup_file import (
     LINKED_VERSION,
     RESHARED_VERSION,
     from_file,
-    is_newer,
     made_ms_in,
+    refuse_newer,
     without_links,
     write_backup,
 )
@@ -52,11 +52,11 @@ __all__ = [
     "decode_backup",
     "every_wallet",
     "in_order",
-    "is_newer",
-    "validate_backup",
     "made_ms_in",
     "others_of",
     "read_backup",
+    "refuse_newer",
+    "validate_backup",
     "without_links",
     "write_backup",
 ]

@@ -1,7 +1,7 @@
 """Stores what recovers a wallet's channels in its backup file, outside the checksum, since it changes.
 
 The lines are opaque here, so that reading a backup loads no channel code. In an ordinary wallet's file, they hold
-a node's sealed settings and policies, and all nodes' notes: release 14 refuses a new field, but ignores such lines.
+a node's sealed settings and policies, and all nodes' notes.
 """
 
 from __future__ import annotations

@@ -7,11 +7,11 @@ from datetime import UTC, datetime
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import fields as struct_fields
 from msgspec.structs import replace
 
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.members import Link
+from cluster.protocol.messages.release import RELEASE, UNNUMBERED, newer_data_text
 from cluster.protocol.wallets.backup_channels import NO_RULES, Rules, channel_lines, rules_in
 from cluster.protocol.wallets.backup_codes import BackupError, checksum
 from cluster.protocol.wallets.backup_contents import VERSION, Backup, Decoded, OtherWallet, Sharing
@@ -30,9 +30,8 @@ RESHARED_VERSION = 3
 class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """A backup as a JSON file. The `wallet`, `network` and `descriptor` fields are there for human readers.
 
-    `made` is the wallet's creation date, which no recovery trusts. Older releases reject a file that has
-    this field; delete the field to use the file with them. `epoch` and `links` are in versions 2 and 3, and
-    `shares` in version 3. Release 6 names the first unknown field before it looks at the version, hence `upgrade`.
+    `made` is the wallet's creation date, which no recovery trusts, and `release` is the file's writer. `epoch` and
+    `links` are in versions 2 and 3, and `shares` in version 3.
     """
 
     format: str
@@ -49,15 +48,16 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
     made: str = ""
     swaps: tuple[str, ...] = ()
     channels: tuple[str, ...] = ()
-    upgrade: int = msgspec.field(default=0, name="upgrade Assent if it cannot read version")
+    release: int = UNNUMBERED
     epoch: int = 1
     shares: Sharing | None = None
     links: tuple[str, ...] = ()
 
 
-class _Version(Struct, frozen=True):
+class _Head(Struct, frozen=True):
     format: str
     version: int
+    release: int = UNNUMBERED
 
 
 def write_backup(
@@ -85,7 +85,7 @@ def write_backup(
         made=datetime.fromtimestamp(made_ms / 1000, UTC).date().isoformat() if made_ms else "",
         swaps=swap_lines(swaps),
         channels=channel_lines(channels, settings, rules),
-        upgrade=RESHARED_VERSION if backup.sharing else 0,
+        release=RELEASE,
         epoch=backup.epoch,
         shares=backup.sharing,
         links=tuple(encode(link).hex() for link in backup.links),
@@ -97,7 +97,7 @@ def without_links(data: bytes) -> bytes:
     """Return a backup file without its links, for a place that keeps them once for all wallets."""
     file, backup = _file_of(data), from_file(data).backup.with_links(())
     check = checksum(encode(backup))
-    return _json(replace(file, version=VERSION, checksum=check, upgrade=0, epoch=1, shares=None, links=()))
+    return _json(replace(file, version=VERSION, checksum=check, epoch=1, shares=None, links=()))
 
 
 def _json(file: _File) -> bytes:
@@ -114,40 +114,40 @@ def _encoded(backup: Backup) -> bytes:
     return encode(backup.with_links(backup.links, backup.epoch, backup.sharing))
 
 
-def is_newer(file: bytes) -> bool:
-    """Return True if a backup file has a later version than this release knows, or all its fields and further ones."""
+def refuse_newer(file: bytes) -> None:
+    """Raise BackupError if a newer release wrote this backup file."""
     try:
-        fields = msgspec.json.decode(file, type=dict[str, object])
+        head = msgspec.json.decode(file, type=_Head)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-        return False
-    version, known = (
-        fields.get("version"),
-        {field.encode_name: field.required for field in struct_fields(_File)},
-    )
-    is_later = isinstance(version, int) and version > RESHARED_VERSION
-    is_whole = all(name in fields for name, is_required in known.items() if is_required)
-    return fields.get("format") == FORMAT and (is_later or (is_whole and bool(fields.keys() - known.keys())))
+        return
+    if head.format == FORMAT and head.release > RELEASE:
+        raise BackupError(newer_data_text("this backup", head.release))
 
 
 def made_ms_in(data: bytes) -> int:
     """Return the wallet's creation date from a backup file, in Unix ms, or 0 if absent (as in all QR codes)."""
     try:
-        day = msgspec.json.decode(data, type=_File).made
+        day = _file_of(data).made
         return int(datetime.fromisoformat(f"{day}T00:00:00+00:00").timestamp()) * 1000 if day else 0
     except (ValueError, UnicodeDecodeError, RecursionError, OverflowError):
         return 0
 
 
 def _file_of(data: bytes) -> _File:
+    refuse_newer(data)
     try:
-        said = msgspec.json.decode(data, type=_Version)
-        if said.format == FORMAT and VERSION <= said.version <= RESHARED_VERSION:
+        head = msgspec.json.decode(data, type=_Head)
+        if head.format == FORMAT and VERSION <= head.version <= RESHARED_VERSION:
+            if head.release <= UNNUMBERED:
+                from assent_migrations.json_files import upgraded_json
+
+                data = upgraded_json(data)
             return msgspec.json.decode(data, type=_File)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise BackupError(f"this is not a backup ({error})") from None
     raise BackupError(
-        f"unsupported backup format {said.format} {said.version}; this program reads {FORMAT} {VERSION} to "
-        f"{RESHARED_VERSION}; for a later version, upgrade Assent"
+        f"unsupported backup format {head.format} {head.version}; this program reads {FORMAT} {VERSION} to "
+        f"{RESHARED_VERSION}"
     )
 
 

@@ -25,6 +25,7 @@ from cluster.process.backup_files import refresh_backups
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster
@@ -236,14 +237,17 @@ def test_a_node_rewrites_its_backup_only_if_it_is_incomplete_or_damaged(home: Ho
         assert (refreshed(home), file.read_bytes()) == ([], kept)
 
 
-@pytest.mark.parametrize("news", [{"version": 4}, {"version": 4, "roster": None}, {"added": "field"}])
+@pytest.mark.parametrize("news", [{}, {"version": 4, "roster": None}, {"added": "field"}])
 def test_a_backup_of_a_newer_release_is_left_as_it_is(home: Home, told: Any, news: dict[str, Any]) -> None:
     current = json.loads(told("node0", "show", "--wallet", "vault")["backup"])
-    file, newer = home.datadir.backup_file("vault"), json.dumps(current | news).encode()
+    file, newer = (
+        home.datadir.backup_file("vault"),
+        json.dumps(current | news | {"release": RELEASE + 1}).encode(),
+    )
     file.write_bytes(newer)
     [text] = refreshed(home)
     assert file.read_bytes() == newer
-    assert "newer release" in text
+    assert "upgrade this machine" in text
 
 
 def test_a_backup_that_cannot_be_read_back_does_not_replace_the_old_one(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from msgspec import Struct
+from msgspec import Raw, Struct, msgpack
 
 from cluster.errors import ConfigError, StateError
 from cluster.features.phone.device.device import DEVICE_VERSION, DeviceRecord
@@ -14,6 +14,7 @@ from cluster.protocol.members.copies import copied_links
 from cluster.protocol.members.history import History
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.members import Link
+from cluster.protocol.messages.release import RELEASE, UNNUMBERED, newer_data_text
 from cluster.protocol.messages.types import Bytes32, Count
 from cluster.protocol.wallets.backup import Links, without_links
 from curve import tagged_hash
@@ -61,20 +62,33 @@ class PhoneBackup(Struct, array_like=True, frozen=True):
 
     device: DeviceRecord
     papers: bytes
+    release: int = UNNUMBERED
+
+
+class _AnyBackup(Struct, array_like=True, frozen=True):
+    """The fields that keep their place in every release."""
+
+    device: Raw
+    papers: Raw
+    release: int = UNNUMBERED
 
 
 def packed(device: DeviceRecord, papers: Papers, key: bytes) -> bytes:
     """Encrypt and encode a phone's backup. The result is deterministic, so an unchanged backup can be recognised."""
     plain = encode(papers)
     nonce = tagged_hash("assent/phone/papers", key, plain)[:NONCE_BYTES]
-    return encode(PhoneBackup(device, seal_with_key(key, plain, context=_CONTEXT, nonce=nonce)))
+    return encode(PhoneBackup(device, seal_with_key(key, plain, context=_CONTEXT, nonce=nonce), RELEASE))
 
 
 def read_parcel(data: bytes) -> PhoneBackup:
     """Decode a phone's encrypted backup without verifying or decrypting it. Raise ConfigError if it is malformed."""
     try:
+        if (release := msgpack.decode(data, type=_AnyBackup).release) > RELEASE:
+            raise ConfigError(
+                newer_data_text("this phone's backup", release, "this app"), code="newer-version"
+            )
         parcel = decode(data, PhoneBackup)
-    except ValueError:
+    except (ValueError, RecursionError):
         parcel = None
     if parcel is None or parcel.device.version != DEVICE_VERSION:
         raise ConfigError(

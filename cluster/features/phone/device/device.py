@@ -68,6 +68,7 @@ class DeviceRecord(Struct, array_like=True, frozen=True):
 
 def device_of(journal: Journal) -> DeviceRecord | None:
     """Return the stored identity, or None on a new phone. Raise StateError if it is unreadable."""
+    journal.check_release()
     raw = journal.things.get(_DEVICE)
     if not raw:
         return None

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-from cluster.errors import PeerError, StorageFault, one_line
+from cluster.errors import PeerError, StateError, StorageFault, one_line
 from cluster.features.pairing.protocol.gateway import DONE
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.release import RELEASE
+from cluster.protocol.messages.release import RELEASE, newer_data_text
 from cluster.protocol.records.log import Record
 
 __all__ = ["ROUND_TRIP", "Journal", "PhoneHost", "called"]
@@ -16,6 +16,9 @@ __all__ = ["ROUND_TRIP", "Journal", "PhoneHost", "called"]
 ROUND_TRIP = f"trip/{RELEASE}/"
 """Starts the names of stored round trips. One that began before an upgrade cannot be finished, so it is not listed."""
 """The storage key prefix for a bundle for an air-gapped signer and its answer. The request id follows it."""
+
+_RELEASE_KEY = "release"
+"""The storage key of the release that last wrote to this phone."""
 
 
 class PhoneHost(Protocol):
@@ -76,8 +79,16 @@ class Journal:
         self._world = world
         self._failed = False
 
+    def check_release(self) -> None:
+        """Raise StateError if a newer release has written to this storage."""
+        if (release := int.from_bytes(self.things.get(_RELEASE_KEY, b""))) > RELEASE:
+            raise StateError(
+                newer_data_text("this phone's storage", release, "this app"), code="newer-version"
+            )
+
     def check(self) -> None:
-        """Raise StorageFault if an earlier write failed."""
+        """Raise StorageFault if an earlier write failed, and StateError if a newer release has written here."""
+        self.check_release()
         if self._failed:
             raise StorageFault("this phone's storage failed; close the app and open it again")
 
@@ -85,6 +96,8 @@ class Journal:
         """Store the records and values atomically. Raise StorageFault if the write fails."""
         self.check()
         things = things or {}
+        if self.things.get(_RELEASE_KEY) != (release := RELEASE.to_bytes(2)):
+            things = {**things, _RELEASE_KEY: release}
         try:
             await self._world.commit(records, things)
         except BaseException:

@@ -19,7 +19,7 @@ from cluster.features.audit import Run
 from cluster.features.audit.budget_model import Spend, at_most, part_of, places
 from cluster.io.settings.files import profile_of_text
 from cluster.io.storage.reading import read_chain
-from cluster.io.storage.schema import APPLICATION_ID, SCHEMA_VERSION
+from cluster.io.storage.schema import APPLICATION_ID
 from cluster.io.storage.store import Store
 from cluster.protocol.messages.transcripts import TRANSCRIPT_HEAD
 from cluster.protocol.records.journal import SignedRecord
@@ -83,7 +83,6 @@ def test_a_file_whose_records_are_a_query_without_end_is_named_and_not_read(
     (place / "node1.sqlite3").unlink()
     raw = sqlite3.connect(place / "node1.sqlite3")
     raw.execute(f"PRAGMA application_id = {APPLICATION_ID}")
-    raw.execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
     raw.execute(
         "CREATE VIEW record AS WITH RECURSIVE line(at) AS (SELECT 0 UNION ALL SELECT at + 1 FROM line) "
         "SELECT at AS height, zeroblob(32) AS wallet_id, 'boot' AS kind, zeroblob(0) AS body, "

@@ -22,6 +22,7 @@ from cluster.io.state_store.sealing import HEAD_ROLE, Sealer, batch_role, defaul
 from cluster.io.state_store.writing import Writer
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.log import Head, Record
 
 
@@ -63,6 +64,19 @@ def test_a_store_that_follows_is_none_of_these(store: StateStore) -> None:
     assert [record for batch in seen for record in batch.records] == of
     assert (chain.head.height, chain.head.batches, len(seen)) == (40, len(seen), len(seen))
     assert len(seen) > 5
+
+
+def test_newer_is_fatal_and_the_store_cannot_claim_it(store: StateStore, monkeypatch) -> None:
+    of = records(5)
+    with monkeypatch.context() as patch:
+        patch.setattr("cluster.io.state_store.sealing.RELEASE", RELEASE + 1)
+        mark = write(store, of)
+    finding = found(store, Disk(of), mark)
+    assert (code(store, Disk(of), mark), finding.fatal) == (Code.NEWER, True)
+    assert f"0.{RELEASE + 1} and this machine runs 0.{RELEASE}; upgrade this machine" in finding.text
+    head = store.get_object(SEALER.name(HEAD_ROLE))
+    store.put_objects([KeyValue(head.key, head.version, head.value[:12] + b"\xff" + head.value[13:])])
+    assert code(store, Disk(of), mark) is Code.DAMAGED
 
 
 def test_stale_all_of_an_earlier_state(store: StateStore) -> None:
@@ -235,8 +249,8 @@ def test_damaged_an_object_is_gone(store: StateStore) -> None:
         put_back(store, whole, key)
 
 
-def test_only_ahead_and_forked_are_about_this_node() -> None:
-    assert {code for code in Code if Finding(code, "").fatal} == {Code.AHEAD, Code.FORKED}
+def test_only_ahead_forked_and_newer_are_about_this_node() -> None:
+    assert {code for code in Code if Finding(code, "").fatal} == {Code.AHEAD, Code.FORKED, Code.NEWER}
 
 
 class Overtaken(DirectoryStore):

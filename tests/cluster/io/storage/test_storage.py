@@ -16,9 +16,10 @@ from worlds.call_counts import at_most_calls
 from worlds.codes import has_code
 
 from cluster.errors import StateError, StorageFault
-from cluster.io.storage import database, schema
+from cluster.io.storage import database
 from cluster.io.storage.schema import MAX_BODY_BYTES
 from cluster.io.storage.store import Store
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.log import GENESIS, Head, Record
 
 WALLET = b"w" * 32
@@ -86,7 +87,7 @@ def test_settings_are_in_force(path: Path) -> None:
             ("foreign_keys", 1),
             ("locking_mode", "exclusive"),
             ("trusted_schema", 0),
-            ("user_version", 1),
+            ("user_version", RELEASE),
         ):
             assert store._connection.execute(f"PRAGMA {pragma}").fetchone()[0] == value
 
@@ -325,69 +326,6 @@ def test_a_new_chain_forgets_the_note_of_the_old_one(filled: Path) -> None:
     filled.unlink()
     with Store.create(filled) as store:
         assert store.height == 0
-
-
-def test_a_newer_schema_is_refused_with_both_versions(filled: Path, raw: sqlite3.Connection) -> None:
-    raw.execute("PRAGMA user_version = 7")
-    raw.close()
-    said = refused(filled)
-    assert "schema 7" in said
-    assert "schema 2" in said
-
-
-def old_database(path: Path) -> None:
-    """A made-up schema 0: the same table under another name."""
-    connection = sqlite3.connect(path, isolation_level=None)
-    connection.execute(f"PRAGMA application_id = {schema.APPLICATION_ID}")
-    connection.execute("CREATE TABLE old (height INTEGER PRIMARY KEY, wallet_id, kind, body)")
-    connection.executemany(
-        "INSERT INTO old VALUES (?, ?, ?, ?)",
-        [(i, r.wallet_id, r.kind, r.body) for i, r in enumerate(records(5))],
-    )
-    connection.close()
-    path.chmod(0o600)
-
-
-def from_0_to_1(connection: sqlite3.Connection) -> None:
-    rows = connection.execute("SELECT height, wallet_id, kind, body FROM old ORDER BY height").fetchall()
-    connection.execute("DROP TABLE old")
-    for statement in schema._LAYOUT:
-        connection.execute(statement)
-    head = Head()
-    for height, wallet_id, kind, body in rows:
-        after = head.after([Record(kind, wallet_id, body)])
-        connection.execute(
-            "INSERT INTO record VALUES (?, ?, ?, ?, ?, ?)",
-            (height, wallet_id, kind, body, head.hash, after.hash),
-        )
-        head = after
-
-
-def test_an_older_schema_is_copied_and_migrated(path: Path) -> None:
-    old_database(path)
-    assert "schema 0" in refused(path)
-    with Store.open(path, migrations={0: from_0_to_1}) as store:
-        assert list(store.read()) == records(5)
-    copy = path.with_name(path.name + ".schema-0")
-    assert copy.stat().st_mode & 0o777 == 0o600
-    with sqlite3.connect(copy) as kept:
-        assert kept.execute("SELECT count(*) FROM old").fetchone() == (5,)
-    kept.close()
-    with Store.open(path) as store:
-        assert store.height == 5
-
-
-def test_a_failed_migration_changes_nothing(path: Path) -> None:
-    old_database(path)
-
-    def fails(connection: sqlite3.Connection) -> None:
-        from_0_to_1(connection)
-        connection.execute("INSERT INTO missing VALUES (1)")
-
-    with pytest.raises(StateError):
-        Store.open(path, migrations={0: fails})
-    with Store.open(path, migrations={0: from_0_to_1}) as store:
-        assert list(store.read()) == records(5)
 
 
 def test_a_failed_write_poisons_the_store(path: Path) -> None:

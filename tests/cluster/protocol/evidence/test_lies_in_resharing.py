@@ -2,7 +2,6 @@
 
 import json
 
-import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -14,7 +13,6 @@ from worlds.nodes import OPEN, started
 from worlds.proofs import convicted, files_of, handler_of
 
 from assent.cli.commands import run
-from cluster.protocol.evidence import file as evidence_file
 from cluster.protocol.evidence.dealing import KINDS, DealingEvidence
 from cluster.protocol.evidence.file import EvidenceError, read_evidence
 from cluster.protocol.machine.lie_watch import LIE_PROVEN
@@ -412,9 +410,9 @@ def test_no_file_crashes_the_reader(replaced, data):
         return
 
 
-def test_the_reader_of_earlier_versions_is_told_to_upgrade(replaced):
-    with pytest.raises(msgspec.ValidationError, match="upgrade Assent"):
-        msgspec.json.decode(replaced.file, type=evidence_file._File)
+def test_a_stored_file_is_read_and_an_unknown_version_is_named(replaced):
+    stored = json.loads(replaced.file) | {"upgrade Assent if it cannot read version": 3}
+    assert read_evidence(json.dumps(stored).encode()) == read_evidence(replaced.file)
     with pytest.raises(EvidenceError, match="unsupported evidence format assent-evidence 4"):
         read_evidence(json.dumps(json.loads(replaced.file) | {"version": 4, "more": 1}).encode())
 

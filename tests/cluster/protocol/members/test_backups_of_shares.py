@@ -55,7 +55,6 @@ def test_a_backup_says_which_shares_it_restores(world):
     assert (first["version"], linked["version"], final["version"]) == (1, 3, 3) and "shares" not in first
     assert linked["shares"] == {"epoch": 1, "threshold": 2, "holders": list(HOLDERS[:3]), "final": False}
     assert final["shares"] == {"epoch": 2, "threshold": 3, "holders": list(HOLDERS), "final": True}
-    assert "upgrade" in next(name for name in final if name not in first)  # release 6 shows that name
 
 
 def test_file_and_paper_give_the_wallet_in_its_newest_epoch(world):
@@ -125,8 +124,11 @@ def test_printed_links_that_cannot_be_decompressed_are_refused(world, data):
         open_backup("\n".join(codes).encode())
 
 
-def test_a_later_version_asks_for_an_upgrade(world):
-    with pytest.raises(BackupError, match="upgrade Assent"):
+def test_a_stored_file_is_read_and_an_unknown_version_is_named(world):
+    stored = json.loads(world.files["final"]) | {"upgrade Assent if it cannot read version": 3}
+    del stored["release"]
+    assert open_backup(json.dumps(stored).encode())[0] == open_backup(world.files["final"])[0]
+    with pytest.raises(BackupError, match="unsupported backup format assent-backup 4"):
         open_backup(json.dumps(json.loads(world.files["final"]) | {"version": 4, "new": 1}).encode())
 
 

@@ -1,0 +1,13 @@
+"""Reads the backup and evidence files of releases 7 to 15, which had a field whose name was advice for release 6."""
+
+from __future__ import annotations
+
+from msgspec import Raw, json
+
+_ADVICE = "upgrade Assent if it cannot read version"
+
+
+def upgraded_json(data: bytes) -> bytes:
+    """Return a valid JSON object without that field."""
+    fields = json.decode(data, type=dict[str, Raw])
+    return json.encode(fields) if fields.pop(_ADVICE, None) is not None else data
