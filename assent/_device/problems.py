@@ -35,6 +35,7 @@ class ProblemCode(StrEnum):
     RESHARING_UNFINISHED = "resharing-unfinished"
     RESHARING_STUCK = "resharing-stuck"
     OLDER_RELEASE = "older-release"
+    SIGNER_UNANSWERED = "signer-unanswered"
     NO_BACKUP_ELSEWHERE = "no-copy-outside"
     BACKUP_COPY_OUTDATED = "copy-outdated"
     SINGLE_LOSS = "single-loss"

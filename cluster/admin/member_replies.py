@@ -108,6 +108,7 @@ class MembersShown(Struct, frozen=True):
         older_nodes: the nodes that run another release, as the coordinators report them.
         older_coordinators: the coordinators that run another release.
         other_releases: for each machine of another release, the line that names both releases.
+        unanswered_signers: the air-gapped signers that have answered no bundle under this release. Only a node knows.
         can_change: False if only such coordinators have greeted this device.
         delivered: True if a coordinator is known to hold the same changes and votes as this device.
         resharings: the proposed, running and last finished dealing of each wallet's key.
@@ -136,6 +137,7 @@ class MembersShown(Struct, frozen=True):
     bound_to_rival: tuple[str, ...] = ()
     split: bool = False
     other_releases: tuple[str, ...] = ()
+    unanswered_signers: tuple[str, ...] = ()
 
     @property
     def suspended_names(self) -> tuple[str, ...]:

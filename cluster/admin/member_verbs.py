@@ -20,6 +20,7 @@ from cluster.protocol.members.statements import Answer, Edits, NodeEdits
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.offline import LATEST_MS
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.origin import Origin, origin_of
 from cluster.signer.judge.judgement import Judge
@@ -58,7 +59,22 @@ def members_at(node: Node, judge: Judge, now: Now) -> MembersShown:
     )
     shown = members_shown(handler.board, handler.sync, here, wall_ms=wall_ms)
     changes = (_with_catching_up(it, standings.get(bytes.fromhex(it.id)), node) for it in shown.changes)
-    return replace(shown, changes=tuple(changes))
+    return replace(shown, changes=tuple(changes), unanswered_signers=_unanswered_signers(node))
+
+
+def _unanswered_signers(node: Node) -> tuple[str, ...]:
+    """Name the air-gapped signers that have signed no note under this release. A coordinator can only add names."""
+    if node.members.is_offline:
+        return ()
+    roster, notes = node.roster, node.notes.by_node
+    lists = (node.members.sync.unnoted.get(entry.identity, ()) for entry in roster.coordinators)
+    unnoted = {key for keys in lists for key in keys if key not in notes}
+    outdated = {
+        key
+        for key, noted in notes.items()
+        if noted.note.device is Device.AIR_GAPPED and noted.note.release != RELEASE
+    }
+    return tuple(entry.name for entry in roster.nodes if entry.identity in unnoted | outdated)
 
 
 def _with_catching_up(change: MemberChange, standing: Standing | None, node: Node) -> MemberChange:

@@ -326,7 +326,7 @@ class Coordinator:
         dealers_due = self._dealers.tick(turn)
         self._lies.tick(turn)
         self.running_freezes.tick(turn)
-        self.members.send(turn, self._other_releases())
+        self.members.send(turn, self._other_releases(), self._unnoted_signers())
         for node, query_id in self._catch_up.answers(turn.now.monotonic_ms):
             self._greet(node, turn, query_id)
         return (
@@ -340,6 +340,9 @@ class Coordinator:
 
     def _other_releases(self) -> tuple[OtherRelease, ...]:
         return tuple(starmap(OtherRelease, self.members.gate.refused.items()))[:MAX_REFUSED]
+
+    def _unnoted_signers(self) -> tuple[bytes, ...]:
+        return tuple(sorted(filter(self.roster.node, self.air_gapped - self.notes.by_node.keys())))
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for wallet_id in self.keygen.kept.listed(whole=True):

@@ -8,9 +8,9 @@ from __future__ import annotations
 from cluster.coordinator.presence import Presence
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.payee_sync import Link, PayeeSync
-from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.kinds import Kind, PolicyRelay
+from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.payee_book import Dossier
@@ -64,11 +64,8 @@ class PayeeForwarder(Part):
         self.sync.link(node, self._presence.boot_id(node))
         return not self.sync.is_level(node)
 
-    def brief(self, node: bytes, carrier: bytes, turn: Turn) -> None:
-        """Send an air-gapped signer the proposals that concern it, if the exporting device can read its answer.
-
-        They are wrapped, because the signer's release is unknown, and an older one skips such a message.
-        """
+    def brief(self, node: bytes, turn: Turn) -> None:
+        """Send an air-gapped signer the proposals that concern it."""
         wall_ms = turn.now.wall_ms
         offered = [
             dossier
@@ -77,8 +74,7 @@ class PayeeForwarder(Part):
             and (dossier.is_open_at(node) or dossier.awaits(node, self._roster, wall_ms))
         ]
         if offered:
-            inner = turn.write(Topic(), Kind.PAYEES, node, Link(b"", holds=frozenset()).message(offered))
-            turn.send(Kind.POLICY_RELAY, node, PolicyRelay(Kind.PAYEES, inner))
+            turn.send(Kind.PAYEES, node, Link(b"", holds=frozenset()).message(offered))
 
     def _still_removes(self, dossier: Dossier) -> bool:
         return dossier.kind is Action.REMOVE and dossier.is_lasting(self._roster)

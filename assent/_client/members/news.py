@@ -9,6 +9,7 @@ from assent._client.members.known import known_members
 from cluster.admin.member_replies import SPLIT_ADVICE, MembersShown
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.release import RELEASE, release_name
 
 __all__ = ["News", "member_news", "members_if_known", "older_releases", "rival_news", "unacknowledged_names"]
 
@@ -71,6 +72,16 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
         )
         yield News("epoch-unacknowledged", text, advice)
     yield from older_releases(shown)
+    yield from map(_unanswered_signer, shown.unanswered_signers)
+
+
+def _unanswered_signer(name: str) -> News:
+    return News(
+        "signer-unanswered",
+        f"air-gapped signer {name} has answered no bundle under {release_name(RELEASE)}, so a rescue may fail",
+        f"upgrade it, then run `assent offline export --to {name} --drill --out FOLDER` here, "
+        "`assent offline sign FOLDER` there, and `assent offline import FOLDER` here",
+    )
 
 
 def rival_news(shown: MembersShown) -> Iterator[News]:

@@ -51,7 +51,7 @@ class _Peer:
     sent: tuple[int, frozenset[Held] | None] | None = None
     """The board's version and the peer's inventory when the last message was sent."""
     due_ms: int = 0
-    sent_refused: tuple[OtherRelease, ...] = ()
+    sent_lists: tuple[tuple[OtherRelease, ...], tuple[bytes, ...]] = ((), ())
     offered: frozenset[Held] = frozenset()
     """The statements in its last message. The board had the version `offered_at` once it had read them."""
     offered_at: int = -1
@@ -71,6 +71,8 @@ class MemberSync:
         self.gate = ReleaseGate(board)
         self.reported: dict[bytes, tuple[OtherRelease, ...]] = {}
         """The machines of another release, as each coordinator lists them."""
+        self.unnoted: dict[bytes, tuple[bytes, ...]] = {}
+        """The air-gapped signers from which each coordinator has no note."""
         self.carried: frozenset[Held] | None = None
         """The inventory of a coordinator that is not in the roster yet, if the process exchanges items with one."""
         self._with_statements = with_statements
@@ -127,6 +129,7 @@ class MemberSync:
         peer.offered = frozenset(held for held in body.inventory if held.version in versions)
         peer.offered_at = self.board.version
         self.reported[sender] = body.refused
+        self.unnoted[sender] = body.unnoted
 
     def assemble(self, proofs: Callable[[], Iterable[WalletProof]], turn: Turn) -> None:
         """Store the links that the nodes' votes and certificates complete. `proofs` lists the finished wallets."""
@@ -137,25 +140,28 @@ class MemberSync:
                 turn.store(LinkRecord(turn.now.wall_ms, link))
             self._assembled_version = self.board.version
 
-    def send(self, turn: Turn, listed: tuple[OtherRelease, ...] = ()) -> None:
+    def send(
+        self, turn: Turn, refused: tuple[OtherRelease, ...] = (), unnoted: tuple[bytes, ...] = ()
+    ) -> None:
         """Send each peer what it lacks, or this machine's inventory if the two differ or the peer asked.
 
-        `listed` has the machines that a coordinator refuses. A change of that list is sent too.
+        `refused` and `unnoted` are a coordinator's lists for `Members`. A change of either is sent too.
         """
+        listed = refused, unnoted
         now_ms = turn.now.monotonic_ms
         for key, peer in self._peers.items():
             is_gone = not self._peers_only_reply and now_ms - peer.heard_at_ms > SILENT_AFTER_MS
-            if is_gone or (peer.inventory is None and self.board.is_empty and listed == peer.sent_refused):
+            if is_gone or (peer.inventory is None and self.board.is_empty and listed == peer.sent_lists):
                 continue
             items, inventory = self._catalogue(key)
             differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)
             is_fresh = state != peer.sent or now_ms >= peer.due_ms
-            if ((differs or peer.wants_reply) and is_fresh) or listed != peer.sent_refused:
+            if ((differs or peer.wants_reply) and is_fresh) or listed != peer.sent_lists:
                 offer = Offer() if peer.inventory is None else lacking(items, peer.inventory)
                 sent = turn.send(
-                    Kind.MEMBERS, key, Members(tuple(items), offer.links, offer.statements, differs, listed)
+                    Kind.MEMBERS, key, Members(tuple(items), offer.links, offer.statements, differs, *listed)
                 )
-                peer.wants_reply, peer.sent, peer.sent_refused = False, state, listed
+                peer.wants_reply, peer.sent, peer.sent_lists = False, state, listed
                 peer.due_ms = now_ms + transfer_ms(len(sent.letter)) + RETRY_MS
 
     def has_greeted(self, key: bytes) -> bool:

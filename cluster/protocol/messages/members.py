@@ -93,7 +93,8 @@ class OtherRelease(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 class Members(Extensible, frozen=True):
     """The sender's inventory of links and statements, with those that the addressee lacks.
 
-    `refused` is a coordinator's unverified list of the machines that run another release. It is only shown.
+    `refused` is a coordinator's unverified list of the machines that run another release, and `unnoted` has the
+    air-gapped signers from which it has no note. Both are only shown.
     """
 
     inventory: Annotated[tuple[Held, ...], Meta(max_length=MAX_INVENTORY)]
@@ -101,3 +102,4 @@ class Members(Extensible, frozen=True):
     statements: Annotated[tuple[Statement, ...], Meta(max_length=MAX_SENT_STATEMENTS)]
     wants_reply: bool
     refused: Annotated[tuple[OtherRelease, ...], Meta(max_length=MAX_REFUSED)] = ()
+    unnoted: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)] = ()

@@ -174,7 +174,7 @@ class Packer:
         self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
         if round_trip is None:
             self.policies.brief(node, turn)
-            self.payees.brief(node, bundle_job.letter.header.sender, turn)
+            self.payees.brief(node, turn)
         else:
             self.people.brief(round_trip.job, node, turn)
 

@@ -17,7 +17,7 @@ from policy.quorum import Seat
 BUNDLE_KINDS = (
     Kind.PROPOSE, Kind.PERSON_RELAY, Kind.POLICY_RELAY, Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START,
     Kind.KEYGEN_COORDINATOR1, Kind.KEYGEN_INVESTIGATION, Kind.KEYGEN_CERTIFICATE, Kind.KEYGEN_FINAL,
-    Kind.ACTIVITY,
+    Kind.ACTIVITY, Kind.PAYEES,
 )  # fmt: skip
 """The message kinds allowed in a bundle for an air-gapped signer. Order and clock messages are left out on purpose."""
 

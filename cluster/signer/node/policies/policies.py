@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from cluster.protocol.machine.clock_skew import PeerClocks
 from cluster.protocol.machine.step import ApprovalPrompt, Now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Turn
-from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Hello, Kind, WalletState
 from cluster.protocol.records.changes import ChangeDelayed, ChangeEnded
 from cluster.protocol.records.log import NO_WALLET, Body
@@ -29,7 +29,7 @@ from cluster.signer.peers.catch_up import CatchUp
 if TYPE_CHECKING:
     from cluster.signer.node.policies.payees.payees import PayeeHandler
 
-_RELAYED_KINDS = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.PAYEES})
+_RELAYED_KINDS = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED})
 
 
 class PolicyHandler:
@@ -139,11 +139,7 @@ class PolicyHandler:
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle a relayed message about a policy change from another node or an approver."""
         inner = open_relayed(message.body, _RELAYED_KINDS, "about a policy")
-        if inner.header.kind is Kind.PAYEES:  # a bundle wraps them
-            if self.payee_gate is None or inner.header.sender != message.header.sender:
-                raise BadMessage("letter-sender", "the wrapped payees are not from the coordinator")
-            self.payee_gate.receive(inner, turn)
-        elif inner.header.kind is Kind.POLICY_CHANGE:
+        if inner.header.kind is Kind.POLICY_CHANGE:
             self.heard.receive_change(inner, turn)
         elif inner.header.kind is Kind.POLICY_CONSENT:
             self.own.receive(inner, turn)

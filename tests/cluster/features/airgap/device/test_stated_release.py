@@ -3,10 +3,13 @@
 import pytest
 from worlds.air_gapped import SafeWorld, body, forged
 
+from assent._client.members.news import member_news
+from cluster.admin.member_verbs import members_at
 from cluster.features.airgap.device.envelope import AnswerEnvelope, unwrap, wrap
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.device_notes import Device, DeviceNote, SignedNote
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED
+from cluster.signer.node.recovery.device_notes import NoteKeeper
 
 SIGNER = "node2"
 
@@ -21,24 +24,26 @@ def world(monkeypatch):
     return world
 
 
-def stated(world):
+def warned(world):
+    """Return the online nodes at which `doctor` and `status` name the signer."""
     world.later(1_000)
-    return {world.node(name).notes.by_node[world.key(SIGNER)].note.release for name in world.online}
+    shown = (members_at(world.node(name), world.watch.judges[name], world.now) for name in world.online)
+    return {members.me for members in shown for news in member_news(members) if f"--to {SIGNER} " in news.do}
 
 
 def test_a_new_signer_has_stated_it_once_its_wallet_exists():
-    assert stated(SafeWorld().with_wallet()) == {RELEASE}
+    assert not warned(SafeWorld().with_wallet())
 
 
 def test_one_trip_without_a_payment_states_it_for_good(world):
-    assert stated(world) == {RELEASE - 1}
+    assert warned(world) == {"node0", "node1"}
     world.visit(world.export())  # this answer is lost
     world.round_trip()
     for name in ("coord", *world.online):
         world.restart(name)
     world.later(6_000)
     world.hand_in(world.old_answer)
-    assert stated(world) == {RELEASE}
+    assert not warned(world)
     assert world.visit(world.export()) is None
 
 
@@ -48,7 +53,7 @@ def test_a_payments_answer_states_it_too(world):
     world.round_trip(world.asks())
     world.restart("node1")
     world.later(6_000)
-    assert stated(world) == {RELEASE}
+    assert not warned(world)
 
 
 def test_neither_an_old_answer_nor_an_unsigned_note_states_it(world):
@@ -56,7 +61,16 @@ def test_neither_an_old_answer_nor_an_unsigned_note_states_it(world):
     answer = unwrap(world.visit(world.export())).answer
     unsigned = SignedNote(world.key(SIGNER), body(answer).note.body, bytes(64))
     world.hand_in(wrap(AnswerEnvelope(forged(world, answer, note=unsigned))))
-    assert stated(world) == {RELEASE - 1}
+    assert warned(world) == {"node0", "node1"}
+
+
+def test_a_signer_that_has_never_signed_a_note_is_known_from_the_coordinator(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(NoteKeeper, "_renew", lambda *_: None)
+        world = SafeWorld().with_wallet()
+        assert warned(world) == {"node0", "node1"}
+    world.round_trip()
+    assert not warned(world)
 
 
 def test_a_stored_note_without_a_release_opens():
