@@ -13,6 +13,7 @@ from assent._client.payments.results.results import Outcome
 from assent._device.directory.locating import NETWORKS, find_datadir
 from cluster.errors import ClusterError, UsageError
 from cluster.io.storage.datadir import DataDir
+from cluster.process.control_socket import check_release
 from cluster.process.party import Party, unseal_seed
 from cluster.protocol.keys.sealed import passphrase_bytes
 from cluster.protocol.keys.seed import IdentityKey, TransportKey
@@ -48,7 +49,10 @@ def locate(datadir: str | os.PathLike[str] | None, network: str | None, role: st
         raise ValueError(f"network must be one of {', '.join(NETWORKS)}")
     if datadir == "":  # usually an unset variable, which must not mean the current directory
         raise ValueError("datadir is empty; pass None for the default directory")
-    return find_datadir(None if datadir is None else Path(datadir), network, role)
+    located = find_datadir(None if datadir is None else Path(datadir), network, role)
+    if role == "client":
+        check_release(located.control_socket)  # a wallet service shares the client's files
+    return located
 
 
 class UnlockedKeys:

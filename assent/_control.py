@@ -10,7 +10,7 @@ from cluster.admin import member_requests, requests
 from cluster.admin.member_replies import BoardCopy, MembersShown
 from cluster.admin.replies import BackupFile, EvidenceFile
 from cluster.admin.status_replies import EvidenceShown
-from cluster.errors import ConfigError, StateError, UsageError
+from cluster.errors import ConfigError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
@@ -28,7 +28,7 @@ class Process:
 
     Every call can raise:
         ConfigError: the data directory belongs to a role that has no process.
-        StateError: the process is not running (code `not-running`).
+        StateError: the process is not running (code `not-running`), or runs another release (`restart-needed`).
         Waiting: the process did not reply in time.
         PeerError: the reply is malformed.
         ClusterError: the error that the process replied with, as its own class.
@@ -51,22 +51,11 @@ class Process:
 
     def members(self) -> MembersShown:
         """Return the cluster's members and the open changes to them."""
-        return self._call_if_known(member_requests.ListMembers())
+        return self._call(member_requests.ListMembers())
 
     def export_members(self) -> BoardCopy:
         """Return every link, proposal and vote. The field `file` is the text of a members file."""
-        return self._call_if_known(member_requests.ExportMembers())
-
-    def _call_if_known[R: Struct](self, request: requests.Request[R]) -> R:
-        """Send a request without fields. Only an older release calls that a usage error, and not all give a code."""
-        try:
-            return self._call(request)
-        except UsageError:
-            raise StateError(
-                f"the process of {self.datadir.path} still runs an older release, which knows no changes of "
-                "members; restart it (`assent stop`, then `assent run`)",
-                code="process-too-old",
-            ) from None
+        return self._call(member_requests.ExportMembers())
 
     def _call[R: Struct](self, request: requests.Request[R], timeout_s: float = 30.0) -> R:
         return request.parse_reply(self._send(request.to_json(), timeout_s))

@@ -120,6 +120,10 @@ class Call(Struct, frozen=True):
             from assent.cli.at_standby import acting_party
 
             datadir = acting_party(self.datadir, datadir)
+        if role == "client" and exists(datadir.control_socket):
+            from cluster.process.control_socket import check_release
+
+            check_release(datadir.control_socket)  # a wallet service shares the client's files
         if not may_be_pending and exists(datadir.pending_file):
             from assent._device.newcomers.pending import require_member
 

@@ -29,7 +29,7 @@ from cluster.admin.member_replies import MembersShown
 from cluster.admin.news_requests import GetNews, News
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.admin.status_replies import Alarm, NodeStatus
-from cluster.errors import AuthenticationError, PeerError, StateError, UsageError, one_line
+from cluster.errors import AuthenticationError, PeerError, StateError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call, process_at
 from cluster.process.party import opened
@@ -210,10 +210,7 @@ class MemberFollower:
 
 def _news(node: DataDir, first: int, mark: str) -> News:
     request = GetNews(first, mark)
-    try:
-        return request.parse_reply(control_call(node.control_socket, request.to_json(), _NEWS_S))
-    except UsageError:  # the node still runs an older release, and its log is read once it has restarted
-        return News([], first, mark, more=False)
+    return request.parse_reply(control_call(node.control_socket, request.to_json(), _NEWS_S))
 
 
 def _resharing_notices(shown: MembersShown, skipped: set[tuple[str, int]]) -> Iterator[_MemberNotice]:

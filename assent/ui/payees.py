@@ -75,11 +75,7 @@ class Payees:
             source = Typed.payee(act.to, self.service.wallet(act.wallet).public.network).source
             if source is None or not may_be_label(name):
                 return act
-        try:
-            self.fetch(act.wallet)
-        except ClusterError as error:
-            if error.code != "upgrade-needed":
-                raise
+        self.fetch(act.wallet)
         found = self.called(act.wallet, name)
         if not found and (is_address or (may_be_label(name) and ":" in name)):  # `ann@work` is only a name
             with at_field("to", problem="lightning"):
@@ -148,6 +144,6 @@ class Payees:
 
     def _ask_node(self, request: GetPayee) -> PayeeKnown:
         if self.node is not None:
-            with suppress(ClusterError):  # it is not running, or was not restarted after an upgrade
+            with suppress(ClusterError):  # it is not running
                 return self.node.call(request)
         return PayeeKnown(False, [])

@@ -112,7 +112,7 @@ class Paying(Drafts):
         try:
             return self.node.call(WeighDraft(name, psbt, subject.client, bumps, shown.is_sweep))
         except ClusterError as error:
-            if bumps or error.code not in ("not-running", "unknown-verb"):
+            if bumps or error.code != "not-running":
                 raise
         return None
 

@@ -1,7 +1,7 @@
 """Control socket replies that describe what awaits the owner's decision, such as signing requests.
 
 Field names and order match the JSON, which omits fields that have their default value. A field keeps its
-default if, for example, the request has ended or the process runs Assent release 1, which lacks that field.
+default if, for example, the request has ended.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """The types of the replies that a running node or coordinator sends on its control socket.
 
-Field names and order are those of the JSON. Every field without a default has been sent since release 1. A
-field added later needs a default, because an older process does not send it.
+Field names and order are those of the JSON.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The requests of the control socket: one struct for each command, paired with the type of its reply.
 
-A struct's tag is sent in the JSON field `do`. Tags and field names never change, because releases 1 to 3 use
-them and the owner's signature covers them. A `wallet` field may be empty if only one wallet exists.
+A struct's tag is sent in the JSON field `do`. The owner's signature covers tags and field names.
+A `wallet` field may be empty if only one wallet exists.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class Request[R: Struct](Struct, frozen=True, tag_field="do"):
 
     @classmethod
     def parse_reply(cls, reply: Json) -> R:
-        """Parse the reply, ignoring fields that a later release added. Raise PeerError if it is malformed."""
+        """Parse the reply. Raise PeerError if it is malformed."""
         reply_type: type[R] = get_args(cls.__orig_bases__[0])[0]  # type: ignore[attr-defined]
         try:
             return convert(reply, reply_type)

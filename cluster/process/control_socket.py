@@ -3,6 +3,9 @@
 Only the process's own user is served: the socket has mode 0600 in a directory with mode 0700, and the peer's
 user id is checked. The server never blocks, because the event loop polls it. A handler may return a `Deferred`
 and reply later, so that a command can wait for a result without polling.
+
+Both ends must run one release. A request travels inside an envelope that states the caller's, so no process of
+another release can act on it, and each reply states that of the process.
 """
 
 from __future__ import annotations
@@ -15,12 +18,14 @@ import struct
 import sys
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from msgspec import Struct, to_builtins
 
 from cluster.errors import ClusterError, PeerError, StateError, StorageFault, Waiting, error_of
 from cluster.process.unix_sockets import LOCAL_PEERPID, at_path, check_peer_known, clear_stale, listen, uid_of
+from cluster.protocol.messages.release import RELEASE, UNNUMBERED, release_name
 
 __all__ = [
     "MAX_REPLY_BYTES",
@@ -30,6 +35,7 @@ __all__ = [
     "Handler",
     "Reply",
     "Request",
+    "check_release",
     "control_call",
     "process_at",
 ]
@@ -48,6 +54,12 @@ REQUEST_S = 10.0
 
 DEFERRED_S = 3600.0
 """Seconds for which a reply may be deferred."""
+
+_ANY_RELEASE = ("wallets", "freeze")
+"""The verbs of `assent freeze`, which must work before a restart too. They have no envelope, and keep their fields."""
+
+_CHECK_S = 1.0
+"""How long `check_release` waits for a busy process."""
 
 Request = Mapping[str, object]
 Reply = Mapping[str, object] | Struct
@@ -216,16 +228,8 @@ class ControlServer:
 
     def _handle(self, client: _Client, line: bytes) -> None:
         try:
-            request = json.loads(line)
-        except (ValueError, RecursionError):
-            request = None
-        if not isinstance(request, dict) or line.count(b"\n") != 1:
-            self._send(
-                client, PeerError("the request must be one JSON object on one line", code="malformed-request")
-            )
-            return
-        try:
-            reply = self._handler(request)
+            request = _request_in(line)
+            reply = {} if request is None else self._handler(request)
         except StorageFault:
             raise
         except ClusterError as error:
@@ -264,16 +268,17 @@ class ControlServer:
                 client.deferred.abandoned = True
 
 
-def control_call(path: Path, request: Request, timeout_s: float = 30.0) -> dict[str, object]:
-    """Send a request to the running process and return its reply.
+def control_call(path: Path, request: Request | None, timeout_s: float = 30.0) -> dict[str, object]:
+    """Send a request to the running process and return its reply. None only compares the releases.
 
     Raises:
-        StateError: no process listens at `path` (code `not-running`).
+        StateError: no process listens at `path` (code `not-running`), or one of another release (`restart-needed`).
         Waiting: no reply arrived within `timeout_s`.
         PeerError: the socket belongs to another user, the connection broke, or the reply is malformed.
         ClusterError: the error that the process replied with, as its own class.
     """
-    line = json.dumps(request).encode() + b"\n"
+    is_checked = request is None or request.get("do") not in _ANY_RELEASE
+    line = json.dumps({"release": RELEASE, "request": request} if is_checked else request).encode() + b"\n"
     if len(line) > MAX_REQUEST_BYTES:
         raise _too_long("request", MAX_REQUEST_BYTES)
     end = time.monotonic() + timeout_s
@@ -287,7 +292,7 @@ def control_call(path: Path, request: Request, timeout_s: float = 30.0) -> dict[
                     code="foreign-socket",
                 )
             connection.sendall(line)
-            return _decoded(_read_line(connection, end))
+            return _decoded(_read_line(connection, end), is_checked=is_checked)
         except TimeoutError:
             raise Waiting(
                 f"the running process did not reply within {timeout_s:g} seconds; try again",
@@ -302,6 +307,16 @@ def control_call(path: Path, request: Request, timeout_s: float = 30.0) -> dict[
                 f"cannot talk to the process at {path}: {(error.strerror or 'the connection broke').lower()}",
                 code="control-connection-lost",
             ) from None
+
+
+def check_release(path: Path) -> None:
+    """Raise StateError if a process of another release listens at `path`, before a command changes what it reads."""
+    with suppress(Waiting, PeerError):
+        try:
+            control_call(path, None, _CHECK_S)
+        except StateError as error:
+            if error.code != "not-running":
+                raise
 
 
 def process_at(path: Path) -> int:
@@ -340,30 +355,67 @@ def _read_line(connection: socket.socket, deadline: float) -> bytes:
     return bytes(received)
 
 
+def _request_in(line: bytes) -> Request | None:
+    """Return the request in a line, or None if its envelope is empty."""
+    try:
+        sent = json.loads(line)
+    except (ValueError, RecursionError):
+        sent = None
+    if not isinstance(sent, dict) or line.count(b"\n") != 1:
+        raise _malformed_request()
+    if sent.get("do") in _ANY_RELEASE:
+        return sent
+    if (release := _release_in(sent)) != RELEASE:
+        raise _other_release(process=RELEASE, caller=release)
+    request = sent.get("request")
+    if request is not None and not isinstance(request, dict):
+        raise _malformed_request()
+    return request
+
+
+def _release_in(message: Mapping[str, object]) -> int:
+    release = message.get("release")
+    return release if isinstance(release, int) else UNNUMBERED
+
+
+def _other_release(*, process: int, caller: int) -> StateError:
+    return StateError(
+        f"a running process has Assent {release_name(process)}, and its caller has {release_name(caller)}; "
+        "restart this device with `assent stop` and `assent run`",
+        code="restart-needed",
+    )
+
+
+def _malformed_request() -> PeerError:
+    return PeerError("the request must be one JSON object on one line", code="malformed-request")
+
+
 def _encoded(outcome: Reply | ClusterError) -> bytes:
     if isinstance(outcome, ClusterError):
         kind = type(outcome).__name__
         body: dict[str, object] = {"ok": False, "kind": kind, "code": outcome.code, "error": str(outcome)}
     else:
         body = {"ok": True, "result": outcome}
-    line = json.dumps(body, default=to_builtins).encode() + b"\n"
+    line = json.dumps(body | {"release": RELEASE}, default=to_builtins).encode() + b"\n"
     if len(line) > MAX_REPLY_BYTES:
         return _encoded(_too_long("reply", MAX_REPLY_BYTES))
     return line
 
 
-def _decoded(line: bytes) -> dict[str, object]:
+def _decoded(line: bytes, *, is_checked: bool) -> dict[str, object]:
     try:
         body = json.loads(line)
-        if body["ok"] is True and isinstance(body["result"], dict):
-            return body["result"]
-        if body["ok"] is not False:
+        is_ok = body["ok"] is True and isinstance(body["result"], dict)
+        if not is_ok and body["ok"] is not False:
             raise ValueError
-        code = str(body.get("code", ""))  # releases 1 to 3 send none
-        error = error_of(str(body["kind"]), str(body["error"]), code)
+        error = None if is_ok else error_of(str(body["kind"]), str(body["error"]), str(body.get("code", "")))
     except (ValueError, RecursionError, KeyError, TypeError):
         raise PeerError("the running process sent a malformed reply", code="malformed-reply") from None
-    raise error
+    if is_checked and (release := _release_in(body)) != RELEASE:
+        raise _other_release(process=release, caller=RELEASE)
+    if error is not None:
+        raise error
+    return dict(body["result"])
 
 
 def _too_long(what: str, limit: int) -> PeerError:

@@ -316,14 +316,3 @@ def test_a_program_manages_a_running_node(tmp_path, monkeypatch):
         assert node.freeze().frozen
         assert not node.thaw("", signer).frozen
     assert run(["pending", *AT_NODE]) == 3
-
-
-@pytest.mark.parametrize("code", ["unknown-verb", ""], ids=["releases 4 and 5", "releases 1 to 3"])
-def test_a_process_that_knows_no_changes_of_members_is_reported_as_older(tmp_path, monkeypatch, code):
-    def refuse(path, request, timeout_s=0):
-        raise UsageError("unknown command", code=code)
-
-    monkeypatch.setattr("assent._control.control_call", refuse)
-    with pytest.raises(StateError) as raised:
-        Node(datadir_of(tmp_path, "node")).members()
-    assert raised.value.code == "process-too-old"

@@ -102,8 +102,8 @@ def test_reviews_reach_every_script_and_cost_a_quarter_of_electrumxs_allowance(t
     assert 0.2 < cost / paused_s * (1 + count / 2_000) <= 0.25
 
 
-def of_release_14(_):
-    raise UsageError("the wallet service answers only the wallet requests of other devices")
+def refusing(_):
+    raise UsageError("no")
 
 
 @pytest.mark.parametrize(
@@ -112,9 +112,9 @@ def of_release_14(_):
         (lambda _: {"is_over": False}, 10),
         (lambda _: {"is_over": False, "step": ["addresses", 1, 9]}, 70),
         (lambda now_s: {"is_over": now_s > 400, "step": ["addresses", int(now_s / 50), 9]}, 400),
-        (of_release_14, 0),
+        (refusing, 0),
     ],
-    ids=["never starts", "stalls", "slow", "release 14"],
+    ids=["never starts", "stalls", "slow", "refuses"],
 )
 def test_how_long_two_syncs_wait_for_the_service(tmp_path, monkeypatch, reply, waited_s):
     pauses = []

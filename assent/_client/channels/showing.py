@@ -30,7 +30,7 @@ from assent._client.payments.repeats.repeats import was_broadcast
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import ignore
-from cluster.errors import ClusterError, StateError, UsageError
+from cluster.errors import ClusterError, StateError
 from cluster.features.channels.protocol.requests import Status
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
@@ -86,13 +86,11 @@ def _with_funding(wallet: SyncedWallet, info: Channel) -> Channel:
 
 
 def list_through_service(datadir: DataDir, name: str, timeout_s: float = 30.0) -> ChannelList | None:
-    """Have the wallet service list a wallet's channels. Return None if it is stopped, a standby or an older release."""
+    """Have the wallet service list a wallet's channels. Return None if it is stopped or a standby."""
     try:
         answer = control_call(datadir.control_socket, {"do": "channel-list", "wallet": name}, timeout_s)[
             "answer"
         ]
-    except UsageError:
-        return None
     except StateError as error:
         if error.code not in ("not-running", "not-writer"):
             raise

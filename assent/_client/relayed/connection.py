@@ -104,10 +104,6 @@ class ServiceConnection:
         while True:
             try:
                 return self.node.start_wallet_call(request, signer=proof.signer, token=proof.token)
-            except UsageError as error:
-                if error.code != "unknown-verb":
-                    raise
-                raise RelayError(str(error), code=error.code) from None
             except PeerError as error:
                 is_older = error.code == "upgrade-needed"
                 if is_older or time.monotonic() > deadline_s:

@@ -10,8 +10,7 @@ from functools import partial
 from assent._client.members.known import node_beside
 from assent.node import Node
 from cluster.admin.recent_verbs import FetchRecent, ListRecent
-from cluster.admin.requests import GetStatus
-from cluster.errors import ClusterError, UsageError, Waiting
+from cluster.errors import ClusterError, Waiting
 from cluster.process.party import Party
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import BadMessage, decode
@@ -87,14 +86,7 @@ def _ask(
     wait_s: float,
     meanwhile: Callable[[], None] | None,
 ) -> None:
-    try:
-        listed = _reply_to(partial(node._call, query, wait_s), meanwhile)
-    except UsageError:  # a process of release 14 lists nothing
-        heads = _reply_to(partial(node._call, GetStatus(), wait_s), meanwhile).heads
-        activity.note_check(
-            None if heads.quarantine is None else heads.quarantine.since_ms, is_settled=heads.settled
-        )
-        return
+    listed = _reply_to(partial(node._call, query, wait_s), meanwhile)
     activity.note_check(listed.quarantined_ms, is_settled=listed.is_settled)
     for request_id, txid, at_ms in listed.requests:
         if is_wanted(bytes.fromhex(request_id), bytes.fromhex(txid)):

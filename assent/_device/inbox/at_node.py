@@ -44,7 +44,7 @@ def inbox_at_node(node: Node) -> NodeInbox:
     members = members_if_known(node.datadir)
     asked = {matter.id for matter in pending}
     requests = [request for request in node.open_requests() if request.decision != "refuse"]
-    listed: list[ChangeShown | PayeeProposed] = [*_payees(node), *node.changes()]
+    listed: list[ChangeShown | PayeeProposed] = [*node.payees(), *node.changes()]
     proposals = [matter for matter in listed if is_open(matter)]
     others: list[Matter] = [matter for matter in (*requests, *proposals) if matter.id not in asked]
     changes = [change for change in (members.changes if members else ()) if change.needs_answer]
@@ -65,13 +65,6 @@ def waiting_parts(node: Node, request: RequestShown) -> list[RequestShown]:
 def is_open(proposal: ChangeShown | PayeeProposed) -> bool:
     """Return True if the owner can cancel a proposal, or if it is a looser policy that still waits."""
     return "cancel" in (proposal.can or ()) or (isinstance(proposal, ChangeShown) and proposal.is_announced)
-
-
-def _payees(node: Node) -> list[PayeeProposed]:
-    try:
-        return node.payees()
-    except UsageError:  # the process still runs an older release, which knows no proposals
-        return []
 
 
 def find_at_node(node: Node, typed: str) -> Found[Matter | MemberChange]:

@@ -39,7 +39,7 @@ def connect_coordinator(
             "a coordinator learns changes from the nodes; run this on a node", code="wrong-role"
         )
     if role == "node" and not exists(datadir.pending_file):
-        Node(datadir).members()  # a stopped or older process is reported here
+        Node(datadir).members()  # a stopped process is reported here
     name_carrier(datadir, address)
     if exists(datadir.pending_file):
         require_member(datadir, unlock)

@@ -165,6 +165,8 @@ def faults_of(reading: Reading) -> list[ReasonCode]:
             return [ReasonCode.OWN_ORACLE_SILENT]
         case None if reading.is_removed:
             return [ReasonCode.DEVICE_REMOVED]
+        case None if reading.failure == ReasonCode.RESTART_NEEDED:
+            return [ReasonCode.RESTART_NEEDED]
         case None if reading.failure and reading.is_required:
             is_stopped = reading.failure == "not-running"
             return [ReasonCode.NOT_RUNNING if is_stopped else ReasonCode.NOT_ANSWERING]

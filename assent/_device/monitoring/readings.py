@@ -17,7 +17,7 @@ from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin import requests
 from cluster.admin.member_requests import ListMembers
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, WalletShown
-from cluster.errors import ClusterError, ConfigError, PeerError, StateError, UsageError
+from cluster.errors import ClusterError, ConfigError, PeerError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
@@ -227,13 +227,11 @@ def stopped_parts(client: DataDir) -> list[str]:
         status = _service_status(client)
     except ClusterError:
         return []
-    return [f"{part.consequence}: {why}" for part, why in (status.stopped.items() if status else ())]
+    return [f"{part.consequence}: {why}" for part, why in status.stopped.items()]
 
 
-def _service_status(datadir: DataDir) -> ServiceStatus | None:
+def _service_status(datadir: DataDir) -> ServiceStatus:
     try:
         return convert(control_call(datadir.control_socket, {"do": "status"}, TIMEOUT_S), ServiceStatus)
-    except UsageError:
-        return None  # releases up to 4 refuse the request, which shows just as well that their loop runs
     except ValidationError:
         raise PeerError("the wallet service sent a malformed status", code="malformed-reply") from None

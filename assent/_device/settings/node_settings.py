@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from assent.node import Node, Signer
-from cluster.errors import ConfigError, StateError, UsageError
+from cluster.errors import ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config, read_config
 from cluster.process.config_edit import store_chain, store_member_listen
@@ -67,10 +67,3 @@ def use_settings(node: Node, config: Config, signer: Signer) -> None:
     except ConfigError:
         save_settings(node.datadir, earlier)
         raise
-    except UsageError as error:
-        if error.code != "unknown-verb":
-            raise
-        raise StateError(
-            "the setting is saved, but the running node is older than this command; restart it",
-            code="restart-needed",
-        ) from None

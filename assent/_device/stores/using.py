@@ -156,7 +156,7 @@ def _switch_running_node(node: Node, location: StoreLocation, keys: Keys) -> Non
     try:
         node.use_settings(store_digest(read_config(node.datadir)), keys.identity().sign)
     except ClusterError as error:
-        if error.code not in ("restart-needed", "unknown-verb", "command-not-applicable"):
+        if error.code not in ("restart-needed", "command-not-applicable"):
             raise
         store_state_store(node.datadir, earlier)
         raise StateError(

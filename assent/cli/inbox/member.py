@@ -76,10 +76,7 @@ def approve_as_member(call: Call, node: Node, matter: WalletProposed | CopyAwait
 
 
 def _sees_chain(node: Node, subject: str) -> bool:
-    try:
-        needs = node.member_needs(subject)
-    except UsageError:  # the process still runs an older release, which has otherwise declined the proposal
-        return True
+    needs = node.member_needs(subject)
     return needs.has_backend or needs.has_oracles
 
 

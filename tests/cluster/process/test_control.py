@@ -26,7 +26,15 @@ from cluster.errors import (
     WrongPassphrase,
 )
 from cluster.process import control_socket as module
-from cluster.process.control_socket import ControlServer, Deferred, Reply, Request, control_call
+from cluster.process.control_socket import (
+    ControlServer,
+    Deferred,
+    Reply,
+    Request,
+    check_release,
+    control_call,
+)
+from cluster.protocol.messages.release import RELEASE
 
 
 @contextmanager
@@ -62,6 +70,10 @@ def echo(request: Request) -> Reply:
     return {"got": request}
 
 
+def enveloped(request: Request) -> bytes:
+    return json.dumps({"release": RELEASE, "request": request}).encode() + b"\n"
+
+
 def raw(path: Path, *pieces: bytes) -> dict[str, object]:
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(5)
@@ -88,7 +100,34 @@ def test_there_and_back(path: Path) -> None:
 
 def test_a_request_may_come_in_pieces(path: Path) -> None:
     with serving(path, echo):
-        assert raw(path, b'{"a"', b": 1}", b"\n") == {"ok": True, "result": {"got": {"a": 1}}}
+        assert raw(path, b'{"release": %d, "request": {"a"' % RELEASE, b": 1}}", b"\n")["result"] == {
+            "got": {"a": 1}
+        }
+
+
+@pytest.mark.parametrize("sent", [{"do": "thaw"}, {"release": RELEASE + 1, "request": {"do": "thaw"}}])
+def test_a_caller_of_another_release_is_refused_before_anything_is_done(path: Path, sent: dict) -> None:
+    called: list[Request] = []
+    with serving(path, called.append):
+        reply = raw(path, json.dumps(sent).encode() + b"\n")
+        check_release(path)
+    assert (reply["code"], called) == ("restart-needed", [])
+    check_release(path)
+
+
+def test_a_process_of_another_release_is_named_and_can_only_freeze(path: Path, monkeypatch) -> None:
+    def unnumbered(outcome: Reply) -> bytes:
+        return json.dumps({"ok": True, "result": outcome}).encode() + b"\n"
+
+    verbs = []
+    monkeypatch.setattr(module, "_request_in", json.loads)
+    monkeypatch.setattr(module, "_encoded", unnumbered)
+    with serving(path, lambda request: verbs.append(request.get("do")) or {}):
+        for call in (partial(control_call, path, {"do": "thaw"}), partial(check_release, path)):
+            with pytest.raises(StateError, match=rf"0\.15 or earlier, .* 0\.{RELEASE}; restart"):
+                call()
+        assert control_call(path, {"do": "freeze"}) == {}
+    assert verbs == [None, None, "freeze"]
 
 
 @pytest.mark.parametrize(
@@ -190,7 +229,7 @@ def test_waiting_has_an_end(path: Path) -> None:
     server = ControlServer(path, lambda _: put_off, clock=lambda: now[0])
     with socket.socket(socket.AF_UNIX) as patient, socket.socket(socket.AF_UNIX) as silent:
         patient.connect(str(path))
-        patient.sendall(b"{}\n")
+        patient.sendall(enveloped({}))
         silent.connect(str(path))
         server.service()
         assert len(server._clients) == 2
@@ -232,7 +271,7 @@ def test_a_slow_reader_does_not_hold_the_others(path: Path) -> None:
         socket.socket(socket.AF_UNIX) as slow,
     ):
         slow.connect(str(path))
-        slow.sendall(b'{"much": 1}\n')
+        slow.sendall(enveloped({"much": 1}))
         assert control_call(path, {}) == {"a": "x"}
 
 
@@ -243,7 +282,7 @@ def test_a_storage_fault_is_not_answered_but_ends_the_process(path: Path) -> Non
     server = ControlServer(path, fails)
     with socket.socket(socket.AF_UNIX) as caller:
         caller.connect(str(path))
-        caller.sendall(b"{}\n")
+        caller.sendall(enveloped({}))
         with pytest.raises(StorageFault):
             server.service()
     server.close()
@@ -294,7 +333,7 @@ def test_another_users_connection_is_closed(path: Path, monkeypatch: pytest.Monk
     monkeypatch.setattr(module, "uid_of", lambda _: os.geteuid() + 1)
     with socket.socket(socket.AF_UNIX) as caller:
         caller.connect(str(path))
-        caller.sendall(b"{}\n")
+        caller.sendall(enveloped({}))
         server.service()
         assert server._clients == []
     server.close()

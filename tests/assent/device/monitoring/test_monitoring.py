@@ -29,10 +29,10 @@ from assent.events import ignore
 from assent.node import Node
 from assent.service.events import ChainChecked
 from assent.service.status import StatusBoard
-from cluster.errors import ConfigError, UsageError
+from cluster.errors import ConfigError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.control_socket import ControlServer, Reply
+from cluster.process.control_socket import ControlServer
 
 HEADS = {
     "lineage": 0,
@@ -186,12 +186,10 @@ def test_a_malformed_status_counts_as_no_answer(device: dict[str, DataDir]) -> N
             assert codes(device[role]) == ["not-answering"]
 
 
-def test_an_old_service_is_up_although_it_refuses_the_request(device: dict[str, DataDir]) -> None:
-    def refuse(request: object) -> Reply:
-        raise UsageError("the wallet service answers only the wallet requests of other devices")
-
-    with answering(device["client"], refuse):
-        assert codes(device["client"], needs_service=True) == []
+def test_a_service_of_another_release_needs_a_restart(device: dict[str, DataDir], monkeypatch) -> None:
+    monkeypatch.setattr("cluster.process.control_socket._release_in", lambda _: 15)
+    with answering(device["client"], lambda request: {}):
+        assert codes(device["client"]) == ["restart-needed"]
 
 
 def test_a_stopped_service_is_a_fault_only_where_it_is_expected(device: dict[str, DataDir]) -> None:
