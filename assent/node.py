@@ -79,10 +79,12 @@ class Node(Process):
     # Status and wallets.
 
     def is_running(self) -> bool:
-        """Return True if the node answers on its control socket."""
+        """Return True if the node answers on its control socket. Raise StateError if it must be restarted first."""
         try:
             self.policies()
-        except StateError:
+        except StateError as error:
+            if error.code == "restart-needed":
+                raise
             return False
         return True
 

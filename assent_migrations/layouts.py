@@ -41,6 +41,7 @@ LAYOUTS: dict[str, Layout] = {
     "DeviceMessage": Layout(9, convert=lambda old: old[1:]),  # began with a version
     "DeviceNote": Layout(6),
     "FreezeReceipt": Layout(4),
+    "FrozenRecord": Layout(2, convert=lambda old: [*old, old[1] == "a rule of the policy froze it"]),
     "InvoicePaidRecord": Layout(4, {521: "reported_ms"}),
     "InvoiceRecord": Layout(7, {101: "token", 103: "description_hash", 201: "route", 281: "lock"}),
     "LaneRecord": Layout(4),

@@ -29,7 +29,6 @@ from cluster.protocol.members.copies import with_history
 from cluster.protocol.members.history import History
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.requests.older_texts import FROZEN_BY_RULE
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.backup import backup_of, write_backup
 from cluster.protocol.wallets.backup_channels import NO_RULES, Rules
@@ -68,7 +67,7 @@ def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> 
         rescue=_rescue_addresses(judge, wallet_id),
         frozen=judge.frozen(wallet_id),
         frozen_by_owner=bool(judge.holds.own(wallet_id)),
-        frozen_by_rule=judge.holds.own(wallet_id) == FROZEN_BY_RULE,
+        frozen_by_rule=judge.holds.is_by_rule(wallet_id),
         frozen_by=tuple(Hold(name_of(who), left_ms) for who, left_ms in holds if left_ms),
         frozen_everywhere=None if issued is None else _everywhere(node, issued, wallet_id, policy_ms),
         drill_passed_ms=drilled_ms,

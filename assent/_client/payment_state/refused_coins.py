@@ -13,7 +13,6 @@ from assent._client.payment_state.model import Attempt, Payment
 from cluster.errors import Refused
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.payments import StopReason, StopRecord
-from cluster.protocol.requests.older_texts import codes_in_stop
 from cluster.protocol.wallets.wallet import Wallet
 from policy.judging import tags
 from policy.judging.channel_tags import EXIT_COIN, FUNDING_KEPT, INVOICE_TWICE
@@ -70,8 +69,12 @@ def with_refusal(stop: StopRecord, refusal: Refused) -> StopRecord:
 
 
 def _recorded_codes(stop: StopRecord) -> tuple[bool, Counter[str]]:
-    field = stop.codes
-    return codes_in_stop(stop.detail) if field is None else (field[0], Counter(dict(field[1])))
+    if stop.codes is None:
+        from assent_migrations.sentences import codes_in_stop
+
+        return codes_in_stop(stop.detail)
+    is_by_nodes, counts = stop.codes
+    return is_by_nodes, Counter(dict(counts))
 
 
 def refusal_codes(attempt: Attempt) -> Counter[str]:

@@ -12,7 +12,7 @@ from enum import IntEnum
 from sqlite3 import Connection
 
 from msgspec import msgpack
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
@@ -104,7 +104,15 @@ def note_answers(db: Connection, ref: bytes, answers: Sequence[NodeVerdict], *, 
 
 def verdicts_in(stored: bytes | None) -> tuple[NodeVerdict, ...]:
     """Decode a column `verdicts`."""
-    return msgpack.decode(stored, type=tuple[NodeVerdict, ...]) if stored else ()
+    return tuple(map(_with_kinds, msgpack.decode(stored, type=tuple[NodeVerdict, ...]))) if stored else ()
+
+
+def _with_kinds(verdict: NodeVerdict) -> NodeVerdict:
+    if verdict.wait_kinds or not verdict.waits_for:
+        return verdict
+    from assent_migrations.sentences import kind_of_wait
+
+    return replace(verdict, wait_kinds=tuple(map(kind_of_wait, verdict.waits_for)))
 
 
 def has_due_facts(book: WalletDb, *, or_any: bool = False) -> bool:

@@ -43,7 +43,6 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
-from cluster.protocol.requests.older_texts import kind_of_wait
 from cluster.protocol.requests.report_codes import (
     NEEDS_OWNER,
     reason_codes,
@@ -406,8 +405,7 @@ def awaited_condition(verdicts: Iterable[NodeVerdict]) -> PaymentCondition | Non
 def _kinds_by_text(verdicts: Iterable[NodeVerdict]) -> dict[str, str]:
     kinds: dict[str, str] = {}
     for verdict in verdicts:
-        known = verdict.wait_kinds or map(kind_of_wait, verdict.waits_for)
-        kinds.update(zip(verdict.waits_for, known, strict=False))
+        kinds.update(zip(verdict.waits_for, verdict.wait_kinds, strict=False))
     return kinds
 
 

@@ -217,9 +217,10 @@ class NoticeRecord(Body, frozen=True):
 
 
 class FrozenRecord(Body, frozen=True):
-    """The wallet is frozen at this node from here on, for the reason `why`."""
+    """The wallet is frozen at this node from here on, for the reason `why`: by its owner, or else `by_rule`."""
 
     why: Text
+    by_rule: bool = False
 
 
 class ThawedRecord(Body, frozen=True):

@@ -43,15 +43,15 @@ class Holds:
 
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
-        self._own: dict[bytes, str] = {}
+        self._own: dict[bytes, FrozenRecord] = {}
         self._frozen_ms: dict[bytes, list[int]] = {}
         self._by_others: dict[bytes, dict[tuple[bytes, bytes], Hold]] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the freeze state from one log record, live or during replay. Other records are ignored."""
         match entry:
-            case FrozenRecord(why=why):
-                self._own[wallet_id] = why
+            case FrozenRecord():
+                self._own[wallet_id] = entry
                 self._frozen_ms.setdefault(wallet_id, []).append(entry.at_ms)
             case ThawedRecord():
                 self._own.pop(wallet_id, None)
@@ -69,7 +69,11 @@ class Holds:
 
     def own(self, wallet_id: bytes) -> str:
         """Return why this node's owner or a rule froze the wallet, or "" if neither did."""
-        return self._own.get(wallet_id, "")
+        return self._own[wallet_id].why if wallet_id in self._own else ""
+
+    def is_by_rule(self, wallet_id: bytes) -> bool:
+        """Return True if a rule of this node's policy has frozen the wallet."""
+        return wallet_id in self._own and self._own[wallet_id].by_rule
 
     def count(self, wallet_id: bytes) -> int:
         """Return how often the wallet has been frozen, by anyone."""

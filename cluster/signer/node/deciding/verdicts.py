@@ -31,7 +31,6 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.requests.approvals import NONCE_LIFE_MS, NONCE_MARGIN_MS
 from cluster.protocol.requests.offers import NONCES_USED
-from cluster.protocol.requests.older_texts import FROZEN_BY_RULE
 from cluster.protocol.requests.precedents import Precedent
 from cluster.protocol.requests.report_codes import (
     Remaining,
@@ -164,7 +163,7 @@ class Verdicts:
         if judgement.shadow is not None:
             turn.store(judgement.shadow.entry(now_ms, subject.request_id), wallet_id)
         if judgement.freezes and not self._judge.holds.own(wallet_id):
-            turn.store(FrozenRecord(now_ms, FROZEN_BY_RULE), wallet_id)
+            turn.store(FrozenRecord(now_ms, "a rule of the policy froze it", by_rule=True), wallet_id)
 
     def verdict(self, ticket: Ticket, turn: Turn) -> Verdict:
         """Return the current verdict. While people may still approve, it warns them of earlier requests."""

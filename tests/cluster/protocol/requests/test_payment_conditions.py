@@ -3,9 +3,11 @@
 from types import SimpleNamespace
 
 import pytest
+from msgspec import msgpack
 from msgspec.structs import replace
 from worlds.first_device import PAYMENT
 
+from assent._client.payment_state.unrecorded import verdicts_in
 from assent._client.payments.results import confirming
 from assent._client.payments.results.unkept import Unkept
 from assent._client.relayed.views import info_of
@@ -14,6 +16,9 @@ from assent.cli.money.payments import _attempt, _status
 from assent.phone.reports import shown_info
 from cluster.features.phone.device.first_device import payment_facts
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.journal import FrozenRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import read
 from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.wallet_payloads import AttemptShown, PaymentShown
 
@@ -30,9 +35,17 @@ def test_terminals_and_pages_get_the_condition_whatever_the_explanation(conditio
 def test_verdicts_that_release_14_stored_are_understood():
     delay = NodeVerdict("home", "online", "wait", (), waits_for=("the policy's delay ends at 10:00",))
     owner = replace(delay, node="phone", waits_for=("the owner of phone must approve",))
+    delay, owner = verdicts_in(msgpack.encode([delay, owner]))
     assert awaited_condition([delay]) is PaymentCondition.ONLY_DELAY
     assert awaited_condition([delay, owner]) is None
     assert awaited_text([delay, owner]).startswith("the owner")
+
+
+@pytest.mark.parametrize(
+    ("why", "by_rule"), [("a rule of the policy froze it", True), ("its owner froze it", False)]
+)
+def test_a_freeze_that_release_15_stored_says_whether_a_rule_made_it(why, by_rule):
+    assert read(Record("frozen", bytes(32), msgpack.encode([7, why]))) == FrozenRecord(7, why, by_rule)
 
 
 def test_a_payment_that_the_store_lacks_is_listed_so_whatever_the_explanation(monkeypatch):
