@@ -129,6 +129,8 @@ def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
     with as_person(call) as (connection, roster):
         results = freeze_as_approver(connection, roster, [wallet], duration_ms)
         known = {each.charter.name for each in connection.person.wallets.values()}
+        for line in connection.person.members.mismatches().values():
+            call.output.talk(f"warning: {line}", Level.WARNING)
     names = [result.wallet for result in results]
     for result in results:
         if len(results) > 1:

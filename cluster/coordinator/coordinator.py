@@ -15,6 +15,7 @@ from cluster.coordinator.catch_up import CatchUpHandler
 from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.drills import DrillHolder
+from cluster.coordinator.freeze_bridge import FreezeBridge
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.mailbox import Mailbox
@@ -124,6 +125,7 @@ class Coordinator:
         self.policies = PolicyForwarder(roster, mailbox, self.presence)
         self._freezes = FreezeForwarder(roster, mailbox, self.keygen.wallets)
         self.running_freezes = FreezeKeeper(roster, self.members)
+        self._freeze_bridge = FreezeBridge(self._freezes, self.running_freezes)
         self.heads = HeadForwarder(roster)
         self.wallet_requests = WalletForwarder()
         self.remote_services = RemoteServices()
@@ -354,7 +356,9 @@ class Coordinator:
             raise BadMessage("letter-stranger", "the sender is not in the roster")
         if role == "coordinator":  # they would answer each other's Hello forever
             raise BadMessage("letter-role", "a coordinator may not send to a coordinator")
-        self._admit(sender, message, signature, turn)
+        is_freeze_only = bool(role) and self.members.gate.is_freeze_only(sender, message)
+        if not is_freeze_only:
+            self._admit(sender, message, signature, turn)
         opened = open_message(message, signature, sender)
         if not role:
             self._receive_leaving(opened, turn)
@@ -364,7 +368,10 @@ class Coordinator:
                 "letter-role", f"a {role} may not send {opened.header.kind.name} to a coordinator"
             )
         self._verifier.check(opened.header, turn.now.wall_ms)
-        if opened.header.kind in _SERVICE_KINDS:
+        if is_freeze_only:
+            self._rest.disturb()
+            self._freeze_bridge.carry(opened, turn)
+        elif opened.header.kind in _SERVICE_KINDS:
             self.remote_services.receive(opened, turn)
         else:
             self._receive_verified(opened, role, turn)
@@ -403,6 +410,8 @@ class Coordinator:
         except NotAdmitted as refusal:
             self._rest.disturb()
             self._greet(sender, turn, NO_ID if refusal.is_greeting else GREET_BACK)
+            if refusal.is_greeting and self.roster.node(sender):
+                self._freeze_bridge.greeted(sender, turn)
             raise
 
     def _note_heard(self, header: Header, turn: Turn) -> None:

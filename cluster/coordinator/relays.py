@@ -57,11 +57,12 @@ class FreezeForwarder:
             )
         self._receive_receipt(message, body, turn)
 
-    def greeted(self, node: bytes, turn: Turn) -> None:
-        """Send every unexpired freeze to a node that restarted or reconnected."""
+    def greeted(self, node: bytes, turn: Turn, *, only_unconfirmed: bool = False) -> None:
+        """Send a node that restarted or reconnected every unexpired freeze, or those that lack its receipt."""
         for by_issuer in self._mailbox.of(Kind.FREEZE).values():
             for frozen in by_issuer.values():
-                if frozen.letter.header.expires_at_ms >= turn.now.wall_ms:
+                is_wanted = not only_unconfirmed or node not in frozen.receipts
+                if is_wanted and frozen.letter.header.expires_at_ms >= turn.now.wall_ms:
                     self._relay(frozen.letter, node, turn)
 
     def _receive_freeze(self, message: Message, freeze: FreezeRequest, turn: Turn) -> None:

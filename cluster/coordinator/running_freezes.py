@@ -61,6 +61,11 @@ class FreezeKeeper:
 
     def send_to(self, node: bytes, turn: Turn) -> None:
         """Send a node that has greeted the freezes of the last tick, if there are any."""
-        if self._sent and self._members.has_greeted(node):
+        if self._members.has_greeted(node):
+            self.send_list(node, turn)
+
+    def send_list(self, node: bytes, turn: Turn) -> None:
+        """Send them to any node, even of another release."""
+        if self._sent:
             self._sent_ms[node] = turn.now.monotonic_ms
             turn.send(Kind.RUNNING_FREEZES, node, RunningFreezes(self._sent))

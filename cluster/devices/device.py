@@ -120,6 +120,11 @@ class Device(ABC):
         try:
             if sender not in self._turning.all:
                 raise BadMessage("letter-stranger", "the sender is not one of this device's coordinators")
+            if self.members.gate.is_freeze_only(sender, message):
+                opened = open_message(message, signature, sender)
+                self._verifier.check(opened.header, now.wall_ms)
+                self._hear_freeze(opened)
+                return self._end(turn)
             self.members.admit(sender, message, signature, turn)
             opened = open_message(message, signature, sender)
             if isinstance(opened.body, Hello):
@@ -192,6 +197,10 @@ class Device(ABC):
     @abstractmethod
     def _reconnected(self) -> None:
         """End the pauses before repeats, because a coordinator has returned or another one is used."""
+
+    def _hear_freeze(self, message: Message) -> None:
+        """Handle a verified message about a freeze from a coordinator of another release."""
+        raise BadMessage("letter-kind", f"this device does not accept {message.header.kind.name} messages")
 
     def _resend(self, turn: Turn) -> Iterable[Outgoing]:
         """Like `_repeat`, for the messages that a window now allows. Called after every event."""

@@ -385,6 +385,10 @@ class Person(Device):
             and (self.wanted is None or entry.request_id in self.wanted)
         ]
 
+    def _hear_freeze(self, message: Message) -> None:
+        if isinstance(message.body, FreezeRelay):
+            self.freezes.receive(message.body)
+
     def _handle(self, message: Message, turn: Turn) -> None:
         request_id, sender = message.header.request_id, message.header.sender
         match message.body:

@@ -24,7 +24,7 @@ from cluster.io.transport import BothLinks, CoordinatorEndpoint, Links, listenin
 from cluster.main.channel_history import host_work
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.process.committing import CommitPipeline
-from cluster.process.coordinator_watches import OpenPhones, awaits_nobody, notifying, reach_watch
+from cluster.process.coordinator_watches import OpenPhones, awaits_nobody, for_phones, notifying, reach_watch
 from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.late_imports import LateImports
@@ -103,10 +103,11 @@ class _CoordinatorProcess:
         coordinator = self._coordinator(archive)
         endpoint = stack.enter_context(closing(self._endpoint()))
         calls, router = _service_calls(party, coordinator, stack)
+        call_service = for_phones(coordinator, router.call)
         services = (
             None
             if self._beside is None
-            else stack.enter_context(self._beside(self._keys, self._relay.answer_phone, router.call))
+            else stack.enter_context(self._beside(self._keys, self._relay.answer_phone, call_service))
         )
         gateway = None if services is None else services.phones
         links: Links = RelayingLinks(endpoint, coordinator.board, self._relay)

@@ -9,6 +9,7 @@ from typing import Protocol
 
 from cluster.coordinator.awaited import awaited, peer_verdicts
 from cluster.coordinator.coordinator import Coordinator
+from cluster.errors import PeerError
 from cluster.io.transport import Links
 from cluster.process.driver import system_clock
 from cluster.protocol.keys.seed import Keys
@@ -41,9 +42,22 @@ class PhoneServices:
 
 
 OpenPhones = Callable[
-    [Keys, Callable[[bytes], bytes | None], Callable[[bytes], bytes]], AbstractContextManager[PhoneServices]
+    [Keys, Callable[[bytes], bytes | None], Callable[[bytes, bytes], bytes]],
+    AbstractContextManager[PhoneServices],
 ]
-"""Opens the services for phones, given the coordinator's keys, `Relay.answer_phone` and `ServiceRouter.call`."""
+"""Opens the services for phones, given the coordinator's keys, `Relay.answer_phone` and `for_phones`."""
+
+
+def for_phones(coordinator: Coordinator, call: Callable[[bytes], bytes]) -> Callable[[bytes, bytes], bytes]:
+    """Return what passes a phone's request to the wallet service, unless that phone runs another release."""
+
+    def call_service(phone: bytes, request: bytes) -> bytes:
+        gate = coordinator.members.gate
+        if phone in gate.refused:  # every release's page shows this text in place of the balance
+            raise PeerError(gate.text(phone), code="upgrade-needed")
+        return call(request)
+
+    return call_service
 
 
 def notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], None]:

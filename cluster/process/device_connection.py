@@ -187,10 +187,11 @@ class _Connection:
         is_whole = all(endpoint.connected() for endpoint in self._endpoints.values())
         return time.monotonic() + self._driver.timeout_ms(_RESTING_MS if is_whole else LONGEST_POLL_MS) / 1000
 
-    def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
+    def wait(self, until: Callable[[], bool], timeout_s: float, *, any_release: bool = False) -> bool:
         """Run the event loop until `until()` is true or the timeout expires, and return `until()`.
 
-        The timeout starts once a connection is up or all have failed, and is longer on a slow link.
+        The timeout starts once a connection is up or all have failed, and is longer on a slow link. With
+        `any_release`, a coordinator of another release will do, as for a freeze.
 
         Raises:
             PeerError: no coordinator is reachable, or all run another release.
@@ -217,13 +218,14 @@ class _Connection:
             waited_s = self._clock_s() - started
             if not connected and self._clock_s() - called > CONNECT_S:
                 raise _unreachable(self._entries.values())
-            return until() or waited_s > timeout_s or (waited_s > _UPGRADED_S and self._are_all_refused())
+            is_in_vain = not any_release and waited_s > _UPGRADED_S and self._are_all_refused()
+            return until() or waited_s > timeout_s or is_in_vain
 
         if self._driver.run(until=enough):
             raise KeyboardInterrupt
         if not connected:
             raise _unreachable(self._entries.values())
-        if self._are_all_refused() and not until():
+        if not any_release and self._are_all_refused() and not until():
             raise self.release_error(self._machine.coordinator)
         if self._clock_s() - called > LOCK_HOLD_S:
             self._release_lock()  # the command may prompt the user next

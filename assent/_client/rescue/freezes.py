@@ -152,7 +152,7 @@ def freeze_as_approver(
         return _freeze_all(connection, roster, duration_ms)
     wallets = [wallet for name in names for wallet in _find_wallets(connection, name)]
     views = [_ask(connection, wallet, duration_ms) for wallet in wallets]
-    connection.wait(lambda: not any(view.missing(roster) for view in views), RECEIPTS_S)
+    connection.wait(lambda: not any(view.missing(roster) for view in views), RECEIPTS_S, any_release=True)
     return [_result(view.tally(wallet), roster) for view, wallet in zip(views, wallets, strict=True)]
 
 
@@ -160,8 +160,20 @@ def _freeze_all(connection: PersonConnection, roster: Roster, duration_ms: int) 
     """Send the freeze before anything is fetched, since only the report needs to know the wallets."""
     view = _ask(connection, None, duration_ms)
     wallets = _find_wallets(connection, "")
-    connection.wait(lambda: not view.missing(roster), RECEIPTS_S)
-    return [_result(view.tally(wallet), roster) for wallet in wallets]
+    connection.wait(lambda: not view.missing(roster), RECEIPTS_S, any_release=True)
+    return [_result(view.tally(wallet), roster) for wallet in wallets] or [_result_for_unknown(view, roster)]
+
+
+def _result_for_unknown(view: FreezeView, roster: Roster) -> ApproverFreeze:
+    """Report each node's worst result if this device knows no wallet, and so no threshold."""
+    taken = {}
+    for node, receipt in view.receipts.items():
+        results = (receipt, *(receipt.about(wallet_id) for wallet_id, _, _ in receipt.exceptions))
+        worst = min(results, key=lambda result: result.left_ms)
+        taken[roster.name_of(node)] = Receipt(worst.code, worst.left_ms)
+    silent = sorted(map(roster.name_of, view.missing(roster)))
+    stopped = not silent and all(receipt.left_ms for receipt in taken.values())
+    return ApproverFreeze("(all)", 1, taken, silent, stopped, int(stopped))
 
 
 def _ask(connection: PersonConnection, wallet: Wallet | None, duration_ms: int) -> FreezeView:
@@ -184,11 +196,17 @@ def _result(tally: FreezeTally, roster: Roster) -> ApproverFreeze:
 def _find_wallets(connection: PersonConnection, name: str) -> list[Wallet]:
     """Return the wallets that `name` covers, among those verified on this device."""
     person = connection.person
-    for _ in connection.rounds():
-        if any(wallet.charter.name == name for wallet in person.wallets.values()):
-            break  # a freeze is urgent, and a wallet that is already known cannot change
-        connection.send(person.look(set(), now(), os.urandom(32)))
-        connection.wait(lambda: person.is_loaded, LOOK_S)
+    try:
+        for _ in connection.rounds():
+            if any(wallet.charter.name == name for wallet in person.wallets.values()):
+                break  # a freeze is urgent, and a wallet that is already known cannot change
+            connection.send(person.look(set(), now(), os.urandom(32)))
+            connection.wait(lambda: person.is_loaded, LOOK_S)
+    except PeerError:
+        if name or not person.members.gate.refused:
+            raise
+        # A coordinator of another release lists no wallets, but carries the freeze.
+        return all_called(name, person.wallets.values()) if person.wallets else []
     if not person.wallets and not person.has_listed:
         raise PeerError(connection.silence, code="coordinator-unreachable")
     return all_called(name, person.wallets.values())

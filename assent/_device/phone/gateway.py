@@ -68,7 +68,7 @@ def open_phones(
     trouble: Callable[[str], None],
     keys: Keys,
     relay: Callable[[bytes], bytes | None],
-    call_service: Callable[[bytes], bytes],
+    call_service: Callable[[bytes, bytes], bytes],
     *,
     on_app_bind: Callable[[str], None] = lambda failure: None,
 ) -> Iterator[PhoneServices]:

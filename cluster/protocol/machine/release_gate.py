@@ -1,7 +1,7 @@
 """Refuses the messages of every peer that has not greeted with this program's release.
 
 Only the signed header decides, so another release may change every body and add kinds. A hostile peer can claim any
-release, so a refusal grants nothing: the peer just counts as switched off.
+release, so a refusal grants nothing: the peer just counts as switched off. Only freezes pass.
 """
 
 from __future__ import annotations
@@ -13,6 +13,9 @@ from cluster.protocol.messages.codec import BadMessage, check_signature, header_
 from cluster.protocol.messages.hello import release_in
 from cluster.protocol.messages.kinds import Header, Kind
 from cluster.protocol.messages.release import RELEASE, mismatch_text
+
+FREEZE_KINDS = frozenset({Kind.FREEZE, Kind.FREEZE_RELAY, Kind.FREEZE_RECEIPT, Kind.RUNNING_FREEZES})
+"""The kinds that every release reads alike, so that a theft can be stopped in the middle of an upgrade."""
 
 
 class NotAdmitted(BadMessage):
@@ -45,6 +48,16 @@ class ReleaseGate:
             self._note(sender, release_in(hello.session_id), turn)
         if sender not in self.admitted:
             raise NotAdmitted(self.text(sender), is_greeting=hello is not None)
+
+    def is_freeze_only(self, sender: bytes, message: bytes) -> bool:
+        """Return True for a message about a freeze from a peer that is not admitted. The caller must verify it.
+
+        It bypasses `check`, and must reach the handlers of freezes without counting as a sign of life.
+        """
+        try:
+            return sender not in self.admitted and header_of(message).kind in FREEZE_KINDS
+        except BadMessage:
+            return False
 
     def text(self, peer: bytes) -> str:
         """Say why a peer is not admitted."""

@@ -83,8 +83,11 @@ class Node(Handlers):
         if self.next_roster is not None:  # the handlers would obey removed parties
             return self._step(turn)
         try:
-            self._admit(sender, message, signature, turn)
-            self.handle(sender, message, signature, turn)
+            if sender in self._coordinators and self.members.sync.gate.is_freeze_only(sender, message):
+                self._hear_freeze(open_message(message, signature, sender), turn)
+            else:
+                self._admit(sender, message, signature, turn)
+                self.handle(sender, message, signature, turn)
         except BadMessage as bad:
             self.complaints.reject(sender, bad, turn, proof_in(sender, message, signature, bad.code))
         return self._step(turn)
@@ -333,7 +336,8 @@ class Node(Handlers):
         members_due = self.members.tick(turn)
         if not self.parts.failed:  # a feature may have rules for dealing
             self.dealing.tick(turn)
-        if self._passer.tick(turn, self.routers):
+        refused = (key for key in self._serving_coordinators() if key in self.members.sync.gate.refused)
+        if self._passer.tick(turn, [*self.routers, *refused]):
             self.signing.verdicts.judge_all(turn)
         self.settings.tick(self.judge.suspensions.keys, turn)
         self._lies.tick(turn)
@@ -418,6 +422,15 @@ class Node(Handlers):
                 self.policies.heard.reconnected(turn)
         self.beats.note_coordinator_contact(turn)
         return self._dispatch(opened, turn)
+
+    def _hear_freeze(self, message: Message, turn: Turn) -> None:
+        """Take a freeze through a coordinator of another release, which still counts as switched off."""
+        if "coordinator" not in KINDS[message.header.kind].senders:
+            raise BadMessage("letter-role", f"a coordinator may not send a {message.header.kind.name}")
+        self._verifier.check(message.header, turn.now.wall_ms)
+        if self._is_rescue_only(message.header.sender):
+            self._rescues.check(message)
+        self._dispatch(message, turn)
 
     def _hear_fellow(
         self, fellows: FellowMessages, sender: bytes, message: bytes, signature: bytes, turn: Turn

@@ -83,7 +83,7 @@ def test_an_approvers_freeze_covers_it(home, monkeypatch):
         person=world.person("ann"),
         rounds=lambda: range(1),
         send=lambda step: world.perform("ann", step),
-        wait=lambda until, timeout_s: world.run(until),
+        wait=lambda until, timeout_s, any_release=False: world.run(until),
     )
     monkeypatch.setattr("assent._client.rescue.freezes.now", lambda: world.now)
     monkeypatch.setattr("assent.cli.freeze.read_config", lambda datadir: SimpleNamespace(role="person"))

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_keys import channel_charter, equip
 from worlds.homely import AT_NODE, PASS, Home
+from worlds.other_release import restart_as
 from worlds.policed import FRIENDS, PolicedWorld
 
 import assent
@@ -17,7 +18,7 @@ from assent._device.members.voters import NodeVoter
 from assent.cli.commands import run
 from assent.node import Node
 from cluster.admin.node_handler import NodeHandler
-from cluster.errors import StateError
+from cluster.errors import PeerError, StateError
 
 ALL = {"vault", "successor", "channels", "shop"}
 DAY_MS = 86_400_000
@@ -69,13 +70,7 @@ def test_a_freeze_everywhere_that_is_used_up_for_one_wallet_holds_up_no_other(ho
     assert frozen(home.world) == frozen(home.world, "node1") == ALL
 
 
-def test_an_approver_asks_for_every_wallet_before_waiting_for_a_silent_node(home, monkeypatch):
-    world, asked = home.world, set()
-
-    def wait(until, timeout_s):
-        asked.add(len(world.person("ann").freezes.views))
-        world.run(until, ms=2_000)
-
+def approve_through(world, wait, monkeypatch):
     connection = SimpleNamespace(
         person=world.person("ann"),
         rounds=lambda: range(1),
@@ -85,9 +80,40 @@ def test_an_approver_asks_for_every_wallet_before_waiting_for_a_silent_node(home
     monkeypatch.setattr(freezes, "now", lambda: world.now)
     monkeypatch.setattr("assent.cli.freeze.read_config", lambda datadir: SimpleNamespace(role="person"))
     monkeypatch.setattr("assent.cli.freeze.as_person", lambda call: nullcontext((connection, world.roster)))
+
+
+def test_an_approver_asks_for_every_wallet_before_waiting_for_a_silent_node(home, monkeypatch):
+    world, asked = home.world, set()
+
+    def wait(until, timeout_s, any_release=False):
+        asked.add(len(world.person("ann").freezes.views))
+        world.run(until, ms=2_000)
+
+    approve_through(world, wait, monkeypatch)
     world.stop("node2")
     assert run(["freeze", *AT_NODE]) == 0
     assert (frozen(world, "node1"), asked) == (ALL, {1})
+
+
+@pytest.mark.parametrize("knows_wallets", [True, False])
+def test_an_approver_of_another_release_freezes_and_sees_the_receipts(
+    home, monkeypatch, capsys, knows_wallets
+):
+    world = home.world
+    if knows_wallets:
+        world.perform("ann", world.person("ann").look(set(), world.now, world.entropy()))
+        world.run(ms=2_000)
+    restart_as(world, "ann")
+
+    def wait(until, timeout_s, any_release=False):
+        if not any_release:
+            raise PeerError("another release")
+        world.run(until, ms=2_000)
+
+    approve_through(world, wait, monkeypatch)
+    assert run(["freeze", *AT_NODE]) == 0
+    shown = capsys.readouterr().err
+    assert frozen(world, "node1") == ALL and "node1: frozen" in shown and "; upgrade coord" in shown
 
 
 def test_a_theft_freezes_every_wallet_before_waiting_for_the_stolen_node(home, monkeypatch):

@@ -3,6 +3,8 @@
 Browsers cannot use ZeroMQ, so phones use WebSocket over TLS. A proxy that terminates TLS can read messages and
 see their senders, but cannot forge them. Pairing messages stay hidden even from a proxy, because they are also
 encrypted under the invitation's secret.
+
+The handshake and the framing never change, so that a phone of another release can still freeze.
 """
 
 from __future__ import annotations
@@ -30,7 +32,6 @@ __all__ = [
     "REPLACED",
     "DONE",
     "NOT_DONE",
-    "NOT_READ",
     "TICKET_BYTES",
     "GatewayLink",
     "PairingSeal",
@@ -48,11 +49,8 @@ ANSWER_BYTES = 32 + 64
 REPLACED, NOT_KNOWN, FLOODED = 4001, 4003, 4008
 """WebSocket close codes: the same device connected again, the device is unknown, or it exceeded a rate limit."""
 
-DONE, NOT_DONE, NOT_READ = b"\x00", b"\x01", b"\x02"
-"""The first byte of a call's reply. DONE is followed by the result, and the others by a one-line error.
-
-NOT_READ says that the request could not be decoded or verified. Phones of release 14 take it as NOT_DONE.
-"""
+DONE, NOT_DONE = b"\x00", b"\x01"
+"""The first byte of a call's reply. DONE is followed by the result, and NOT_DONE by a one-line error."""
 
 TICKET_BYTES = 16
 
@@ -91,7 +89,7 @@ def is_pinned(where: str) -> bool:
 
 def failure_reply(error: ClusterError) -> bytes:
     """Return the reply to a call that has failed."""
-    return (NOT_READ if error.code == "unknown-device" else NOT_DONE) + str(error).encode()
+    return NOT_DONE + str(error).encode()
 
 
 def answer_to(challenge: bytes, coordinator: bytes, identity: Identity) -> bytes:

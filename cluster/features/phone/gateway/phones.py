@@ -33,13 +33,13 @@ class Phones:
         push: Push,
         bell: Bell,
         parcels: PhoneBackups,
-        phone_request: Callable[[bytes], bytes],
+        phone_request: Callable[[bytes, bytes], bytes],
         relay: Callable[[bytes], bytes | None],
         links: Callable[[bytes], bytes],
     ) -> None:
         """Start listening, and admit the identity keys in `names`. Raise ConfigError if listening fails.
 
-        `phone_request` forwards a phone's request to this device's wallet and returns the reply. `relay` answers an
+        `phone_request` takes a phone's key and its request to the wallet, and returns the reply. `relay` answers an
         invited phone's encrypted message, or returns None. `links` answers a request for the roster links.
         """
         self._names, self._push = dict(names), push
@@ -52,7 +52,7 @@ class Phones:
                     "/letters": MessageEndpoint(self._members, self._connections),
                     "/push": CallEndpoint(self._members, push.answer),
                     BELL_PATH: CallEndpoint(self._members, lambda phone, _: bell.ticket(phone)),
-                    "/wallet": CallEndpoint(self._members, lambda _, request: phone_request(request)),
+                    "/wallet": CallEndpoint(self._members, phone_request),
                     "/keep": CallEndpoint(
                         self._members, lambda phone, parcel: parcels.keep_for(phone, names[phone], parcel)
                     ),
