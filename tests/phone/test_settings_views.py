@@ -11,6 +11,7 @@ from handset.holding import Held
 from handset.viewer import SOLO
 from profiles.shipped import texts
 from worlds.members import DAY_MS
+from worlds.other_release import greet_as
 from worlds.pairings import READY
 from worlds.spends import STRANGER, payment
 
@@ -300,6 +301,24 @@ def test_one_press_freezes_every_wallet(handler, looked):
         True,
         True,
     ]
+
+
+def test_a_phone_of_another_release_names_the_device_to_upgrade_and_still_freezes(handler, looked):
+    at = handler()
+
+    def upgrade_the_others():
+        greet_as(at.world, *(set(at.world.seats) - {"phone"}))
+        at.world.run(ms=6_000)
+
+    at.worker.goes_on(upgrade_the_others)
+    at.phone.reload()
+    at.phone.reads("; upgrade phone")
+    looked(at.phone, "other-release")
+    at.phone.press("Freeze and recover")
+    at.phone.press("Freeze on all devices")
+    at.phone.press("Yes, freeze")
+    at.phone.reads("Too few devices are left to sign")
+    looked(at.phone, "other-release-frozen")
 
 
 def test_a_treasurer_freezes_all_devices_and_sees_who_has_answered(handler, looked):

@@ -49,12 +49,13 @@ async function whyOffline(app) {
   return banner("warn", t("home.offline"), t("home.offline.lead", { first: firstDevice() }), toDevices);
 }
 
-async function offlineBanner(app, held) {
+async function offlineBanner(app, held, members) {
   if (app.connection === "down") return whileOffline(await whyOffline(app));
   if (app.state.rescuer) return false;
   const first = firstDevice();
   const trouble = held?.fault || (held?.trouble && t("error.backend-unreachable", { first }));
-  return trouble && notice("warn", isKnown(held) && [t("history.old"), " "], trouble);
+  const isShown = trouble && members.other_releases?.some((line) => trouble.includes(line));
+  return trouble && !isShown && notice("warn", isKnown(held) && [t("history.old"), " "], trouble);
 }
 
 const paperBanner = (app) => ["skipped", "unknown"].includes(app.state.paper) &&
@@ -131,7 +132,7 @@ export async function home(app, _args, isOld) {
         memberNews(app, members),
         await datingBudgets(app, status),
         status.wallets.map((one) => frozenBanner(app, status, one)),
-        await offlineBanner(app, held),
+        await offlineBanner(app, held, members),
         leafWarnings(held),
         deviceTroubles(app, status),
         channelBanners(app, lightning),

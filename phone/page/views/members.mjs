@@ -13,6 +13,11 @@ export function changeBanner(app, change) {
 }
 
 // What the home view says about the members.
+// Each line names two devices with their releases, and the one to upgrade.
+const releaseNotice = (app, { other_releases: lines }) => lines?.length > 0 && notice("bad",
+  el("b", {}, t("members.releases")), lines.map((line) => el("p", {}, line)), el("p", {}, t("members.releases.text")),
+  app.state.role !== "viewer" && button(t("safety.title"), () => app.go("safety"), "no"));
+
 export function memberNews(app, shown) {
   const coordinators = shown.members.filter((one) => one.kind === "coordinator").map((one) => one.name);
   const dealing = unfinished(shown).flatMap((one) => one.changes);
@@ -20,6 +25,7 @@ export function memberNews(app, shown) {
   if (shown.removed && !dealing.length && !stillHolds(shown)) return [...split, notice("bad", t("members.removed"))];
   return [
     ...split,
+    releaseNotice(app, shown),
     stillHolds(shown) || (shown.removed && notice("wait", el("p", {}, t("members.removed.needed")), onComputer([t("members.removed.command")]))),
     shown.cut_off && notice("bad", el("p", {}, t("members.cut-off")), onComputer([t("members.cut-off.command", { names: oneOf(coordinators) })]),
       app.has("moved") && button(t("members.cut-off.link"), () => app.go("moved"), "no")),
