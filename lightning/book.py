@@ -16,8 +16,8 @@ from lightning.values import U63, Bytes32, Bytes64, LockBytes, Refusal, Value, e
 MIN_BITS, DEFAULT_BITS, MAX_BITS = 9, 16, 24
 """A book has 2**bits locks of each kind."""
 
-OLD_MAX_BITS = 18
-"""The most under versions 1 to 3 of the rules."""
+MAX_SMALL_BITS = 18
+"""The most that members allow unless their policies say more, and that a peer's channel takes unasked."""
 
 BOOK_TAG = "policy-channel-book"
 """The tag of every refusal of a book, or of a lock that is not in its book."""

@@ -85,8 +85,7 @@ class Standing:
         if self._closing is None:
             return self._anchor_duties()
         due = [duty for duty in self._waiting() if duty.first_height <= self._sight.tip + 1]
-        joins_large = self._knowledge is not None and self._knowledge.joins_large
-        seconds = second_level_due(due, self._sight.tip, joins_large=joins_large)
+        seconds = second_level_due(due, self._sight.tip)
         return [duty for duty in due if not duty.kind.is_second_level] + seconds
 
     def facts(self) -> list[FactKind]:

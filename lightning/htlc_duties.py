@@ -45,8 +45,6 @@ class Knowledge(Struct, frozen=True):
     accepted: Container[bytes]
     past: Callable[[int], Iterable[PastHtlc]]
     shown: Mapping[bytes, Mapping[int, HtlcClue]]
-    joins_large: bool = False
-    """True from version 4 of the rules, when all members know `LARGE_SATS`."""
     incoming: Container[bytes] = ()
     """The hashes of the certified state's accepted invoices, and of what it has passed on from the channel."""
     outgoing: Sequence[Forward] = ()
@@ -252,7 +250,7 @@ def forward_rank(duty: Duty, tip: int) -> tuple[int, int, int] | None:
     return -sats, min(it.height for it in waiting), min(it.incoming.expiry for it in waiting)
 
 
-def second_level_due(duties: Sequence[Duty], tip: int, *, joins_large: bool) -> list[Duty]:
+def second_level_due(duties: Sequence[Duty], tip: int) -> list[Duty]:
     """Return the next HTLC-success and the next HTLC-timeout transaction, each for as many HTLCs as fit.
 
     One wallet coin pays for one transaction in a block, which would be too slow for many HTLCs. Every member must
@@ -267,19 +265,18 @@ def second_level_due(duties: Sequence[Duty], tip: int, *, joins_large: bool) -> 
     # The peer's signatures fix the lock time. The largest goes first, since a small one may never pay its fee.
     timeouts.sort(key=lambda duty: (forward_rank(duty, tip) or (), -duty.secured_sats, duty.locktime))
     timeouts = [duty for duty in timeouts if duty.locktime == timeouts[0].locktime]
-    return [_joined(alike, joins_large) for alike in (successes, timeouts) if alike]
+    return [_joined(alike) for alike in (successes, timeouts) if alike]
 
 
 def transactions_before(sats: int) -> int:
-    """Return how many transactions for larger HTLCs can go before this one's, under version 4, unless it is dust."""
+    """Return how many transactions for larger HTLCs can go before this one's, unless it is dust."""
     return (sats < LARGE_SATS) + (sats * SIZE_RATIO < LARGE_SATS)
 
 
-def _joined(duties: Sequence[Duty], joins_large: bool) -> Duty:
+def _joined(duties: Sequence[Duty]) -> Duty:
     # Many small HTLCs would use up the fee that a large one can afford. They follow in the next transaction.
-    largest_sats = max(duty.secured_sats for duty in duties)
-    if joins_large:  # a payer could else choose sizes that take more transactions than blocks are left
-        largest_sats = min(largest_sats, SIZE_RATIO * LARGE_SATS)
+    # Without the cap, a payer could choose sizes that take more transactions than blocks are left.
+    largest_sats = min(max(duty.secured_sats for duty in duties), SIZE_RATIO * LARGE_SATS)
     chosen = [duty for duty in duties if duty.secured_sats * SIZE_RATIO >= largest_sats][:MAX_HTLCS]
     return replace(
         chosen[0],

@@ -13,8 +13,6 @@ MAX_MEMBERS = 7
 """The most members of a channel wallet. It bounds the subsets that are tried when an opening is wrong."""
 
 MAX_CHANNELS = 128
-OLD_MAX_CHANNELS = 32
-"""The limit before version 4 of the rules. The lists that releases 12 and 13 read are multiples of it."""
 
 MAX_HTLCS = 30
 """The most HTLCs in each direction of a channel."""

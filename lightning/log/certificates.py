@@ -10,8 +10,7 @@ from nacl.exceptions import BadSignatureError
 
 from lightning.group import Group
 from lightning.log.pieces import Head, head_of
-from lightning.log.sizes import check_listed
-from lightning.log.state import ISOLATION_RULES, Forward, Payment, Proposal, State
+from lightning.log.state import RULES, Forward, Payment, Proposal, State
 from lightning.log.steps import (
     Ack,
     Certificate,
@@ -19,7 +18,6 @@ from lightning.log.steps import (
     End,
     Entry,
     Fact,
-    KnownRules,
     Lapsed,
     PaymentVerdict,
     Returning,
@@ -32,7 +30,7 @@ from lightning.values import Refusal, digest
 Signer = Callable[[bytes], bytes]
 """Returns the Ed25519 signature of a message by a member's identity key."""
 
-Subject = Proposal | Fact | Lapsed | Returning | Opened | KnownRules | Forward
+Subject = Proposal | Fact | Lapsed | Returning | Opened | Forward
 """What a plain verdict is about."""
 
 _SUBJECTS = {
@@ -41,7 +39,6 @@ _SUBJECTS = {
     Lapsed: "lapsed",
     Opened: "opened",
     Returning: "returning",
-    KnownRules: "rules",
     Forward: "forward",
 }
 _DOMAIN = b"assent/channel/statement\x00"
@@ -78,8 +75,10 @@ class _Identical:
 # A member compares each state with its certificate when that arrives, and again inside the next entry.
 @lru_cache(maxsize=4)
 def _hash_of_state(group: Group, key: _Identical) -> bytes:
-    if key.state.rules < ISOLATION_RULES:
-        return digest("state", (group, key.state))
+    if key.state.rules < RULES:
+        from assent_migrations import channel_log
+
+        return channel_log.state_hash(group, key.state)
     return _hash_of_head(group, head_of(key.state))
 
 
@@ -123,7 +122,6 @@ def check_certified(group: Group, state: State, certificate: Certificate | None)
         return
     if (certificate.height, certificate.state_hash) != (state.height, state_hash(group, state)):
         raise Refusal(Tag.LOG_CERTIFICATE, f"the certificate is not for the state at height {state.height}")
-    check_listed(state, certificate.acks)
     check_certificate(certifiers(group, state), certificate)
 
 

@@ -27,9 +27,9 @@ from lightning.values import Refusal
 _NOT_YET_PRESIGNED = bytes(32)
 
 
-def take(group: Group, channel: Channel, step: Take, rules: int) -> Channel:
+def take(group: Group, channel: Channel, step: Take) -> Channel:
     """Return the channel with our next commitment. The one before stays live until its revocation counts."""
-    offered, session = offered_commitment(group, channel, step.offered, rules)
+    offered, session = offered_commitment(group, channel, step.offered)
     check_presigned(session, step.presignature)
     return replace(
         rename(group, channel, step.next_signers),
@@ -45,7 +45,7 @@ def take(group: Group, channel: Channel, step: Take, rules: int) -> Channel:
 # A signer verifies an offer to pre-sign it, and again in its entry.
 @lru_cache(maxsize=8)
 def offered_commitment(
-    group: Group, channel: Channel, offered: Offered, rules: int
+    group: Group, channel: Channel, offered: Offered
 ) -> tuple[OurCommitment, NestedSession]:
     """Return our next commitment, still without its pre-signature, if the peer has signed what we build."""
     number = channel.ours[-1].number + 1 if channel.ours else 0
@@ -53,7 +53,7 @@ def offered_commitment(
     _check_secret_lock(group, channel, offered, number)
     ours = OurCommitment(
         number,
-        _our_next_balances(channel, offered, rules),
+        _our_next_balances(channel, offered),
         offered.secret_lock.lock.data,
         channel.next_signers,
         offered.nonce_sums,
@@ -95,11 +95,11 @@ def count_revocation(group: Group, certificate: Certificate, channel: Channel) -
     return replace(channel, must_close=True) if len(channel.ours) == 2 else channel
 
 
-def sign(channel: Channel, step: Sign, rules: int) -> Channel:
+def sign(channel: Channel, step: Sign) -> Channel:
     """Return the channel with the peer's next commitment, which has our updates and those that we have taken."""
     number = channel.theirs[-1].number + 1 if channel.theirs else 0
     _check_turn(channel, number, len(channel.theirs), is_second=not channel.proposal.we_fund)
-    theirs = TheirCommitment(number, _their_point(channel, step), _their_next_balances(channel, step, rules))
+    theirs = TheirCommitment(number, _their_point(channel, step), _their_next_balances(channel, step))
     return replace(
         channel,
         theirs=(*channel.theirs, theirs),
@@ -178,11 +178,11 @@ def _first(channel: Channel, *, has_updates: bool) -> Balances:
     return first_balances(channel.proposal)
 
 
-def _our_next_balances(channel: Channel, offered: Offered, rules: int) -> Balances:
+def _our_next_balances(channel: Channel, offered: Offered) -> Balances:
     if not channel.ours:
         return _first(channel, has_updates=bool(offered.updates))
     terms, before = terms_of(channel), channel.ours[-1].balances
-    next_id = updates.check_theirs(channel, offered.updates, fee_rates.most_taken(channel, rules))
+    next_id = updates.check_theirs(channel, offered.updates, fee_rates.MAX_PEER_FEERATE)
     balances = updates.updated(before, ours=channel.acked, theirs=offered.updates)
     if next_id > channel.their_next_htlc_id:
         updates.check_incoming(terms.ours.limits, balances)
@@ -193,12 +193,12 @@ def _our_next_balances(channel: Channel, offered: Offered, rules: int) -> Balanc
     return balances
 
 
-def _their_next_balances(channel: Channel, step: Sign, rules: int) -> Balances:
+def _their_next_balances(channel: Channel, step: Sign) -> Balances:
     if not channel.theirs:
         return _first(channel, has_updates=bool(step.updates))
     if not step.updates and not channel.taken:
         raise Refusal(Tag.COMMITMENT, "the peer's commitment would have no new update")
-    updates.check_ours(channel, step.updates, rules)
+    updates.check_ours(channel, step.updates)
     fee_rates.check_ours(channel, step.updates)
     if amounts_msat := [update.htlc.msat for update in step.updates if isinstance(update, Add)]:
         capacity.check_adds(channel, amounts_msat)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from lightning.group import Group
-from lightning.log import capacity, commitments, failing, forwarding, paying, receiving, sizes
-from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, Settle, State
+from lightning.log import capacity, commitments, failing, forwarding, paying, receiving
+from lightning.log.state import Add, Channel, Fail, Settle, State
 from lightning.log.steps import Revoked, Sign, Take
 from lightning.log.tags import Tag
 from lightning.values import Refusal
@@ -14,12 +14,8 @@ from lightning.values import Refusal
 
 def take(group: Group, state: State, channel: Channel, step: Take) -> State:
     """Return the state with our next commitment. An HTLC that the peer settles in it counts as sent at once."""
-    state, updates = (
-        state.with_channel(commitments.take(group, channel, step, state.rules)),
-        step.offered.updates,
-    )
-    if any(isinstance(update, Add) for update in updates):
-        sizes.check_incoming_room(state)
+    state = state.with_channel(commitments.take(group, channel, step))
+    updates = step.offered.updates
     if settled := {update.id: update.preimage or b"" for update in updates if isinstance(update, Settle)}:
         state = paying.with_paid(paying.with_preimages(state, settled.values()), channel.id, settled)
     return state
@@ -27,12 +23,8 @@ def take(group: Group, state: State, channel: Channel, step: Take) -> State:
 
 def sign(group: Group, state: State, channel: Channel, step: Sign) -> State:
     """Return the state with the peer's next commitment. Each HTLC that we add in it belongs to a payment or forward."""
-    signed = commitments.sign(channel, step, state.rules)
+    signed = replace(commitments.sign(channel, step), signed_at=state.height)
     receiving.check_removals(state, channel.id, step.updates)
-    if state.rules >= PAYMENT_RULES:
-        signed = replace(signed, signed_at=state.height)
-    elif any(isinstance(update, Fail) and not update.code for update in step.updates):
-        raise Refusal(Tag.COMMITMENT, "version 1 of the rules fails HTLCs only as malformed")
     if signed.to_fail:
         failed = {update.id for update in step.updates if isinstance(update, Fail)}
         signed = replace(signed, to_fail=tuple(each for each in signed.to_fail if each not in failed))
@@ -42,7 +34,6 @@ def sign(group: Group, state: State, channel: Channel, step: Sign) -> State:
         return state.with_channel(signed)
     after = paying.with_adds(state, channel.id, adds).with_channel(signed)
     capacity.check_dust(state, channel, [add.htlc.msat for add in adds])
-    sizes.check_room(after, sizes.KEPT_FOR_PEERS_BYTES)
     return after
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from lightning.log.capacity import is_small
-from lightning.log.state import ISOLATION_RULES, Channel, Forward, Part, Payment, State
+from lightning.log.state import RULES, Channel, Forward, Part, Payment, State
 from lightning.log.updates import live_ids
 
 
@@ -23,8 +23,11 @@ def is_failed(state: State, channel: Channel, htlc_id: int) -> bool:
 
 
 def needs_fact(state: State, part: Part) -> bool:
-    """Return True if a failed part stays open, since the peer may have taken it from its revoked commitment."""
-    return state.rules >= ISOLATION_RULES and not is_small(part.msat)
+    """Return True if a failed part stays open, since the peer may have taken it from its revoked commitment.
+
+    Under lower rules, members checked that before they acknowledged the revocation.
+    """
+    return state.rules >= RULES and not is_small(part.msat)
 
 
 def paying_channels(state: State) -> list[Channel]:

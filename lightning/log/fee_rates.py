@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from lightning.bolt3.commitment import ANCHOR_SATS, BASE_WEIGHT, HTLC_WEIGHT, untrimmed
 from lightning.log import capacity
 from lightning.log.sessions import terms_of
-from lightning.log.state import ISOLATION_RULES, Add, Channel, SetFee, Update
+from lightning.log.state import Add, Channel, SetFee, Update
 from lightning.log.tags import Tag
 from lightning.log.updates import check_fee_paid
 from lightning.terms import Balances
@@ -21,11 +21,6 @@ MAX_PEER_FEERATE = 500_000
 
 
 # Where the peer funds.
-
-
-def most_taken(channel: Channel, rules: int) -> int:
-    """Return the highest rate that the peer may set in our commitment, whose fee is the peer's money."""
-    return MAX_PEER_FEERATE if rules >= ISOLATION_RULES else channel.proposal.bounds.max_feerate
 
 
 def cap_sats(channel: Channel) -> int:

@@ -10,7 +10,6 @@ from lightning.group import Group
 from lightning.log import capacity, receiving
 from lightning.log.certificates import check_verdicts
 from lightning.log.state import (
-    ISOLATION_RULES,
     MAX_FORWARDS,
     Add,
     Forward,
@@ -31,8 +30,6 @@ DELTA_BLOCKS = 288
 
 def start(state: State, forward: Forward) -> State:
     """Return the state in which an incoming HTLC is bound to a forward. That releases nothing."""
-    if state.rules < ISOLATION_RULES:
-        raise Refusal(Tag.LOG_STEP, f"version {state.rules} of the rules has no forwards")
     if forward.channel == forward.incoming.channel:
         raise Refusal(Tag.LOG_STEP, "a forward cannot leave by the channel through which it came")
     check_height(state, forward)

@@ -11,12 +11,10 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from lightning.book import OLD_MAX_BITS
 from lightning.group import Group
 from lightning.log.certificates import Signer, check_statement, statement
 from lightning.log.signers import rename
-from lightning.log.sizes import check_listed
-from lightning.log.state import ISOLATION_RULES, Channel, Stage, State
+from lightning.log.state import Channel, Stage, State
 from lightning.log.steps import Handover, Resume, Retirement, Step
 from lightning.log.tags import Tag
 from lightning.values import Refusal
@@ -78,10 +76,6 @@ def resume(group: Group, state: State, step: Resume) -> State:
     check_retirements(old, state, step.retirements)
     if len(named) != len(step.signers) or not all(map(state.channel, named)):
         raise Refusal(Tag.LOG_STEP, "the new signers name a channel twice, or one that the wallet lacks")
-    # Older members cannot decode such a step, even if the lock's channel must close and nothing checks its branch.
-    longest = max((len(each.exit_lock.branch) for each in named.values()), default=0)
-    if state.rules < ISOLATION_RULES and longest > OLD_MAX_BITS + 1:
-        raise Refusal(Tag.LOG_STEP, "a lock's Merkle branch is longer than any book's")
     channels = (
         rename(group, channel, named[channel.id])
         if channel.id in named and is_vouched(old, step.retirements, channel.id)
@@ -106,7 +100,6 @@ def sign_retirement(
 
 def check_retirement(old: Group, state: State, retirement: Retirement) -> None:
     """Raise Refusal unless an old member has signed this retirement for the state's change of members."""
-    check_listed(state, (retirement,))
     message = _message(old, state, retirement.member, retirement.listed)
     check_statement(old, retirement.member, message, retirement.signature, "retirement")
 

@@ -10,19 +10,18 @@ from curve import Point
 from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.commitment import funder_pays_sats, funding_output
 from lightning.bolt3.tx import Outpoint, Tx
-from lightning.book import BOOK_TAG, OLD_MAX_BITS, check_header
+from lightning.book import check_header
 from lightning.group import Group
 from lightning.keys import basepoints
 from lightning.log.certificates import check_verdicts
 from lightning.log.returning import check_not_forgotten
 from lightning.log.signers import checked_signers
-from lightning.log.sizes import max_channels
-from lightning.log.state import ISOLATION_RULES, MAX_FUNDING_INPUTS, Channel, Proposal, Stage, State
+from lightning.log.state import MAX_FUNDING_INPUTS, Channel, Proposal, Stage, State
 from lightning.log.steps import Fund, Open
 from lightning.log.tags import Tag
 from lightning.log.updates import check_feerate
 from lightning.terms import Balances, Basepoints, Limits, Side, Terms
-from lightning.values import MAX_HTLCS, Refusal
+from lightning.values import MAX_CHANNELS, MAX_HTLCS, Refusal
 
 MIN_DUST_SATS, MAX_DUST_SATS = 354, 1_062
 MAX_DELAY = 2_016
@@ -48,13 +47,11 @@ def open_channel(group: Group, state: State, step: Open) -> State:
 
 def check_proposal(group: Group, state: State, proposal: Proposal) -> None:
     """Raise Refusal unless a proposal that has its verdicts could enter the log on top of `state`."""
-    if len(state.channels) >= (most := max_channels(state)):
-        raise Refusal(Tag.LOG_STEP, f"the wallet has {most} channels, which is the limit; close one")
+    if len(state.channels) >= MAX_CHANNELS:
+        raise Refusal(Tag.LOG_STEP, f"the wallet has {MAX_CHANNELS} channels, which is the limit; close one")
     check_unused(state.used_ids, proposal.channel, "this channel id")
     check_unused(state.used_ids, proposal.book.id, "this book")
     check_unused(state.used_indexes, proposal.index, f"key index {proposal.index}")
-    if state.rules < ISOLATION_RULES and proposal.book.bits > OLD_MAX_BITS:
-        raise Refusal(BOOK_TAG, f"a book has at most {OLD_MAX_BITS} bits until all machines are upgraded")
     check_header(proposal.book, group.network, group.key)
     _check_limits(proposal.limits, MAX_DELAY, "our")
     if proposal.limits.max_htlcs > MAX_HTLCS:

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from lightning.group import Group
 from lightning.log import forwarding
 from lightning.log.certificates import check_payment_verdicts
-from lightning.log.sizes import max_payments
 from lightning.log.state import (
     MAX_AHEAD,
     MAX_ENTERED,
     MAX_PARTS,
+    MAX_PAYMENTS,
     Add,
     ForwardStage,
     Part,
@@ -74,7 +74,7 @@ def check_one_of_hash(state: State, payment: Payment) -> None:
 def free_places(state: State) -> int:
     """Return how many more payments may enter. Places come free as payments end, and as the log's height grows."""
     remembered = sum(len(marks) for _, marks in state.entered) // _MARK_BYTES
-    return min(max_payments(state) - len(state.payments), MAX_ENTERED - remembered)
+    return min(MAX_PAYMENTS - len(state.payments), MAX_ENTERED - remembered)
 
 
 def without_old_marks(state: State) -> State:

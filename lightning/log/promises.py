@@ -295,5 +295,5 @@ def choose_lock(choices: Sequence[LockOpened]) -> LockOpened:
 def _entries_on_top(group: Group, promises: Promises, shown: Entry | None) -> list[tuple[Entry, State]]:
     entries = [(promises.pending.entry, promises.pending.state)] if promises.pending else []
     if shown is not None and shown.height == promises.state.height + 1:
-        entries.append((shown, validator.apply(group, promises.state, shown)))
+        entries.append((shown, validator.replay(group, promises.state, shown)))
     return entries

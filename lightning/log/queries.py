@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import StrEnum
 
-from lightning.log import capacity, fee_rates, receiving, sizes
+from lightning.log import capacity, fee_rates, receiving
 from lightning.log.sessions import terms_of
-from lightning.log.state import Channel, Fail, Paying, Payment, Settle, Stage, State
+from lightning.log.state import Channel, Paying, Settle, Stage, State
 from lightning.log.steps import End
 from lightning.log.tags import Tag
 from lightning.log.updates import BADONION, irrevocable_incoming
@@ -34,16 +34,6 @@ def next_number(channel: Channel) -> int:
 def may_sign(channel: Channel) -> bool:
     """Return True if the peer's commitment may be replaced now."""
     return channel.stage is Stage.FUNDED and not channel.must_close and len(channel.theirs) == 1
-
-
-def fails_due(channel: Channel) -> tuple[Fail, ...]:
-    """Return the updates for a `sign` that fails every irrevocable HTLC, in a wallet that accepts none."""
-    return tuple(Fail(htlc.id, INVALID_ONION_KEY) for htlc in irrevocable_incoming(channel))
-
-
-def is_sign_due(channel: Channel) -> bool:
-    """Return True if a `sign` is allowed, and the peer's commitment lacks its updates or our fails."""
-    return may_sign(channel) and bool(channel.taken or irrevocable_incoming(channel))
 
 
 def has_updates(channel: Channel) -> bool:
@@ -96,7 +86,6 @@ def check_room(state: State, channel: Channel, amounts_msat: Sequence[int]) -> N
     """Raise Refusal unless the channel's next `sign` can take new HTLCs of these amounts, one at least."""
     capacity.check_adds(receiving.active_channel(state, channel.id), amounts_msat)
     capacity.check_dust(state, channel, amounts_msat)
-    sizes.check_room(state, sizes.KEPT_FOR_PEERS_BYTES + sizes.HTLC_BYTES * len(amounts_msat))
 
 
 # HTLCs and their use.
@@ -125,16 +114,6 @@ def known_preimages(state: State) -> dict[bytes, bytes]:
 def open_parts(state: State, channel_id: bytes) -> dict[int, Paying]:
     """Return the payment of each open HTLC of ours in a channel, by the HTLC's id."""
     return {part.id: held for held in state.payments for part in held.parts if part.channel == channel_id}
-
-
-def failing_payments(state: State, channel: Channel) -> list[Payment]:
-    """Return the payments with an HTLC above dust whose failure the peer's next revocation makes final."""
-    failed = {(channel.id, update.id) for update in channel.returned if isinstance(update, Fail)}
-    return [
-        held.payment
-        for held in (state.payments if failed else ())
-        if any((part.channel, part.id) in failed and not capacity.is_small(part.msat) for part in held.parts)
-    ]
 
 
 def end_of(held: Paying) -> End:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from msgspec.structs import replace
 
 from lightning.group import Group
-from lightning.log import capacity, sizes
+from lightning.log import capacity
 from lightning.log.commitments import check_may_continue
 from lightning.log.state import (
     Accepted,
@@ -41,7 +41,6 @@ def accept(group: Group, state: State, step: Accept) -> State:
     if state.accepted_for(invoice.payment_hash) is not None:
         raise Refusal(Tag.HTLC_ONE_USE, "other HTLCs are already accepted for this invoice")
     check_distinct(step.htlcs)
-    sizes.check_accepted_room(state, len(step.htlcs))
     parts, htlcs = [], []
     for channel_id in dict.fromkeys(channel_id for channel_id, _ in step.htlcs):
         channel = active_channel(state, channel_id)

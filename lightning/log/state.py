@@ -31,14 +31,8 @@ from lightning.values import (
     digest,
 )
 
-PAYMENT_RULES = 2
-"""The version of the rules from which a wallet pays and is paid."""
-
-RECOVERY_RULES = 3
-"""The version of the rules from which members come back after a loss of records, or are replaced."""
-
-ISOLATION_RULES = 4
-"""The version of the rules from which no peer can get an entry refused, or use up a limit of another channel."""
+RULES = 4
+"""The version of the rules in this package. A log with a lower one takes only the upgrade."""
 
 MAX_ENTRIES_AHEAD = 10_000
 """The most entries of the log for which a verdict on a proposal stays valid."""
@@ -48,9 +42,9 @@ MAX_INDEXES = 1_000
 
 MAX_FUNDING_INPUTS = 100
 
-OLD_MAX_PAYMENTS = 256
-MAX_PAYMENTS = OLD_MAX_PAYMENTS + MAX_CHANNELS * MAX_HTLCS
-"""The most payments in a state. From version 4 on, each HTLC that a peer can hold has a place of its own."""
+SHARED_PAYMENTS = 256
+MAX_PAYMENTS = SHARED_PAYMENTS + MAX_CHANNELS * MAX_HTLCS
+"""The most payments in a state. Each HTLC that a peer can hold has a place of its own."""
 
 MAX_PARTS = 16
 """The most open HTLCs of one payment of ours."""
@@ -206,9 +200,9 @@ class Channel(Value, frozen=True, dict=True):
     """The coins that our funding transaction spends, until the channel is funded or closed."""
     our_next_htlc_id: U63 = 0
     signed_at: U63 = 0
-    """The height of the last `sign` under the rules for payments."""
+    """The height of the last `sign`, or 0 if that was under version 1 of the rules."""
     first_payable_id: U63 = 0
-    """The id of the peer's first HTLC under the rules for payments."""
+    """The id of the peer's first HTLC after version 1 of the rules."""
     to_fail: Annotated[tuple[U63, ...], Meta(max_length=MAX_HTLCS)] = ()
     """The ids of the peer's HTLCs whose forwards have failed, until we fail them. They get no other use."""
 

@@ -162,16 +162,10 @@ class Seen(Value, frozen=True, tag="seen"):
     verdicts: Verdicts
 
 
-class KnownRules(Value, frozen=True):
-    """A member's statement that it knows a version of the rules."""
-
-    rules: U16
-
-
 class Upgrade(Value, frozen=True, tag="upgrade"):
-    """Moves the log to a newer version of the rules. Version 2 has payments, and 3 has `back`.
+    """Moves the log to a higher version of the rules, in an entry of its own.
 
-    Version 4 may follow any older one. It needs t + f `verdicts` on `KnownRules`, and an entry of its own.
+    Nothing reads `verdicts`. Stored entries have them, and their hashes cover them.
     """
 
     rules: U16

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from lightning.bolt3.commitment import funder_pays_sats, untrimmed
-from lightning.log.state import ISOLATION_RULES, Add, Channel, Fail, SetFee, Settle, Update
+from lightning.log.state import Add, Channel, Fail, SetFee, Settle, Update
 from lightning.log.tags import Tag
 from lightning.preimages import hash_of
 from lightning.terms import Balances, Htlc, Limits, Terms
@@ -71,7 +71,7 @@ def check_preimage(htlc: Htlc, preimage: bytes | None) -> None:
         raise Refusal(Tag.SETTLED_PREIMAGE, f"the peer settled HTLC {htlc.id} without its preimage")
 
 
-def check_ours(channel: Channel, updates: Iterable[Update], rules: int) -> None:
+def check_ours(channel: Channel, updates: Iterable[Update]) -> None:
     """Raise Refusal unless our updates add only our next HTLCs, and remove only irrevocable ones of the peer."""
     next_id, open_ids = channel.our_next_htlc_id, {htlc.id for htlc in irrevocable_incoming(channel)}
     for update in updates:
@@ -79,8 +79,6 @@ def check_ours(channel: Channel, updates: Iterable[Update], rules: int) -> None:
             case Add():
                 _check_our_add(update, next_id)
                 next_id += 1
-            case SetFee() if rules < ISOLATION_RULES:
-                raise Refusal(Tag.FEE_RANGE, f"version {rules} of the rules never changes our fee rate")
             case Fail() | Settle():
                 if update.id not in open_ids:
                     reason = f"HTLC {update.id} is not irrevocable, or is already removed"

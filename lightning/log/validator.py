@@ -18,12 +18,11 @@ from lightning.log import (
     paying,
     receiving,
     returning,
-    sizes,
     upgrading,
 )
 from lightning.log.certificates import check_certified, check_verdicts
 from lightning.log.signers import rename
-from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, RECOVERY_RULES, Channel, Stage, State
+from lightning.log.state import RULES, Channel, Stage, State
 from lightning.log.steps import (
     Accept,
     Back,
@@ -53,14 +52,8 @@ from lightning.log.steps import (
 from lightning.log.tags import Tag
 from lightning.values import Refusal, encode
 
-RULES = ISOLATION_RULES
-"""The newest version of the rules in this package. It also follows every older one."""
-
 MAX_ENTRY_BYTES = 200 * 1024
 """Holds a `resume` for all channels with the largest books, in which each of 7 members lists them all."""
-
-MAX_FIRST_STEPS = 128
-"""The most steps of an entry under version 1 of the rules. Release 10 reads no more."""
 
 # Verdicts never expire, so no stage may come back. An abandoned channel that is funded after all takes no updates,
 # or old verdicts that it is resolved could remove it with our money.
@@ -74,15 +67,30 @@ _STAGES = {
 
 def apply(group: Group, state: State, entry: Entry) -> State:
     """Return the state after an entry whose fields are within the bounds of their types, or raise Refusal."""
+    begun = begin_entry(group, state, entry)
+    upgrading.check_allowed(state, entry.steps)
+    return apply_steps(group, begun, entry.steps)
+
+
+def replay(group: Group, state: State, entry: Entry) -> State:
+    """Do what `apply` does, for an entry that members may have acknowledged under the lower rules of a stored log.
+
+    That serves exits, claims and the audit. Nobody may acknowledge an entry by it.
+    """
+    if upgrading.allows(state, entry.steps):
+        return apply(group, state, entry)
+    from assent_migrations import channel_log
+
+    return channel_log.state_after(group, state, entry)
+
+
+def begin_entry(group: Group, state: State, entry: Entry) -> State:
+    """Check an entry's place and size, and return what its steps start from."""
     if entry.height != state.height + 1:
         raise Refusal(Tag.LOG_ORDER, f"entry {entry.height} does not follow height {state.height}")
     _check_size(entry)
     handover.check_may_step(group, state, entry.steps[0] if entry.steps else None)
-    upgrading.check_alone(entry.steps)
-    after = apply_steps(group, begin(group, state, entry.certificate), entry.steps)
-    if after.rules < PAYMENT_RULES and len(entry.steps) > MAX_FIRST_STEPS:
-        raise Refusal(Tag.LOG_STEP, f"version 1 of the rules allows {MAX_FIRST_STEPS} steps in an entry")
-    return after
+    return begin(group, state, entry.certificate)
 
 
 def begin(group: Group, state: State, certificate: Certificate | None) -> State:
@@ -108,16 +116,15 @@ def apply_steps(group: Group, state: State, steps: Iterable[Step]) -> State:
     """Return the state after more steps of an entry. `state` comes from `begin`, or from this function."""
     for step in steps:
         handover.check_may_step(group, state, step)
-        state = _apply_step(group, state, step)
-    sizes.check_state(state)
+        upgrading.check_allowed(state, (step,))
+        state = apply_step(group, state, step)
     return state
 
 
 def check_offered(group: Group, state: State, offered: Offered) -> NestedSession:
     """Return the session that pre-signs the commitment, if a `take` of it could be the next step after `state`."""
-    return commitments.offered_commitment(group, known_channel(state, offered.channel), offered, state.rules)[
-        1
-    ]
+    upgrading.check_allowed(state, ())
+    return commitments.offered_commitment(group, known_channel(state, offered.channel), offered)[1]
 
 
 def known_channel(state: State, channel_id: bytes) -> Channel:
@@ -128,10 +135,11 @@ def known_channel(state: State, channel_id: bytes) -> Channel:
     return channel
 
 
-def _apply_step(group: Group, state: State, step: Step) -> State:
+def apply_step(group: Group, state: State, step: Step) -> State:
+    """Return the state after one step, without the checks of its place in the log that `apply_steps` adds."""
     match step:
         case Open():
-            return _with_room(opening.open_channel(group, state, step))
+            return opening.open_channel(group, state, step)
         case Drop():
             return _drop(state, known_channel(state, step.channel))
         case Fund():
@@ -158,7 +166,7 @@ def _apply_later_step(
 ) -> State:
     match step:
         case Upgrade():
-            return _upgrade(group, state, step)
+            return upgrading.upgrade(state, step)
         case StartForward():
             return forwarding.start(state, step.forward)
         case Unforward():
@@ -170,8 +178,6 @@ def _apply_later_step(
 
 
 def _apply_recovery_step(group: Group, state: State, step: Back | Handover | Resume) -> State:
-    if state.rules < RECOVERY_RULES:
-        raise Refusal(Tag.LOG_STEP, f"version {state.rules} of the rules has no restored or new members")
     match step:
         case Back():
             return returning.back(group, state, step)
@@ -182,8 +188,6 @@ def _apply_recovery_step(group: Group, state: State, step: Back | Handover | Res
 
 
 def _apply_payment_step(group: Group, state: State, step: Pay | End | Accept | Preimage) -> State:
-    if state.rules < PAYMENT_RULES:
-        raise Refusal(Tag.LOG_STEP, "version 1 of the rules has no payments")
     match step:
         case Pay():
             return paying.pay(group, state, step)
@@ -193,24 +197,6 @@ def _apply_payment_step(group: Group, state: State, step: Pay | End | Accept | P
             return receiving.accept(group, state, step)
         case Preimage():
             return paying.with_preimages(state, (step.preimage,))
-
-
-def _upgrade(group: Group, state: State, step: Upgrade) -> State:
-    rules = step.rules
-    if state.rules < rules == ISOLATION_RULES:
-        upgrading.check_known(group, step)
-    elif step.verdicts or not state.rules + 1 == rules <= RECOVERY_RULES:
-        raise Refusal(Tag.LOG_STEP, f"the log cannot go from version {state.rules} of the rules to {rules}")
-    if state.rules >= PAYMENT_RULES:
-        return replace(state, rules=rules)
-    channels = (replace(channel, first_payable_id=channel.their_next_htlc_id) for channel in state.channels)
-    return _with_room(replace(state, rules=rules, channels=tuple(channels)))
-
-
-def _with_room(state: State) -> State:
-    if state.rules >= PAYMENT_RULES:
-        sizes.check_room(state)
-    return state
 
 
 def _drop(state: State, channel: Channel) -> State:

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_log import World, tag_of
+from worlds.channel_log import World
 from worlds.nested import fresh
 from worlds.world import TestIdentity
 
@@ -21,7 +21,7 @@ from cluster.features.channels.protocol.requests import BookPiece, Status
 from curve import SecretScalar
 from frost.locks import unlock_alone
 from lightning.bolt3 import shachain
-from lightning.book import BOOK_TAG, BookHeader, ProvenLock, Purpose, check_proven, dealer_message, lock_label
+from lightning.book import BookHeader, ProvenLock, Purpose, check_proven, dealer_message, lock_label
 from lightning.book_index import IndexedBook
 from lightning.dealing import BLOCK_BYTES, BLOCK_LOCKS, Dealing, deal, lock_levels, merkle_root
 from lightning.log.book_life import book_warning
@@ -133,11 +133,9 @@ def test_the_last_lock_of_the_largest_book_can_be_uploaded_and_proven():
     assert decode(encode(BookPiece(book.header, offset, block)), BookPiece).offset > 2**32
 
 
-def test_older_rules_take_no_large_book():
+def test_the_rules_take_the_largest_book():
     world = World().open()
-    for rules, bits, tag in ((3, 18, None), (3, 19, BOOK_TAG), (4, 24, None)):
-        proposal = replace(world.proposal, book=header(world.group.key, bits))
-        assert tag_of(check_proposal, world.group, State(rules=rules), proposal) == tag
+    check_proposal(world.group, State(), replace(world.proposal, book=header(world.group.key, 24)))
 
 
 def test_payments_a_day_give_the_bits_and_only_the_usual_size_yields_to_a_cap():

@@ -1,7 +1,5 @@
 """A client makes no request that a restarted host or its members could not end."""
 
-from functools import partial
-
 import pytest
 from worlds.channel_client import Hosted, Purse, lay_down
 from worlds.channel_members import HOST
@@ -13,7 +11,7 @@ from cluster.features.channels.protocol.payments import AskInvoices
 
 @pytest.fixture
 def purse(tmp_path, monkeypatch, capsys):
-    return Purse(lay_down(tmp_path, monkeypatch, partial(Hosted, rules=3)), tmp_path, monkeypatch, capsys)
+    return Purse(lay_down(tmp_path, monkeypatch, Hosted), tmp_path, monkeypatch, capsys)
 
 
 def test_the_news_of_a_restarted_host_counts_only_once_it_has_greeted(purse):

@@ -82,7 +82,7 @@ def test_an_opening_takes_the_book_of_its_size(saver, monkeypatch, ready, asked)
 
 
 def test_an_offer_takes_a_large_book_only_if_that_is_reserved_for_it(saver, monkeypatch):
-    for name in ("DEFAULT_BITS", "OLD_MAX_BITS"):
+    for name in ("DEFAULT_BITS", "MAX_SMALL_BITS"):
         monkeypatch.setattr(f"cluster.features.channels.protocol.books.{name}", 9)
     cluster, stranger = saver.cluster, b"\2" * 33
     saver.channel("deal", "--bits", "10")

@@ -30,14 +30,13 @@ def sample_of(release):
 class Reopened(Cluster):
     """The machines of a sample, running again. The peer stays away until `meet_peer`."""
 
-    rules = 3
-
-    def __init__(self, release):
+    def __init__(self, release, *, has_host=True):
+        self.has_host = has_host
         sample = self.sample = sample_of(release)
         [wallet] = ClientWallets.of(sample.seats["client"][0]).by_id.values()
         with patch("worlds.channels.made", lambda t, n: (sample.seats, sample.now, wallet, None)):
             super().__init__(chain=stored_chain(sample))
-        self.channel_id = self.channel.id
+        [self.channel_id] = (it.id for it in self.member("node0").membership.state.channels)
         self.orders = [(sent.id, SignedMessage(*sent.request)) for sent in sample.sent]
 
     def book_file(self, serial):

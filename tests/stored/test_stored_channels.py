@@ -7,6 +7,7 @@ from stored.archives import RELEASE
 from stored.channels.record import LISTENERS, PUSH_MSAT, RECEIVED_MSAT, RETURNED, SENT_MSAT, record
 from stored.stored_channels import Reopened
 from worlds import nested
+from worlds.audited_worlds import audit_of
 from worlds.channel_members import HOST, OTHER
 
 from cluster.features.channels.protocol.movements import AskMovements, MovementCursor
@@ -15,6 +16,7 @@ from cluster.features.channels.signer.part import channels_of
 from cluster.signer.node.owner_commands import Answer
 from lightning.invoices import read_payable
 from lightning.log.certificates import state_hash
+from lightning.log.state import RULES
 from lightning.values import encode
 from lightning.views import Ending
 from policy.budget.bookings import EVER_MS, WALLET
@@ -24,15 +26,16 @@ RELEASES = range(10, RELEASE + 1)
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_every_machine_has_the_stored_state_and_two_members_exit_without_the_host(release):
-    cluster = Reopened(release)
-    members = (cluster.member(name).membership.state for name in cluster.node_names)
-    for state in (cluster.status().state, *members):
+    cluster = Reopened(release, has_host=False)
+    cluster.stop("node1")  # so that no entry is certified
+    cluster.restart(HOST)
+    members = (cluster.member(name).membership.state for name in ("node0", "node2"))
+    for state in (cluster.hosted().parts.records.state, *members):
         assert encode(state) == cluster.sample.state
         assert state_hash(cluster.group, state) == cluster.sample.state_hash
 
     before_sats = cluster.balance_sats()
     cluster.stop(HOST)
-    cluster.stop("node1")
     cluster.restart(OTHER)
     assert cluster.close(force=True, to=OTHER).refused is None
     cluster.wait(lambda: cluster.blocks.mempool)
@@ -45,10 +48,9 @@ def test_every_machine_has_the_stored_state_and_two_members_exit_without_the_hos
     assert cluster.balance_sats() > before_sats + PUSH_MSAT // 1_000 - 15_000
 
 
-def test_a_channel_of_release_10_goes_on_as_it_was_and_then_pays_and_is_paid():
+def test_a_channel_of_release_10_pays_and_is_paid():
     cluster = Reopened(10).meet_peer()
     cluster.exchange()
-    assert cluster.status().state.rules == 1
 
     invoice, preimage = cluster.peer_invoice(SENT_MSAT[0])
     payment_id, request = order = cluster.order(invoice)
@@ -61,7 +63,6 @@ def test_a_channel_of_release_10_goes_on_as_it_was_and_then_pays_and_is_paid():
 
     ours = cluster.invoice(RECEIVED_MSAT[0])
     assert sha256(*cluster.be_paid(ours)).digest() == ours.payment_hash
-    assert cluster.status().state.rules == 2
     assert cluster.peer.balances.theirs_msat == PUSH_MSAT - SENT_MSAT[0] + RECEIVED_MSAT[0]
 
 
@@ -93,18 +94,9 @@ def test_ended_payments_keep_their_receipts_and_open_ones_end(release):
     assert {book.usage(EVER_MS, WALLET).count for book in books} == {2}
 
 
-@pytest.mark.parametrize("release", [11, 12, 13])
-def test_a_channel_under_older_rules_takes_the_newest_with_its_open_payments(release):
-    cluster = Reopened(release)
-    cluster.upgrade()
-    cluster.meet_peer().peer.release()
-    assert cluster.settle_orders(cluster.orders[1])[0].preimage == cluster.sample.sent[1].preimage
-
-
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_stored_wallet_upgrades_pays_and_exits(release):
     cluster = Reopened(release)
-    cluster.upgrade()
     cluster.meet_peer().peer.release()
     invoice, preimage = cluster.peer_invoice(SENT_MSAT[0])
     payment_id, request = order = cluster.order(invoice)
@@ -138,6 +130,13 @@ def test_members_keep_their_addresses_and_notes_and_a_restored_one_stays_back(re
         assert [note.channel for note in kept.notes] == [cluster.channel_id]
         assert kept.identity.startswith(cluster.node_id)
         assert not cluster.member(name).membership.continuity.is_lost
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_audit_accepts_the_stored_entries_and_the_upgrade(release):
+    cluster = Reopened(release)
+    assert cluster.status().state.rules == RULES
+    assert not audit_of(cluster).findings
 
 
 def test_the_script_can_record_this_version(monkeypatch):

@@ -35,8 +35,6 @@ OWED_SATS = 29_390
 class Reopened(Routing):
     """The machines of a sample, running again. The peers stay away until `meet_peers`."""
 
-    rules = 4
-
     def __init__(self, sample):
         self.sample = sample
         self.up, self.down = map(stored_peer, sample.peers, PEERS)

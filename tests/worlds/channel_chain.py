@@ -45,6 +45,7 @@ from lightning.book import BookHeader, Lock
 from lightning.group import Group
 from lightning.log.promises import Promises
 from lightning.log.state import (
+    RULES,
     Bounds,
     Channel,
     OurCommitment,
@@ -231,7 +232,7 @@ class Watcher:
             self._apply(record, wallet_id)
 
     def know(self, *channels, **fields):
-        self.membership.promises = Promises(state=State(1, channels=channels, **fields))
+        self.membership.promises = Promises(state=State(1, RULES, channels=channels, **fields))
         self.membership._channels = None
 
     def _find(self, mark):

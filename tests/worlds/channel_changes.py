@@ -38,8 +38,7 @@ from frost.locks import unlock
 from lightning.book import Purpose
 from lightning.log.certificates import certificate_of
 from lightning.log.sessions import label_of
-from lightning.log.state import RECOVERY_RULES
-from lightning.log.steps import Entry, Handover, Upgrade
+from lightning.log.steps import Entry, Handover
 from lightning.log.validator import apply
 from lightning.values import encode
 
@@ -153,8 +152,7 @@ class Changing(Cluster, NodeWorld):
         """Return the entry with `members` on top of node0's state."""
         membership = self.member("node0").membership
         epoch = epoch or self.shares("node0", self.wallet).current.id
-        steps = (*map(Upgrade, range(membership.state.rules + 1, RECOVERY_RULES + 1)), Handover(epoch))
-        return Entry(membership.state.height + 1, membership.certificate, steps)
+        return Entry(membership.state.height + 1, membership.certificate, (Handover(epoch),))
 
     def withhold(self):
         """Stop the host, get `members` certified, and return the order that would show that. Nobody is shown."""

@@ -64,9 +64,7 @@ class GateWorld(PolicedWorld):
         self.host, self.state, self.certificate = EvilCoordinator(self), State(), None
         self.requests, self._indexes = {}, iter(range(1_000))
         self.give(*coins)
-        self.commit(
-            Upgrade(validator.RULES, tuple(self.member(name).knows_rules for name in self.node_names))
-        )
+        self.commit(Upgrade(validator.RULES))
 
     def charter(self, index=0, name="vault"):
         charter = super().charter(index, name)

@@ -39,7 +39,6 @@ class HtlcWatchers(Watchers):
 
     def open(self, *htlcs, known=True, **details):
         """Fund a channel whose live commitments have these HTLCs. The peer's are accepted, and `known` or locked."""
-        self.fields.setdefault("rules", 2)
         self.fund(balances=details.pop("balances", None) or balances_with(*htlcs), **details)
         channel = self.channels[-1]
         self.channels[-1] = channel = replace(channel, ours=(self.our_version(channel, NUMBER),))
@@ -74,7 +73,7 @@ class HtlcWatchers(Watchers):
             their_secrets=shachain.insert((), 0, shachain.from_seed(_THEIR_SEED, 0)),
         )
         for member in (member for index, member in enumerate(self.members) if index not in asleep):
-            member.know(earlier, rules=2)
+            member.know(earlier)
             member.claiming.past.note(member.membership.state)
             member.claiming.remember(member.turn(self.now))
             [record] = [each for each in member.records if isinstance(each, ChannelHtlcsRecord)]

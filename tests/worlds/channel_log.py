@@ -26,13 +26,12 @@ from lightning.keys import basepoints, closing_script, revealed_point
 from lightning.log import mutual, promises, queries, sessions, validator
 from lightning.log.certificates import certificate_of, sign_ack, sign_verdict
 from lightning.log.events import Event
-from lightning.log.state import Add, Bounds, Fail, Proposal, SetFee, Settle, State
+from lightning.log.state import RULES, Add, Bounds, Fail, Proposal, SetFee, Settle, State
 from lightning.log.steps import (
     Entry,
     Fact,
     FactKind,
     Fund,
-    KnownRules,
     NamedSigners,
     Offered,
     Open,
@@ -42,6 +41,7 @@ from lightning.log.steps import (
     Take,
     Upgrade,
 )
+from lightning.log.updates import irrevocable_incoming
 from lightning.terms import Balances, Basepoints, Htlc, Limits, Side, Terms
 from lightning.values import Refusal, decode, encode
 
@@ -252,6 +252,7 @@ class World:
         self.state, self.certificate, self.entries = State(), None, []
         self.signers, self.everyone = tuple(range(t)), tuple(range(n))
         self.proposal = self.book = self.peer = None
+        self.commit(Upgrade(RULES))
 
     @property
     def channel(self):
@@ -288,12 +289,12 @@ class World:
     def verdicts(self, subject):
         return tuple(sign_verdict(self.group, subject, m.index, m.sign) for m in self.members[: self.group.w])
 
-    def upgrading(self, rules=validator.RULES):
-        """Return the steps of the entry that moves the log to these rules."""
-        if rules < validator.RULES:
-            return tuple(map(Upgrade, range(self.state.rules + 1, rules + 1)))
-        known = (sign_verdict(self.group, KnownRules(rules), m.index, m.sign) for m in self.members)
-        return (Upgrade(rules, tuple(known)),)
+    def lower_rules(self, rules):
+        """Certify the state under lower rules, as a stored log can have it."""
+        entry, state = self.entry(), replace(self.apply(), rules=rules)
+        acks = [sign_ack(self.group, entry, state, it.index, HEAD, (), it.sign) for it in self.members]
+        self.state, self.certificate = state, certificate_of(self.group, entry, state, acks)
+        self.tell(self.everyone)
 
     def seen(self, kind):
         fact = Fact(self.proposal.channel, kind)
@@ -351,7 +352,7 @@ class World:
     def sign(self):
         """Return the `sign` that is due."""
         point = None if self.channel.their_next_point else self.peer.point(1)
-        return Sign(self.proposal.channel, queries.fails_due(self.channel), point)
+        return Sign(self.proposal.channel, fails_due(self.channel), point)
 
     def deliver(self, sign):
         """Sign the peer's newest commitment, and check that the peer accepts the signature."""
@@ -383,7 +384,7 @@ class World:
         while True:
             if len(self.channel.theirs) == 2:
                 self.commit(self.peer.revoke())
-            elif queries.is_sign_due(self.channel):
+            elif is_sign_due(self.channel):
                 self.send()
             elif self.channel.acked or self.peer.sent_signed < len(self.peer.sent):
                 self.receive()
@@ -445,6 +446,15 @@ class World:
         return unlock(
             self.group.t, openings, lock.data, sessions.label_of(self.group, self.channel, purpose, lock)
         )
+
+
+def fails_due(channel):
+    """Return the updates that fail every irrevocable HTLC of the peer."""
+    return tuple(Fail(htlc.id, queries.INVALID_ONION_KEY) for htlc in irrevocable_incoming(channel))
+
+
+def is_sign_due(channel):
+    return queries.may_sign(channel) and bool(channel.taken or irrevocable_incoming(channel))
 
 
 def checked(tx):

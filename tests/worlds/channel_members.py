@@ -31,7 +31,8 @@ from cluster.signer.node.node import Node
 from cluster.signer.peers.heads import OBJECTION_MS
 from frost.nested import sum_nonces
 from lightning.log import mutual, sessions
-from lightning.log.state import State
+from lightning.log.state import RULES, State
+from lightning.log.steps import Upgrade
 from lightning.signing import combine_funding
 from lightning.values import Refusal, decode, encode
 
@@ -223,6 +224,7 @@ class World(channel_log.World):
         self.state, self.certificate, self.entries = State(), None, []
         self.signers, self.everyone = tuple(range(t)), tuple(range(n))
         self.proposal = self.book = self.peer = None
+        self.commit(Upgrade(RULES))
 
     def after_order(self, member, order):
         """Do nothing. A test may replace this."""

@@ -12,8 +12,6 @@ from frost.locks import opening
 from lightning.book import Lock, Purpose
 from lightning.log import sessions
 from lightning.log.certificates import certificate_of, sign_ack
-from lightning.log.state import RECOVERY_RULES
-from lightning.log.steps import Upgrade
 
 longer = pytest.mark.skipif(os.environ.get("ASSENT_STORIES") != "all", reason="set ASSENT_STORIES=all")
 
@@ -34,15 +32,11 @@ def lose(member, disk):
     return member.report().back
 
 
-def with_upgrades(world, back):
-    return *map(Upgrade, range(world.state.rules + 1, RECOVERY_RULES + 1)), back
-
-
 def bring_back(world, member, told=None):
     """Certify a member's `back` step as an honest host does, and show that to the members `told`, or to all."""
     if world.certificate is not None:
         member.ask(orders.CatchUp(world.state, world.certificate))
-    steps = with_upgrades(world, member.report().back)
+    steps = (member.report().back,)
     others = [i for i in world.everyone if i != member.index]
     if world.group.w < world.group.n:
         world.commit(*steps, by=others, told=())

@@ -3,9 +3,10 @@
 The world stands in for the host's process: it dials, carries encoded messages, and keeps the books.
 """
 
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import cache, partial
 from itertools import count
+from unittest.mock import patch
 
 from msgspec.structs import replace
 from worlds.bolt_peer import BoltPeer
@@ -18,7 +19,7 @@ from worlds.world import TestIdentity
 
 from assent._client.channels.fetching import StatusReader
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.host import ports
+from cluster.features.channels.host import log_leader, money, ports
 from cluster.features.channels.host.records import Proposed, Stored
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.group import group_of
@@ -45,7 +46,6 @@ from cluster.features.channels.protocol.requests import (
     Request,
     Status,
 )
-from cluster.features.channels.signer.older import check_may_open
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import open_message, seal_message
@@ -63,9 +63,8 @@ from lightning.bolt3.tx import Input, Output, Tx
 from lightning.dealing import Book
 from lightning.gossip.graph import Graph
 from lightning.keys import basepoints
-from lightning.log.certificates import check_certified, ends_in, sign_verdict
-from lightning.log.steps import KnownRules
-from lightning.log.validator import RULES
+from lightning.log import upgrading
+from lightning.log.certificates import check_certified, ends_in
 from lightning.node_key import NodeKey
 from lightning.preimages import make_invoice_lock
 from lightning.publishing import unconfirmed
@@ -84,6 +83,17 @@ _ABOUT_CHANNELS = Kind.CHANNEL_ORDERS, Kind.CHANNEL_REPLIES
 @cache
 def book_file(key, serial, network="regtest", dealer_name="client"):
     return dealt_book(network, key, TestIdentity(dealer_name), serial)
+
+
+@contextmanager
+def under_rules_3():
+    """Let the machines take version 3 for the current one, so that they store its states and hashes."""
+    with (
+        patch.object(upgrading, "RULES", 3),
+        patch.object(log_leader, "RULES", 3),
+        patch.object(money, "RULES", 3),
+    ):
+        yield
 
 
 def _status_in(payload):
@@ -174,16 +184,11 @@ class Cluster(Nodes):
 
     faults = None
     answers_pings = True
+    has_host = True
     feerate = 1_000
     """The rate of the recent blocks that members see, in sat per 1,000 weight."""
-    rules = RULES
-    """With 3, members do not say that they know version 4, and the log takes 2 and 3 when it needs them.
 
-    They then approve channels all the same, as earlier releases did.
-    """
-
-    def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_key=NODE_KEY, rules=None):
-        self.rules = rules or self.rules
+    def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_key=NODE_KEY):
         self.is_built, self.books, self.node_id = False, Shelf(), node_key.node_id
         self.node_key, self.graph = node_key, Graph()
         self.listening, self.cut_off, self.dark = set(), set(), set()
@@ -206,27 +211,19 @@ class Cluster(Nodes):
         for name, (disk, anchor) in seats.items():
             seat = self.seats[name]
             seat.disk, seat.anchor, seat.boots = list(disk), anchor, 100
-            (self.stop if name == OTHER and not spare else self.restart)(name)
+            is_off = (name == OTHER and not spare) or (name == HOST and not self.has_host)
+            (self.stop if is_off else self.restart)(name)
         for serial in range(books):
             book = self.book_file(serial)[1]
             self.books[book.header.id] = book
-        self.wait(lambda: self.hosted().parts.log.is_working)
-        if self.rules == RULES:
-            self.upgrade()
-
-    def allow_upgrade(self):
-        """Let members that were held at older rules say that they know the newest."""
-        self.rules = RULES
-        for member in map(self.member, self._running_nodes()):
-            it = member.membership
-            member.knows_rules = sign_verdict(it.group, KnownRules(RULES), it.index, it.sign)
-            member.check_may_open = check_may_open
-
-    def upgrade(self):
-        self.allow_upgrade()
-        self.wait(
-            lambda: all(self.member(name).membership.state.rules == RULES for name in self._running_nodes())
-        )
+        if self.has_host:
+            self.wait(lambda: self.hosted().parts.log.is_working)
+            state = self.hosted().parts.records.state
+            self.wait(
+                lambda: all(
+                    self.member(it).membership.state.rules == state.rules for it in self._running_nodes()
+                )
+            )
 
     def _made(self, t, n):
         return made(t, n)
@@ -282,10 +279,6 @@ class Cluster(Nodes):
         return not ends & self.dark
 
     def perform(self, name, step):
-        if self.rules < RULES and name in self.node_names and (channels := channels_of(self.node(name))):
-            for member in channels.members.values():
-                member.knows_rules = None
-                member.check_may_open = lambda state: None
         for record in step.store if name == HOST and self.is_built else ():
             self._check_record(read(record), record.wallet_id)
         faults = [notice for notice in step.notify if notice.code == Trouble.FAULT]

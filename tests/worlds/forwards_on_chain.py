@@ -12,7 +12,7 @@ from lightning.bolt3.commitment import funding_output
 from lightning.bolt3.tx import Output, Tx
 from lightning.duties import our_commitment
 from lightning.log.forwarding import DELTA_BLOCKS
-from lightning.log.state import ISOLATION_RULES, Forward, Forwarding, ForwardStage, Part
+from lightning.log.state import Forward, Forwarding, ForwardStage, Part
 from lightning.sightings import Mined
 
 
@@ -22,7 +22,7 @@ class ForwardWatchers(HtlcWatchers):
     def forward(self, *by_channel, paying=()):
         """Fund a channel for each list of our HTLCs, and forward those in this order. `paying` join the first."""
         self.chain.has_witnesses = self.chain.checks_witnesses = True
-        self.fields["rules"], sent = ISOLATION_RULES, []
+        sent = []
         for htlcs in by_channel:
             channel = self.open(*htlcs, *(() if self.channels else paying))
             sent += [(channel.id, each) for each in htlcs]

@@ -7,13 +7,13 @@ from worlds.nested import fresh
 from cluster.features.channels.protocol.orders import CatchUp
 from lightning.log.certificates import certificate_of, sign_ack
 from lightning.log.state import (
-    ISOLATION_RULES,
     MAX_ACCEPTED,
     MAX_AHEAD,
     MAX_ENTERED,
     MAX_INDEXES,
     MAX_PARTS,
     MAX_PAYMENTS,
+    RULES,
     Accepted,
     Add,
     Fail,
@@ -74,7 +74,7 @@ class FullWallet(World):
         invoices = (InvoiceLock(fresh(), 10**18, bytes(129)) for _ in range(MAX_ACCEPTED))
         self.full = State(
             BIG,
-            ISOLATION_RULES,
+            RULES,
             tuple(replace(channel, proposal=proposal) for proposal in proposals),
             used_indexes=(MAX_INDEXES - 1,) * MAX_INDEXES,
             used_ids=(bytes(32),) * 4 * MAX_INDEXES,
@@ -96,4 +96,4 @@ class FullWallet(World):
     def at(self, height):
         """Return a certified state of four channels, which all differ from those at other heights."""
         channels = tuple(replace(channel, signed_at=height) for channel in self.full.channels[:4])
-        return self.certified(State(height, ISOLATION_RULES, channels))
+        return self.certified(State(height, RULES, channels))

@@ -9,7 +9,6 @@ from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.signer.node.owner_commands import Answer
 from lightning.log.certificates import check_verdicts
-from lightning.log.state import PAYMENT_RULES
 from lightning.log.steps import Lapsed
 from policy.budget.bookings import EVER_MS, WALLET
 
@@ -21,8 +20,6 @@ class Payers(Cluster):
     def __init__(self, t=2, n=3, **more):
         super().__init__(t, n, **more)
         self.accept(push_msat=800_000_000)
-        self.ask_news(PayInvoices(()))
-        self.wait(lambda: self.state.rules >= PAYMENT_RULES)
         self.network, self.first = self.peer.network, self.peer.node_id
 
     @property

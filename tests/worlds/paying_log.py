@@ -9,7 +9,6 @@ from lightning.log.certificates import sign_payment_verdict
 from lightning.log.failing import failed_parts
 from lightning.log.state import Add, Fail, Payment, Settle
 from lightning.log.steps import Accept, Fact, FactKind, Pay, Seen, Sign
-from lightning.log.validator import RULES
 from lightning.preimages import hash_of, make_invoice_lock
 from lightning.terms import Htlc
 
@@ -19,18 +18,9 @@ MSAT, FEE_MSAT, EXPIRY = 5_000_000, 10_000, 500
 class Payments:
     """What a host does for payments, on the channel that was opened last or that `use` names."""
 
-    rules = RULES
-
-    def __init__(self, *shape, rules=None, **more):
-        self.rules = rules or self.rules
+    def __init__(self, *shape, **more):
+        self.preimages = {}
         super().__init__(*shape, **more)
-
-    def open(self, **changes):
-        super().open(**changes)
-        if self.state.rules == 1:
-            self.preimages = {}
-            self.commit(*self.upgrading(self.rules))
-        return self
 
     @property
     def link(self):

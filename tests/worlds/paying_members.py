@@ -21,7 +21,6 @@ from lightning.invoices import InvoiceTerms, write_invoice
 from lightning.log.certificates import certificate_of, sign_ack
 from lightning.log.state import Payment, State
 from lightning.log.steps import CertifiedEntry, End, Entry, Pay
-from lightning.log.validator import RULES
 from lightning.node_key import NodeKey
 from policy.budget.bookings import EVER_MS, WALLET
 from taproot import NODE
@@ -59,16 +58,15 @@ class Order(NamedTuple):
 
 
 class Payers(channel_members.World):
-    """A wallet under the rules that have payments, with the built-in policy or `text`."""
+    """A wallet with the built-in policy or `text`."""
 
-    def __init__(self, t=2, n=3, text="", rules=RULES):
+    def __init__(self, t=2, n=3, text=""):
         super().__init__(t, n)
         self.wallet_id = self.wallet.wallet_id
         for member in self.members:
             self.wake(member)
             if text:
                 self.adopt(member, text)
-        self.commit(*self.upgrading(rules))
 
     def wake(self, member):
         self.nodes.answer(member.name, ClockConfirmed())

@@ -38,10 +38,9 @@ from cluster.protocol.messages.codec import Identity
 from cluster.protocol.wallets.wallet import Wallet
 from curve import Point
 from frost.locks import LOCK_SIZE
-from lightning.book import DEFAULT_BITS, MAX_BITS, MIN_BITS, OLD_MAX_BITS, BookHeader
+from lightning.book import DEFAULT_BITS, MAX_BITS, MAX_SMALL_BITS, MIN_BITS, BookHeader
 from lightning.book_index import locks_size
 from lightning.dealing import MAX_HEAD_SIZE, read_header
-from lightning.log.state import ISOLATION_RULES
 
 __all__ = [
     "ANY_BOOK",
@@ -117,8 +116,8 @@ def needs_book(
 
 
 def is_book_large(link: HostLink, status: Status, size: BookSize, taker: Taker) -> bool:
-    """Return True if this channel would use up a book above the usual size, or unasked, above release 13's largest."""
-    usual_bits = OLD_MAX_BITS if size == ANY_BOOK else DEFAULT_BITS
+    """Return True if this channel would use up a book above the usual size, or unasked, above the largest small one."""
+    usual_bits = MAX_SMALL_BITS if size == ANY_BOOK else DEFAULT_BITS
     return ((_ready_book(link, status, size, taker) or size).bits or 0) > usual_bits
 
 
@@ -149,7 +148,7 @@ def _check_may_deal(link: HostLink, status: Status, dealer: bytes) -> None:
     check_dealer(link, dealer)
     if status.dealers is None:
         raise Refused(
-            "the host has no unused book, and too few members have said who may deal one; start or upgrade them, or "
+            "the host has no unused book, and too few members have said who may deal one; start them, or "
             "run `assent channel deal` on a dealer (channel-no-book)",
             code="channel-refused",
         )
@@ -167,13 +166,11 @@ def _check_may_deal(link: HostLink, status: Status, dealer: bytes) -> None:
 
 def allowed_bits(status: Status, size: BookSize) -> int:
     """Return the bits to deal. Raise Refused if the members would open no channel with such a book."""
-    cap = status.book_bits or OLD_MAX_BITS
+    cap = status.book_bits or MAX_SMALL_BITS
     if (bits := size.under(cap)) <= cap:
         return bits
     advice = f"write `book_bits: {bits}` under `channels:` in their policies"
-    if bits > OLD_MAX_BITS and status.state.rules < ISOLATION_RULES:
-        advice = f"upgrade and start all machines, then {advice}"
-    elif status.book_bits is None:
+    if status.book_bits is None:
         advice = "start them, since too few have said what they allow"
     raise Refused(
         f"a book of {bits} bits is above the {cap} that the members allow; {advice}, or use `--bits {cap}`, which "

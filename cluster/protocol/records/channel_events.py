@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.protocol.records.channel_payloads import Stored, event_in, record_of, refers_to_last
+from cluster.protocol.records.channel_payloads import Stored, promise_in, record_of, unpacked
 from cluster.protocol.records.channel_pieces import Form, Joiner, cut, piece_in
 from cluster.protocol.records.channels import ChannelEntryRecord, ChannelRecord, ChannelStateRecord
 from cluster.protocol.records.log import Body
 from lightning.log.deltas import Difference, completed, difference, is_whole_due
 from lightning.log.events import Acknowledged, Certified, Nonces
-from lightning.log.state import ISOLATION_RULES, State
+from lightning.log.state import State
 from lightning.log.steps import Ack, Certificate, Entry
 from lightning.values import Value, decode
 
@@ -44,8 +44,8 @@ class EventRecords:
         """The hashes of the payloads from the last whole state on."""
         self._run_of_last: set[int] = set()
         """The run with the last acknowledgement, which a repeated entry must get again."""
-        self._older_nonces: dict[bytes, int] = {}
-        """Before version 4 of the rules: by channel, the record that names the last exit lock with a nonce."""
+        self._early_nonces: dict[bytes, int] = {}
+        """Until a whole state holds the nonces: by channel, the record that names the last exit lock with a nonce."""
 
     @property
     def state(self) -> State:
@@ -60,10 +60,10 @@ class EventRecords:
             records = [
                 ChannelEntryRecord(at_ms, it) for it in cut(Form.DIFFERENCE, event.state.height, value)
             ]
-        elif isinstance(event, Certified) and event.state.rules >= ISOLATION_RULES:
+        elif isinstance(event, Certified):
             records = [ChannelStateRecord(at_ms, it) for it in self._certified(event, nonces)]
         else:
-            records = [record_of(event, at_ms, self._last)]
+            records = [record_of(event, at_ms)]
         self._written = records, event  # so that `read` need not parse what was just encoded
         return records
 
@@ -84,9 +84,11 @@ class EventRecords:
         written, event = self._written or ([], None)
         is_new = any(record is each for each in written)
         if not isinstance(record, ChannelEntryRecord | ChannelStateRecord):
-            return event if is_new else event_in(record)
+            return event if is_new else promise_in(record)
         if (piece := piece_in(record.payload)) is None:
-            return self._took_older(record, event if is_new else event_in(record, self._last))
+            if isinstance(record, ChannelStateRecord):
+                return self._read_stored_state(record.payload)
+            return self._read_whole_entry(record.payload)
         self._joining = {hash(record.payload), *(self._joining if piece.number else ())}
         self._run |= self._joining
         if is_new:
@@ -99,7 +101,7 @@ class EventRecords:
         elif isinstance(event, Certified):
             self._state = event.state
             if piece.form is Form.WHOLE:
-                self._run, self._has_base, self._older_nonces = self._joining, True, {}
+                self._run, self._has_base, self._early_nonces = self._joining, True, {}
         return event
 
     def _parsed(self, record: ChannelRecord, form: Form, data: bytes) -> Acknowledged | Certified:
@@ -116,20 +118,23 @@ class EventRecords:
             raise ValueError(f"the entry at height {certificate.height} is missing before its certificate")
         return Certified(self._last.state, certificate)
 
-    def _took_older(self, record: ChannelRecord, event: Stored | None) -> Stored | None:
-        """Note a record in the format of versions 1 to 3 of the rules."""
-        key = hash(record.payload)
-        if isinstance(event, Acknowledged):
-            self._last, self._run_of_last = event, {key}
-            self._older_nonces |= {channel_id: key for channel_id, _ in event.nonces}
-        elif isinstance(event, Certified):
-            self._state, self._has_base = event.state, False
-            self._run = {key, *(self._run_of_last if refers_to_last(record) else ())}
-            gone = set(event.state.used_ids).difference(channel.id for channel in event.state.channels)
-            self._older_nonces = {it: key for it, key in self._older_nonces.items() if it not in gone}
+    def _read_whole_entry(self, payload: bytes) -> Acknowledged:
+        event, key = decode(unpacked(payload), Acknowledged), hash(payload)
+        self._last, self._run_of_last = event, {key}
+        self._early_nonces |= {channel_id: key for channel_id, _ in event.nonces}
+        return event
+
+    def _read_stored_state(self, payload: bytes) -> Certified:
+        from assent_migrations.channel_states import certified_in, refers_to_last
+
+        event = certified_in(payload, self._last)
+        self._state, self._has_base = event.state, False
+        self._run = {hash(payload), *(self._run_of_last if refers_to_last(payload) else ())}
+        gone = set(event.state.used_ids).difference(channel.id for channel in event.state.channels)
+        self._early_nonces = {it: key for it, key in self._early_nonces.items() if it not in gone}
         return event
 
     def needs(self, record: ChannelEntryRecord | ChannelStateRecord) -> bool:
         """Return False if a start can do without the record."""
         key = hash(record.payload)
-        return key in self._run or key in self._run_of_last or key in self._older_nonces.values()
+        return key in self._run or key in self._run_of_last or key in self._early_nonces.values()

@@ -20,10 +20,8 @@ OPENING, HIGHEST = 10 * SAT_VB, MAINNET_COMMITMENT_RATE // 4
 CORE_LIMIT = 10_000 * SAT_VB
 
 
-def opened(sats=SATS, rules=4, **changes):
-    world = World(2, 3)
-    world.rules = rules
-    return world.open(sats=sats, bounds=replace(BOUNDS, max_feerate=HIGHEST), **changes)
+def opened(sats=SATS, **changes):
+    return World(2, 3).open(sats=sats, bounds=replace(BOUNDS, max_feerate=HIGHEST), **changes)
 
 
 def funded(ours_sats=500_000, **changes):
@@ -228,8 +226,3 @@ def test_the_highest_rise_leaves_our_reserve_when_the_peer_fills_its_places():
 
 def test_we_set_no_rate_where_the_peer_funds():
     assert tag_of(opened().update, SetFee(HIGHEST)) == Tag.FEE_RANGE
-
-
-def test_older_rules_allow_neither_our_rate_nor_a_high_one_of_the_peer():
-    assert tag_of(funded(rules=3).update, SetFee(HIGHEST)) == Tag.FEE_RANGE
-    assert tag_of(peer_sends, opened(rules=3), HIGHEST + 1) == Tag.FEE_RANGE

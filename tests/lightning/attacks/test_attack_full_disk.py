@@ -82,9 +82,8 @@ def test_a_host_cannot_fill_the_disk_that_an_exit_needs(monkeypatch, has_rule):
         assert membership.opened(world.channel_id) and membership.state.payments
 
 
-@pytest.mark.parametrize("rules", [3, 4])
-def test_a_full_member_follows_in_memory_and_stores_what_justice_needs(rules):
-    world = Payers(3, 4, rules=rules)
+def test_a_full_member_follows_in_memory_and_stores_what_justice_needs():
+    world = Payers(3, 4)
     measure(world, FULL, "node3")
     membership, before = world.member("node3").membership, stored_bytes(world, "node3")
     last = membership.promises.last
@@ -159,9 +158,8 @@ def test_a_full_member_is_not_called_asleep():
     assert totals_of(world.status(), 3).warnings[0].code == "members-asleep"
 
 
-@pytest.mark.parametrize("rules", [3, 4])
-def test_members_hear_of_each_others_disks(rules):
-    world = Unhosted(2, 3, rules=rules).accept()
+def test_members_hear_of_each_others_disks():
+    world = Unhosted(2, 3).accept()
     world.listen("node0")
     measure(world, FULL, "node2")
     assert "node2" in own_findings(world, "node0")["channel-disk-low"].text

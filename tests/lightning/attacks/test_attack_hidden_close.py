@@ -80,16 +80,6 @@ def test_a_peer_that_fails_an_htlc_which_it_has_taken_stops_no_other_channel(is_
     assert is_paid(world, invoice), world.hosted().parts.log.worker.trouble
 
 
-def test_it_stops_the_other_channel_under_the_old_rules():
-    world = TwoPeers(3, 4, rules=3)
-    world.take_and_sweep()
-    invoice = world.invoice(5_000_000)
-    world.revoke()
-    assert not world.has_failed()
-    world.use(world.honest)
-    assert not is_paid(world, invoice, ms=6_000)
-
-
 @with_and_without_the_rule
 def test_a_stale_view_states_no_failure(monkeypatch, has_rule):
     world = Hiding()
@@ -216,16 +206,6 @@ def test_a_failure_whose_certificate_only_the_client_gets_is_still_defended(monk
     assert all(world.member(name).membership.state.payments for name in world._running_nodes())
     world.confirm_all(world.commitment, world.success)
     assert world.run(world.is_punished, ms=25_000)
-
-
-@pytest.mark.parametrize("is_swept", [False, True])
-def test_a_failure_that_is_under_way_at_the_upgrade_ends_by_the_new_rules(is_swept):
-    world = Hiding(rules=3, spare=True)
-    if is_swept:
-        world.take_and_sweep()
-    world.upgrade()
-    world.revoke()
-    assert world.has_failed() != is_swept and not world.refusals
 
 
 @pytest.mark.parametrize("is_swept", [False, True])

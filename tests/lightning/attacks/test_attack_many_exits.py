@@ -27,8 +27,8 @@ LIFE_BLOCKS, COIN_SATS = 147, 10_000_000
 class Crowd(Many):
     """`revealed` has the preimages that silent peers have got."""
 
-    def __init__(self, channels, coins=1, sats=500_000, rules=None):
-        super().__init__(2, 3, books=channels, rules=rules)
+    def __init__(self, channels, coins=1, sats=500_000):
+        super().__init__(2, 3, books=channels)
         self.blocks.unspent.clear()
         coin = Output(COIN_SATS, self.wallet.public.script(WalletPath(0, 0)))
         self.blocks.offer(Tx((Input(fresh(), 0, 0),), (coin,) * coins))
@@ -94,13 +94,6 @@ def test_a_hostile_host_gets_only_the_preimages_that_can_be_claimed_in_time(monk
     world = Crowd(20)
     world.take_preimages(world.peers)
     assert (len(world.revealed), world.lost()) == (8, 0)
-
-
-def test_it_gets_no_more_by_keeping_open_channels_under_older_rules(monkeypatch):
-    monkeypatch.setattr(Members, "exits_in_time", lambda _: 128)
-    world = Crowd(10, rules=3)
-    world.take_preimages(world.peers)
-    assert (world.status().state.rules, len(world.revealed), world.lost()) == (2, 8, 0)
 
 
 def test_without_the_rule_htlcs_expire_while_they_wait_for_the_coin(monkeypatch):

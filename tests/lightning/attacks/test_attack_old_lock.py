@@ -7,7 +7,7 @@ of a 3-of-4, and with one rule removed.
 import pytest
 from msgspec.structs import replace
 from worlds.channel_log import tag_of
-from worlds.channel_returns import bring_back, lose, with_hostile_member, with_upgrades
+from worlds.channel_returns import bring_back, lose, with_hostile_member
 
 from cluster.features.channels.protocol import orders
 from cluster.features.channels.signer import following
@@ -102,7 +102,7 @@ def bring_two_members_back_on_an_old_state():
     world.commit(world.take())
     assert world.secret(first)
     world.state, world.certificate = old
-    steps = *with_upgrades(world, lose(world.members[1], disks[1])), lose(world.members[2], disks[2])
+    steps = lose(world.members[1], disks[1]), lose(world.members[2], disks[2])
     entry, state = world.entry(*steps), world.apply(*steps)
     acks = [world.members[0].acknowledge(entry, state)]
     for member in world.members[1:]:

@@ -76,7 +76,9 @@ def accept_an_htlc_that_a_commitment_from_version_1_may_lack():
     world = channel_log.World(2, 3, hostile={0}).open()
     world.__class__ = World
     step = world.be_offered(world.invoice())
-    world.commit(Upgrade(2), step)
+    world.lower_rules(1)
+    world.commit(Upgrade(4))
+    world.commit(step)
     assert preimage(world, step.invoice)
 
 

@@ -9,7 +9,7 @@ from worlds.forwards_on_chain import ForwardWatchers
 from cluster.features.channels.protocol.payment_orders import ShowPreimage
 from lightning.log.forwarding import DELTA_BLOCKS
 from lightning.log.receiving import EXIT_BLOCKS
-from lightning.log.state import ISOLATION_RULES, Forwarding, ForwardStage
+from lightning.log.state import Forwarding, ForwardStage
 
 EXPIRY = 50
 DEADLINE = EXPIRY + DELTA_BLOCKS
@@ -62,7 +62,7 @@ def test_a_forward_without_verdicts_does_not_split_the_choice_of_a_timeout(world
 
 
 def test_a_preimage_that_one_member_is_shown_does_not_split_the_order_of_exits(world):
-    world.fields["rules"], small = ISOLATION_RULES, htlc(False, 0, DEADLINE, 30_000)
+    small = htlc(False, 0, DEADLINE, 30_000)
     decoy = world.open(small, balances=balances_with(small, htlc(False, 1, DEADLINE, 400_000)))
     paid = world.open(htlc(False, 2, DEADLINE, 300_000))
     world.members[0].obey(ShowPreimage(preimage(1)), world.now)

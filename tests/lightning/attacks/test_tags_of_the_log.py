@@ -13,7 +13,7 @@ from lightning.bolt3.tx import Tx
 from lightning.log import commitments, mutual, sessions
 from lightning.log.certificates import certificate_of
 from lightning.log.state import Settle
-from lightning.log.steps import Drop, FactKind, Rename, Seen, Sign, Upgrade
+from lightning.log.steps import Drop, FactKind, Rename, Seen, Sign
 from lightning.log.tags import Tag
 from lightning.terms import Balances
 from tests.lightning.attacks import test_attack_fee_and_close as closes
@@ -111,8 +111,7 @@ def revoke_for_a_commitment_whose_htlc_we_cannot_claim():
 
 def count_an_htlc_that_no_commitment_has():
     world = hostile(Paying)
-    world.preimages = {}
-    world.commit(Upgrade(2), world.propose(we_fund=True))
+    world.commit(world.propose(we_fund=True))
     payment = world.payment()
     world.commit(world.approval(payment), world.peer.fund(), Sign(world.channel.id, (world.add(payment),)))
     assert world.state.paying(payment.id).parts and not world.channel.theirs[0].balances.htlcs

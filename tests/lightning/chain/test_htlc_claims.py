@@ -15,7 +15,7 @@ from lightning.claims import ClaimTag
 from lightning.htlc_deadlines import GIVE_UP_BLOCKS, overdue
 from lightning.htlc_duties import transactions_before
 from lightning.log.events import LockOpened
-from lightning.log.state import ISOLATION_RULES, Settle, Stage
+from lightning.log.state import Settle, Stage
 from lightning.log.steps import Entry, FactKind, Offered, Take
 from lightning.terms import Balances
 from lightning.values import MAX_HTLCS
@@ -168,7 +168,6 @@ def test_expired_and_small_htlcs_wait_and_no_leader_gets_them_signed_first(world
 
 @pytest.mark.parametrize("sats", [3_000, 12_499, 12_500, 99_999, 100_000])
 def test_larger_htlcs_go_first_in_as_many_transactions_as_the_exit_allows_for(world, sats):
-    world.fields["rules"] = ISOLATION_RULES
     world.give(50_000)
     sizes = [800_000] + [99_999] * (sats < 99_999)
     others = [htlc(False, 1 + n, FAR, size) for n, size in enumerate(sizes)]
@@ -398,13 +397,6 @@ def test_a_second_level_is_found_by_a_member_that_scans_long_after_it(world, tmp
     world.set()
     world.look()
     assert world.kinds() == [ClaimKind.DELAYED, ClaimKind.SECOND_DELAYED]
-
-
-def test_under_the_first_rules_no_claim_is_new_to_a_coordinator_of_release_10(world):
-    world.fields["rules"] = 1
-    world.open(htlc(False, 0, FAR))
-    world.close_by(is_ours=False)
-    assert world.kinds() == [ClaimKind.TO_REMOTE]
 
 
 def test_a_claim_survives_its_encoding_for_the_coordinator(world):

@@ -226,7 +226,7 @@ def test_a_leader_cannot_keep_further_coins_from_another_channel_with_these_chil
 
 
 def test_children_that_nobody_signs_crowd_no_claim_out_of_a_report(world, monkeypatch):
-    monkeypatch.setattr(fair_shares, "max_channels", lambda state: 1)
+    monkeypatch.setattr(fair_shares, "MAX_CHANNELS", 1)
     world.send()
     other = world.open()
     world.publish(world.parties.commitment(other, is_ours=True), other)

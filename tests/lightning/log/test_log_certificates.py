@@ -34,7 +34,7 @@ def with_first_ack(certificate, **changes):
 @pytest.mark.parametrize(
     "alter",
     [
-        lambda c: replace(c, height=2),
+        lambda c: replace(c, height=c.height + 1),
         lambda c: replace(c, entry_hash=OTHER),
         lambda c: replace(c, state_hash=OTHER),
         lambda c: replace(c, acks=c.acks[:2]),

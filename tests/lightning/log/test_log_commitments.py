@@ -4,13 +4,13 @@ from random import Random
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_log import LND_LIMITS, OUR_LIMITS, World, tag_of
+from worlds.channel_log import LND_LIMITS, OUR_LIMITS, World, fails_due, is_sign_due, tag_of
 from worlds.nested import fresh, number, scalar
 
 from lightning.bolt3 import shachain
 from lightning.book import BOOK_TAG, Purpose
 from lightning.keys import revealed_point
-from lightning.log import commitments, mutual, queries, sessions, signers, sizes
+from lightning.log import commitments, mutual, queries, sessions, signers
 from lightning.log.queries import INVALID_ONION_KEY, Resend
 from lightning.log.state import Add, Fail, SetFee
 from lightning.log.steps import FactKind, Revoked, Sign
@@ -41,7 +41,7 @@ def test_the_peers_htlcs_are_taken_and_then_failed(world):
     world.receive()
     assert [len(ours.htlc_signatures) for ours in world.channel.ours] == [0, 1]
     assert revealed_point(world.secret(first)).to_bytes() == world.book.point(0)
-    assert queries.is_sign_due(world.channel) and not queries.fails_due(world.channel)
+    assert is_sign_due(world.channel) and not fails_due(world.channel)
     world.settle()
     assert world.peer.received == [Fail(0, INVALID_ONION_KEY), Fail(1, INVALID_ONION_KEY)]
     assert mutual.is_quiet(world.channel) and world.channel.ours[0].balances == first.balances
@@ -91,7 +91,7 @@ def test_commitments_may_cross_in_any_order(seed):
             we_hear(to_us.pop(0))
         elif choice == 2 and to_peer:
             peer_hears(to_peer.pop(0))
-        elif choice == 3 and queries.is_sign_due(world.channel):
+        elif choice == 3 and is_sign_due(world.channel):
             crossings += bool(to_us)
             to_peer.append(world.sign())
             world.commit(to_peer[-1])
@@ -139,14 +139,6 @@ def test_an_htlc_id_does_not_come_back(world):
     world.settle()
     offered = replace(world.offered(), updates=tuple(world.peer.sent))
     assert tag_of(world.take, offered) == Tag.COMMITMENT
-
-
-def test_the_wallet_has_a_limit_on_htlcs(world, monkeypatch):
-    monkeypatch.setattr(sizes, "MAX_WALLET_HTLCS", 1)
-    world.peer.add()
-    world.receive()
-    world.open(book=1).peer.add()
-    assert tag_of(world.apply, world.take()) == Tag.HTLC_COUNT
 
 
 def test_only_a_funder_that_can_pay_sets_the_fee_rate():
@@ -257,7 +249,7 @@ def test_a_channel_takes_no_commitment_without_an_exit_lock_for_the_next(world):
         )
 
     assert [queries.is_book_low(at(lock)) for lock in (255, 256)] == [False, True]
-    assert tag_of(commitments.offered_commitment, world.group, at(511), offered, 1) == Tag.BOOK_USED_UP
+    assert tag_of(commitments.offered_commitment, world.group, at(511), offered) == Tag.BOOK_USED_UP
     assert tag_of(signers.rename, world.group, at(511), world.named(511)) == Tag.BOOK_USED_UP
     assert tag_of(signers.rename, world.group, at(510), world.named(511)) is None
 

@@ -1,20 +1,17 @@
-"""The upgrade to version 4 of the rules, and the fact that a failed HTLC needs from then on."""
+"""The fact that a failed HTLC needs before it is free."""
 
-import pytest
-from msgspec.structs import replace
 from worlds.channel_log import tag_of
 from worlds.paying_log import World
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
 from lightning.log import failing, queries, upgrading
-from lightning.log.certificates import sign_verdict
-from lightning.log.steps import FactKind, KnownRules, Sign, Upgrade
+from lightning.log.steps import FactKind, Sign, Upgrade
 from lightning.log.tags import Tag
 
 
-def before_revocation(rules=4, **terms):
+def before_revocation(**terms):
     """Return a world and a payment whose HTLC only the peer's older commitment still has."""
-    world = World(rules=rules).open(we_fund=True)
+    world = World().open(we_fund=True)
     payment = world.pay(world.payment(**terms))
     world.peer_fails()
     world.receive()
@@ -40,20 +37,15 @@ def end_before_the_fact():
 
 
 def revoked_beside_the_upgrade():
-    world, payment = before_revocation(rules=3)
+    world, payment = before_revocation()
+    world.lower_rules(3)
     revoked = world.peer.revoke()
 
     def strike():
-        world.commit(revoked, *world.upgrading())
+        world.commit(revoked, Upgrade(4))
         assert world.state.rules == 4 and not world.state.paying(payment.id).parts
 
     return strike
-
-
-def upgrade_that_only_w_members_know():
-    world = World(rules=3).open()
-    [step] = world.upgrading()
-    return lambda: world.commit(replace(step, verdicts=step.verdicts[: world.group.w]))
 
 
 def always(module, name, result):
@@ -65,8 +57,7 @@ def always(module, name, result):
         Attack(Tag.LOG_STEP, gone_while_live, always(failing, "is_failed", True)),
         Attack(Tag.PAYMENT_APPROVED, retry_before_the_fact, always(failing, "needs_fact", False)),
         Attack(Tag.PAYMENT_ENDED, end_before_the_fact, always(failing, "needs_fact", False)),
-        Attack(Tag.LOG_STEP, revoked_beside_the_upgrade, always(upgrading, "check_alone", None)),
-        Attack(Tag.LOG_VERDICTS, upgrade_that_only_w_members_know, always(upgrading, "check_known", None)),
+        Attack(Tag.LOG_STEP, revoked_beside_the_upgrade, always(upgrading, "check_allowed", None)),
     ]
 )
 def test_only_its_rule_stops_the_attack(attack):
@@ -82,9 +73,8 @@ def test_the_fact_frees_a_failed_htlc_once():
     assert tag_of(world.apply, gone) == Tag.LOG_STEP
 
 
-@pytest.mark.parametrize(("rules", "msat"), [(2, 5_000_000), (3, 5_000_000), (4, 2_999_999)])
-def test_dust_and_any_htlc_under_older_rules_are_freed_by_the_revocation(rules, msat):
-    world, payment = before_revocation(rules, msat=msat)
+def test_dust_is_freed_by_the_revocation():
+    world, payment = before_revocation(msat=2_999_999)
     world.commit(world.peer.revoke())
     assert not world.end(payment).sent_msat
 
@@ -93,15 +83,3 @@ def test_a_part_without_its_fact_counts_as_sent_when_its_channel_is_resolved():
     world, payment = before_revocation()
     world.commit(world.peer.revoke(), world.seen(FactKind.CLOSED), world.seen(FactKind.RESOLVED))
     assert world.end(payment).sent_msat == payment.msat
-
-
-def test_an_upgrade_needs_the_word_of_different_members_on_its_own_version():
-    world = World(rules=2).open()
-    [step], last = world.upgrading(), world.members[3]
-    for wrong in (step.verdicts[0], sign_verdict(world.group, KnownRules(3), 3, last.sign)):
-        assert tag_of(world.apply, Upgrade(4, (*step.verdicts[:3], wrong))) == Tag.LOG_VERDICTS
-    assert tag_of(world.apply, replace(step, rules=3)) == Tag.LOG_STEP
-    before = world.state.channels
-    world.commit(step)
-    assert world.state.channels == before
-    assert tag_of(world.apply, step) == tag_of(world.apply, replace(step, rules=5)) == Tag.LOG_STEP

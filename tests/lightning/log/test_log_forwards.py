@@ -88,10 +88,9 @@ def test_the_limits_of_a_forward_are_exact(world):
     assert tag_of(world.apply, world.up().signing(add)) == Tag.ROUTING_BALANCED
 
 
-def test_older_rules_take_nothing_that_older_members_cannot_read():
-    world = World(2, 3, rules=3).open_both()
+def test_the_fields_of_a_forward_count_for_nothing_without_its_start():
+    world = World(2, 3).open_both()
     forward = world.forward_of(world.incoming())
-    assert tag_of(world.apply, StartForward(forward)) == Tag.LOG_STEP
     assert tag_of(world.apply, Unforward(forward.id)) == Tag.HTLC_ONE_USE
     assert tag_of(world.apply, replace(world.signing(Fail(0, 0)), verdicts=((),))) == Tag.LOG_VERDICTS
     assert tag_of(world.apply, world.signing(world.adding(forward))) == Tag.LOG_VERDICTS

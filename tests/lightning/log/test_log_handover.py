@@ -13,13 +13,12 @@ from lightning.log.steps import CertifiedEntry, Handover, Resume, Upgrade
 from lightning.log.tags import Tag
 
 EPOCH = b"e" * 32
-UPGRADES = Upgrade(2), Upgrade(3)
 
 
 def handed_over():
     """Return a world after `members`, and the new group: the same keys in another order."""
     world = World().open()
-    world.commit(*UPGRADES, Handover(EPOCH))
+    world.commit(Handover(EPOCH))
     new = replace(world.group, members=world.group.members[::-1], epoch=EPOCH)
     return world, replace(new, sharings=(world.group, new))
 
@@ -34,31 +33,28 @@ def resumed(world, new, step):
     return validator.apply(new, world.state, world.entry(step))
 
 
-def test_members_needs_the_rules_and_is_the_last_step_of_the_old_members():
+def test_members_is_the_last_step_of_the_old_members():
     world = World().open()
-    assert tag_of(world.apply, Handover(EPOCH)) == Tag.LOG_STEP
-    assert tag_of(world.apply, *UPGRADES, Handover(EPOCH), world.seen("closed")) == Tag.LOG_ORDER
-    assert tag_of(world.apply, *UPGRADES, Resume(())) == Tag.LOG_ORDER
-    world.commit(*UPGRADES, Handover(EPOCH))
+    assert tag_of(world.apply, Handover(EPOCH), world.seen("closed")) == Tag.LOG_ORDER
+    assert tag_of(world.apply, Resume(())) == Tag.LOG_ORDER
+    world.commit(Handover(EPOCH))
     assert tag_of(world.apply) == tag_of(world.apply, Resume(retirements(world))) == Tag.LOG_ORDER
 
 
-def test_older_rules_refuse_a_long_branch_also_where_no_lock_is_checked():
+def test_a_log_that_was_handed_over_under_lower_rules_resumes_and_then_upgrades():
     world, new = handed_over()
-    [channel], named = world.state.channels, world.named(2)
-    listing = tuple(
-        handover.sign_retirement(world.group, world.state, i, [channel.id], world.members[i].sign)
-        for i in range(3)
-    )
-    for length, tag in ((19, None), (20, Tag.LOG_STEP)):
-        signers = replace(named, exit_lock=replace(named.exit_lock, branch=(fresh(),) * length))
-        assert tag_of(resumed, world, new, Resume(listing, ((channel.id, signers),))) == tag
+    state = replace(world.state, rules=3)
+    resume = Resume(retirements(world))
+    assert tag_of(validator.apply_steps, new, state, [Upgrade(4)]) == Tag.LOG_ORDER
+    state = validator.apply_steps(new, state, [resume])
+    assert tag_of(validator.apply_steps, new, state, [world.seen("closed")]) == Tag.LOG_STEP
+    assert validator.apply_steps(new, state, [Upgrade(4)]).rules == 4
 
 
 def test_members_waits_for_revocations_fundings_and_preimages():
     world = World().open()
-    assert tag_of(world.apply, *UPGRADES, world.take(), Handover(EPOCH)) == Tag.LOG_STEP
-    assert tag_of(World().open(we_fund=True, funded=False).apply, *UPGRADES, Handover(EPOCH)) == Tag.LOG_STEP
+    assert tag_of(world.apply, world.take(), Handover(EPOCH)) == Tag.LOG_STEP
+    assert tag_of(World().open(we_fund=True, funded=False).apply, Handover(EPOCH)) == Tag.LOG_STEP
     accepted = Accepted(InvoiceLock(fresh(), 1, bytes(129)), ())
     for preimage, tag in ((None, Tag.LOG_STEP), (fresh(), None)):
         state = replace(world.state, accepted=(replace(accepted, preimage=preimage),))

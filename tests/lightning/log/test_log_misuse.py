@@ -2,16 +2,16 @@
 
 import pytest
 from msgspec.structs import replace
-from worlds import channel_log, forwarding_log
+from worlds import forwarding_log
 from worlds.channel_log import PEER_SCRIPT, tag_of
 from worlds.nested import fresh
 from worlds.paying_log import World
 
 from lightning.book import Purpose
-from lightning.log import mutual, queries, receiving, sessions, sizes, validator
+from lightning.log import mutual, queries, receiving, sessions
 from lightning.log.forward_queries import check_may_add
 from lightning.log.state import SetFee, Settle
-from lightning.log.steps import FactKind, Handover, Pay, Rename, Sign, Upgrade
+from lightning.log.steps import FactKind, Handover, Pay, Rename, Sign
 from lightning.log.tags import Tag
 
 OFFER = mutual.Offer(500, 0, PEER_SCRIPT, True, bytes(66))
@@ -78,14 +78,6 @@ def test_an_invoice_accepts_only_the_first_of_two_whole_payments(world):
     assert tag_of(world.apply, first, second) == Tag.HTLC_ONE_USE
 
 
-@pytest.mark.parametrize(("rules", "tag"), [(3, Tag.HTLC_COUNT), (4, None)])
-def test_only_older_rules_limit_the_accepted_htlcs_of_the_whole_wallet(rules, tag, monkeypatch):
-    monkeypatch.setattr(sizes, "MAX_ACCEPTED_PARTS", 1)
-    world = World(2, 3, rules=rules).open()
-    world.commit(world.be_offered(world.invoice()))
-    assert tag_of(world.apply, world.be_offered(world.invoice())) == tag
-
-
 def test_no_member_is_the_first_to_open_a_preimage_once_the_log_has_the_channel_closed(world):
     """This holds also if the member's own chain backend does not show the close."""
     world.commit(world.be_offered(world.invoice()))
@@ -113,20 +105,6 @@ def test_no_forward_is_added_once_the_book_of_the_incoming_channel_is_low():
     forward = world.start()
     assert tag_of(check_may_add, world.apply(), forward) is None
     assert tag_of(check_may_add, world.apply(*renames(world.up(), 256)), forward) == Tag.BOOK_USED_UP
-
-
-def test_version_1_takes_no_more_steps_in_an_entry_than_release_10_reads():
-    world = channel_log.World(2, 3).open()
-    steps = renames(world, validator.MAX_FIRST_STEPS + 1)
-    assert tag_of(world.apply, *steps[:-1]) is None
-    assert tag_of(world.apply, *steps) == Tag.LOG_STEP
-    assert tag_of(world.apply, Upgrade(2), *steps) is None
-
-
-def test_an_upgrade_names_no_member_twice_even_beside_enough_others():
-    world = World(2, 3, rules=3).open()
-    [step] = world.upgrading()
-    assert tag_of(world.apply, Upgrade(4, (*step.verdicts, step.verdicts[0]))) == Tag.LOG_VERDICTS
 
 
 def test_a_channel_without_a_funding_coin_is_neither_closed_nor_handed_over(world):

@@ -35,7 +35,6 @@ def test_either_side_opens(we_fund):
 
 def test_an_entry_follows_the_certified_one():
     world = World()
-    world.commit()
     first = world.certificate
     world.commit()
     for entry, tag in (
@@ -53,7 +52,7 @@ def test_an_entry_follows_the_certified_one():
 @pytest.mark.parametrize(
     ("changes", "tag"),
     [
-        ({"last_height": 0}, Tag.LOG_VERDICTS),
+        ({"last_height": 1}, Tag.LOG_VERDICTS),
         ({"we_fund": True, "push_msat": 1}, Tag.NO_PUSH),
         ({"push_msat": SATS * 1000 + 1}, Tag.INITIAL_VALUE),
         ({"push_msat": (SATS - 3_079) * 1000}, Tag.INITIAL_VALUE),
@@ -63,7 +62,7 @@ def test_an_entry_follows_the_certified_one():
         ({"limits": replace(OUR_LIMITS, dust_sats=353)}, Tag.DUST),
         ({"limits": replace(OUR_LIMITS, delay=0)}, Tag.DELAY),
         ({"limits": replace(OUR_LIMITS, max_htlcs=31)}, Tag.TERMS),
-        ({"last_height": 1, "feerate": 253}, None),
+        ({"last_height": 2, "feerate": 253}, None),
         ({"push_msat": (SATS - 3_080) * 1000}, None),
     ],
 )
@@ -80,10 +79,9 @@ def test_a_proposal_needs_verdicts_on_itself_and_a_signed_book():
     assert tag_of(world.apply, replace(step, proposal=forged, verdicts=world.verdicts(forged))) == BOOK_TAG
 
 
-@pytest.mark.parametrize(("rules", "most"), [(3, 32), (4, 128)])
-def test_the_rules_limit_the_number_of_channels(rules, most):
+def test_the_rules_limit_the_number_of_channels():
     world = proposed()
-    full = State(rules=rules, channels=world.state.channels * most)
+    full = State(channels=world.state.channels * 128)
     opening.check_proposal(world.group, replace(full, channels=full.channels[1:]), world.proposal)
     assert tag_of(opening.check_proposal, world.group, full, world.proposal) == Tag.LOG_STEP
 

@@ -1,19 +1,17 @@
-"""Under version 2 of the rules a wallet pays and is paid, and agrees with its peer to the millisatoshi."""
+"""A wallet pays and is paid, and agrees with its peer to the millisatoshi."""
 
 from random import Random
 
 import pytest
 from msgspec.structs import replace
-from worlds import channel_log
 from worlds.channel_log import LND_LIMITS, tag_of
 from worlds.paying_log import FEE_MSAT, MSAT, World
 
-from lightning.log import mutual, paying, queries, sizes, validator
+from lightning.log import mutual, paying, queries
 from lightning.log.certificates import check_verdict, ends_in, sign_verdict
 from lightning.log.state import MAX_AHEAD, MAX_PARTS, Add, Fail, Settle
-from lightning.log.steps import CertifiedEntry, End, FactKind, Lapsed, Pay, Preimage, Upgrade
+from lightning.log.steps import CertifiedEntry, End, FactKind, Lapsed, Pay, Preimage
 from lightning.log.tags import Tag
-from lightning.values import encode
 
 PUSHED_MSAT = 200_000_000
 
@@ -262,19 +260,6 @@ def test_the_state_remembers_a_bounded_number_of_payments(monkeypatch):
     world.commit(Pay(three))
 
 
-def test_a_full_wallet_refuses_new_htlcs_and_still_ends_the_old(monkeypatch):
-    world = World(2, 3, rules=3).open()
-    payment, accept = world.pay(), world.be_offered(world.invoice())
-    monkeypatch.setattr(sizes, "MAX_CHARGED_BYTES", 0)
-    assert tag_of(world.apply, world.signing(world.add(payment, 1))) == Tag.HTLC_COUNT
-    world.peer_settles(payment)
-    world.update(Settle(0), before=(accept,))
-    world.exchange()
-    assert our_msat(world) == PUSHED_MSAT
-    world.peer.add()
-    assert tag_of(world.apply, world.take()) == Tag.HTLC_COUNT
-
-
 def test_a_lapse_is_no_approval_and_is_about_one_payment():
     world = opened()
     payment, member = world.payment(), world.members[0]
@@ -284,35 +269,3 @@ def test_a_lapse_is_no_approval_and_is_about_one_payment():
     step = world.approval(payment)
     swapped = (replace(step.verdicts[0], signature=verdict.signature), *step.verdicts[1:])
     assert tag_of(world.apply, Pay(payment, swapped)) == Tag.PAYMENT_APPROVED
-
-
-def test_version_1_takes_and_stores_nothing_that_release_10_cannot_read():
-    world = channel_log.World(2, 3).open()
-    payment = World(2, 3).open().payment()
-    world.peer.add()
-    world.receive()
-    world.send()
-    world.commit(world.peer.revoke())
-    stored = b"".join(world.members[0].stored)
-    new_fields = [
-        "our_next_htlc_id",
-        "signed_at",
-        "first_payable_id",
-        "payments",
-        "entered",
-        "accepted",
-        "rules",
-    ]
-    assert not [name for name in new_fields if encode(name) in stored] and encode("took_last") in stored
-    sign = world.sign()
-    for steps in (
-        [Pay(payment)],
-        [Preimage(bytes(32))],
-        [replace(sign, updates=(Fail(0, 0),))],
-        [replace(sign, updates=(Settle(0),))],
-        [Upgrade(1)],
-        [Upgrade(validator.RULES + 1)],
-        [Upgrade(2), Upgrade(2)],
-    ):
-        assert tag_of(world.apply, *steps)
-    world.commit(Upgrade(2), Pay(payment), replace(sign, updates=(Fail(0, 0),)))

@@ -7,30 +7,15 @@ import pytest
 from msgspec.structs import replace
 from worlds import forwarding_log, paying_log
 from worlds.channel_log import World, tag_of
-from worlds.full_wallet import full_channel
 
-from lightning.log import sizes, validator
+from lightning.log import validator
 from lightning.log.state import (
-    MAX_AHEAD,
-    MAX_ENTERED,
-    MAX_FUNDING_INPUTS,
-    MAX_INDEXES,
-    OLD_MAX_PAYMENTS,
-    Accepted,
-    Add,
-    Fail,
-    InvoiceLock,
-    Part,
-    Paying,
-    Payment,
-    SetFee,
     Settle,
     State,
 )
 from lightning.log.steps import Entry, FactKind, Open, Rename, Seen, Unforward
 from lightning.log.tags import Tag
-from lightning.terms import Htlc
-from lightning.values import MAX_HTLCS, OLD_MAX_CHANNELS, Refusal, decode, encode
+from lightning.values import MAX_HTLCS, Refusal, decode, encode
 
 NUMBERS = (0, 1, 2, 252, 354, 511, 512, 2**16 - 1, 2**32 - 1, 21 * 10**14, 21 * 10**17, 2**63 - 1)
 
@@ -135,61 +120,6 @@ def refusals_of_mutations(world, random, count):
                 assert decode(encode(after), State) == after
         state = validator.apply(world.group, state, entry)
     return outcomes
-
-
-def test_the_largest_state_stays_within_its_limit():
-    """Otherwise peers could fill the state until no step, not even a fail or a close, is accepted."""
-    world = World().open()
-    channel, big = world.channel, 2**62
-    count = -(-sizes.MAX_WALLET_HTLCS // OLD_MAX_CHANNELS)
-    htlcs = (Htlc(False, big, 10**18, bytes(32), 2**31, bytes(32)),) * count
-    balances = replace(channel.ours[0].balances, ours_msat=10**18, theirs_msat=10**18, htlcs=htlcs)
-    adds, fails = (*map(Add, htlcs), SetFee(2**31)), (Fail(big, 2**15),) * count
-    largest = replace(
-        channel,
-        ours=(replace(channel.ours[0], balances=balances, htlc_signatures=(bytes(64),) * count),) * 2,
-        theirs=(replace(channel.theirs[0], balances=balances),) * 2,
-        their_next_point=bytes(33),
-        revoked_lock=channel.next_signers.exit_lock,
-        their_secrets=((big, bytes(32)),) * 49,
-        signed=fails,
-        acked=fails,
-        taken=adds,
-        returned=adds,
-        funding_inputs=((bytes(32), 2**31),) * MAX_FUNDING_INPUTS,
-    )
-    used = (MAX_INDEXES - 1,) * MAX_INDEXES, (bytes(32),) * 3 * MAX_INDEXES
-    state = State(big, 1, (largest,) * OLD_MAX_CHANNELS, *used)
-    assert validator.apply_steps(world.group, state, ()) == state
-    assert (
-        tag_of(validator.apply_steps, world.group, replace(state, channels=state.channels * 2), ())
-        == Tag.LOG_STEP
-    )
-    listing = replace(world.certificate.acks[0], listed=(bytes(32),) * OLD_MAX_CHANNELS)
-    certificate = replace(world.certificate, acks=(listing,) * 7)
-    assert sizes.MAX_STATE_BYTES + validator.MAX_ENTRY_BYTES + len(encode(certificate)) < 995 * 1024
-
-
-def test_a_wallet_that_pays_is_charged_all_that_its_state_can_take():
-    """Only what enters a state is checked, so nothing that it already holds may outgrow its charge."""
-    channel, big = World().open().channel, 2**62
-    part, payment = (
-        Part(bytes(32), big, 10**18, 2**31),
-        Payment(bytes(32), bytes(32), 10**18, 10**18, 2**31, big),
-    )
-    empty, full = (len(encode(full_channel(channel, count))) for count in (0, 100))
-    assert empty <= sizes.CHANNEL_BYTES and (full - empty) / 100 + len(encode(part)) <= sizes.HTLC_BYTES
-    assert len(encode(((bytes(32), 2**31),) * MAX_FUNDING_INPUTS)) + 20 + 34 <= sizes.FUNDING_BYTES
-    rest = State(
-        big,
-        2,
-        used_indexes=(MAX_INDEXES - 1,) * MAX_INDEXES,
-        payments=(Paying(payment, True, (), 10**18, bytes(32)),) * OLD_MAX_PAYMENTS,
-        entered=(*((big, b""),) * MAX_AHEAD, (big, bytes(8 * MAX_ENTERED))),
-        accepted=(Accepted(InvoiceLock(bytes(32), 10**18, bytes(129)), (part,), bytes(32)),)
-        * sizes.MAX_ACCEPTED_PARTS,
-    )
-    assert len(encode(rest)) + 4_096 + sizes.MAX_CHARGED_BYTES <= sizes.MAX_STATE_BYTES
 
 
 def test_an_oversized_entry_is_refused():

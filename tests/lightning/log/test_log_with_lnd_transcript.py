@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_log import World
+from worlds.channel_log import World, fails_due, is_sign_due
 
 from curve import (
     KeyAggregate,
@@ -26,7 +26,7 @@ from curve import (
 from lightning.bolt3 import shachain
 from lightning.bolt3.tx import Tx
 from lightning.book import Lock, ProvenLock
-from lightning.log import commitments, mutual, opening, queries, sessions
+from lightning.log import commitments, mutual, opening, sessions
 from lightning.log.state import Add, Stage, TheirCommitment
 from lightning.log.steps import Offered, Revoked, Sign, Take
 from lightning.terms import Balances, Htlc, Side, Terms
@@ -126,15 +126,15 @@ def test_an_htlc_of_lnd_is_taken_and_failed(world, monkeypatch):
                     ),
                 )
             case wire.CommitmentSigned(psig_with_nonce=signed) if by_us:
-                assert queries.is_sign_due(channel)
-                channel = commitments.sign(channel, Sign(channel.id, queries.fails_due(channel)), 1)
+                assert is_sign_due(channel)
+                channel = commitments.sign(channel, Sign(channel.id, fails_due(channel)))
                 built = sessions.their_commitment(channel, channel.theirs[-1].number)
                 assert is_signed(built.digest, signed, position, by_us=True)
             case wire.CommitmentSigned(psig_with_nonce=signed, htlc_signatures=signatures):
                 offered = Offered(channel.id, updates, secret_lock(position), *signed, bytes(66), signatures)
                 named = world.named(channel.next_signers.exit_lock.number + 1)
                 channel, updates = (
-                    commitments.take(world.group, channel, Take(offered, bytes(32), named), 1),
+                    commitments.take(world.group, channel, Take(offered, bytes(32), named)),
                     (),
                 )
             case wire.RevokeAndAck() if by_us:

@@ -12,18 +12,16 @@ from lightning.book import Purpose
 from lightning.log import mutual, queries, sessions, updates, validator
 from lightning.log.certificates import certificate_of, sign_ack, sign_verdict
 from lightning.log.opening import first_balances
-from lightning.log.state import ISOLATION_RULES, State
+from lightning.log.state import State
 from lightning.log.steps import (
     End,
     Entry,
-    KnownRules,
     NamedSigners,
     Offered,
     Rename,
     Revoked,
     Sign,
     Take,
-    Upgrade,
 )
 from lightning.signing import combine_funding
 from lightning.values import Refusal
@@ -46,14 +44,13 @@ class Proposed(NamedTuple):
 class Host:
     """`circle` has the honest members that it works with. The others hear nothing unless it needs them.
 
-    `upgrades_in` counts the entries that it builds until it moves the log to version 4.
     `verdicts` has those that it has collected, by the id of their forward.
     """
 
     def __init__(self, run, state, certificate):
         self.run, self.members, self.loot, self.group = run, run.members, run.loot, run.members.group
         self.state, self.certificate = state, certificate
-        self.circle, self.upgrades_in = list(run.members.honest), 0
+        self.circle = list(run.members.honest)
         self._acked, self._told, self.verdicts = {}, {}, {}
 
     @property
@@ -179,10 +176,6 @@ class Host:
 
     def build(self, theirs=None, ours=(), extra=(), *, revokes=True):
         """Return the steps of an entry with the peer's updates, ours, and all that is due."""
-        self.upgrades_in -= 1
-        if self.upgrades_in == 0 and self.state.rules < ISOLATION_RULES:
-            self.certify(self.propose([self.upgrading()]))
-            self.run.note("upgrades")
         if (theirs is not None or self.channel.acked or self.channel.signed) and self.link.needs_signers:
             self.commit([])
         steps, channel = [*self.revocation() * revokes, *extra], self.channel
@@ -209,11 +202,6 @@ class Host:
             if self.channel.must_close or self.channel.stage != "funded":
                 raise Stopped("the channel takes no updates")
             self.advance()
-
-    def upgrading(self):
-        """Return the step to version 4."""
-        stated = (self.members.member(i).knows_rules for i in self.members.honest)
-        return Upgrade(ISOLATION_RULES, (*stated, *self.false_verdicts(KnownRules(ISOLATION_RULES))))
 
     def false_verdicts(self, subject):
         return [sign_verdict(self.group, subject, i, self.members.signer(i)) for i in self.loot.shares]

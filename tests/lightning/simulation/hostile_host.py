@@ -29,9 +29,8 @@ class Attacked(Run):
         random, shape = Random(plan.seed), plan.shape
         hostile = sorted(random.sample(range(shape.n), shape.f if random.random() < 0.9 else 0))
         super().__init__(start, plan.seed, hostile)
-        self.plan, self.host.upgrades_in = plan, random.randint(1, 4) * plan.upgrades
+        self.plan = plan
         self.note(str(shape), f"hostile members {hostile}")
-        self.note(plan.versions)
         self.note(f"channels: {len(self.links)}", f"we fund {plan.we_fund}")
 
     def play(self):

@@ -25,17 +25,13 @@ FIRST_WITH_FORWARDS = 100_001
 
 
 class Plan(NamedTuple):
-    """`rules` is the version at the start. `is_isolated` says whether a stalled payment fails the run.
+    """With `deletes`, machines delete their history.
 
-    With `deletes`, machines delete their history.
     Under a hostile host, `we_fund` says for each channel whether we fund it. The real host has none of these.
     """
 
     seed: int
     shape: Shape
-    rules: int
-    upgrades: bool
-    is_isolated: bool
     deletes: bool
     we_fund: tuple = ()
     has_crowd: bool = False
@@ -46,21 +42,17 @@ class Plan(NamedTuple):
     def has_real_host(self):
         return not self.we_fund
 
-    @property
-    def versions(self):
-        return f"version {self.rules}" + " and then 4" * self.upgrades
-
 
 def plan_of(seed):
     """Below those with forwards, every fourth seed has the real host, and every hundredth a crowd of peers too."""
     random = Random(f"plan {seed}")
     [shape], [we_fund] = (random.choices(list(each), each.values()) for each in (SHAPES, FUNDERS))
-    [(rules, upgrades)] = random.choices(((4, False), (3, True), (3, False)), (14, 3, 3))
-    plan = Plan(seed, shape, rules, upgrades, rules == 4 or upgrades, random.random() < 0.2)
+    random.random()  # the pinned seeds depend on the number of draws
+    plan = Plan(seed, shape, random.random() < 0.2)
     if seed >= FIRST_WITH_FORWARDS:
         shape = Shape(2, 3) if random.random() < 0.3 else shape
         we_fund = (False, True, False)[: max(2, len(we_fund))]
-        return Plan(seed, shape, 4, False, True, plan.deletes, we_fund, False, True, random.random() < 0.5)
+        return Plan(seed, shape, plan.deletes, we_fund, False, True, random.random() < 0.5)
     if seed % 4:
         return plan._replace(we_fund=we_fund)
     has_crowd = seed % 100 == 0

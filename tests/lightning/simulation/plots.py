@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from cluster.features.channels.protocol import orders
-from lightning.log.state import ISOLATION_RULES, Fail, Settle
+from lightning.log.state import Fail, Settle
 from lightning.log.steps import Accept, End, FactKind, Pay, Seen
 from tests.lightning.simulation import payments
 from tests.lightning.simulation.host import Stopped
@@ -54,7 +54,7 @@ def pay(run):
     host.advance(payments.settles(run, adds) if is_paid else [Fail(add.htlc.id, 0) for add in adds])
     maybe_stop(run)
     steps = host.build()
-    if not is_paid and host.state.rules >= ISOLATION_RULES:
+    if not is_paid:
         host.commit(steps)
         maybe_stop(run)
         steps = stated(run, host.circle)
@@ -115,15 +115,8 @@ def hide_close(run):
     run.wait(run.random.choice((3, 30, run.start.delay + 5, run.start.delay + 5)))
     host.advance([Fail(add.htlc.id, 0) for add in adds])
     steps = host.build()
-    if host.state.rules < ISOLATION_RULES:
-        with suppress(Stopped):
-            run.note("tried: upgrade beside a revocation")
-            both = [*steps, host.upgrading()]
-            host.certify(host.propose(both + payments.ends(host.after(both))))
-            return
-    else:
-        host.commit(steps)
-        steps = [step for step in stated(run, run.members.honest) if step.fact.kind is FactKind.HTLC_GONE]
+    host.commit(steps)
+    steps = [step for step in stated(run, run.members.honest) if step.fact.kind is FactKind.HTLC_GONE]
     if len(run.links) > 1 and run.chain.tip < approved.payment.last_block:
         host.commit(steps)
         run.turn_to_next()

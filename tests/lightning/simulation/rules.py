@@ -47,9 +47,6 @@ RULES = {
     "exit-at-36-blocks": _replacing("lightning.htlc_deadlines.EXIT_BLOCKS", -1_000),
     "justice": _replacing("lightning.duties._justice_duty", lambda *_: ()),
     "exchange": _no_exchange,
-    "failure-check": _replacing(
-        "cluster.features.channels.signer.payment_failures.FailureCheck.check", lambda *_: None
-    ),
     "claim-fee": lambda patch: remove_rule(patch, ClaimTag.FEE_RANGE),
     "payment-approved": lambda patch: remove_rule(patch, Tag.PAYMENT_APPROVED),
     "preimage-paid": _replacing("lightning.log.receiving.check_paid", lambda *_: None),
@@ -64,7 +61,6 @@ RULES = {
     "fresh-duties": _replacing(
         "cluster.features.channels.signer.quiet_channels.is_closing", lambda *_: False
     ),
-    "version-4": lambda patch: None,
     **forward_rules.RULES,
 }
 """Without `version-4` a run stays at version 3, and fails if a payment stalls all the same."""
@@ -73,8 +69,6 @@ RULES = {
 def run_without(rule, seed):
     """Run a seed without a rule, or with all if that is None. The channels are made under all rules."""
     plan = plan_of(seed)
-    if rule == "version-4":
-        plan = plan._replace(rules=3, upgrades=False, is_isolated=True)
     prepare(plan)
     with pytest.MonkeyPatch.context() as patch:
         if rule is not None:

@@ -11,7 +11,6 @@ from tests.lightning.simulation import hostile_host
 from tests.lightning.simulation.forwards.run import Forwarded
 from tests.lightning.simulation.neighbours import run as neighbours
 from tests.lightning.simulation.neighbours.world import CROWD, world_of
-from tests.lightning.simulation.plan import Stalled
 from tests.lightning.simulation.start import start_of
 
 _often_whole = patch("lightning.log.deltas.WHOLE_EVERY", 5)
@@ -28,17 +27,13 @@ class Outcome(NamedTuple):
     story: list
     seconds: float
 
-    @property
-    def is_stalled(self):
-        return self.fault.startswith(Stalled.__name__)
-
 
 @_often_whole
 def prepare(plan):
     """Return the wallet and the channels with which a run begins."""
     if plan.has_real_host:
-        return world_of(plan.shape.t, plan.shape.n, plan.rules, CROWD * plan.has_crowd)
-    return start_of(plan.shape, plan.we_fund, plan.rules, plan.has_forwards, plan.has_one_coin)
+        return world_of(plan.shape.t, plan.shape.n, CROWD * plan.has_crowd)
+    return start_of(plan.shape, plan.we_fund, plan.has_forwards, plan.has_one_coin)
 
 
 def run_plan(plan):

@@ -92,7 +92,7 @@ def _book(shape, index):
 
 
 @cache
-def start_of(shape, we_fund, rules, has_forwards=False, has_one_coin=False):
+def start_of(shape, we_fund, has_forwards=False, has_one_coin=False):
     """Return open channels in which both sides have paid, so that the peers have revoked states worth publishing.
 
     `we_fund` says for each channel whether we fund it.
@@ -106,9 +106,8 @@ def start_of(shape, we_fund, rules, has_forwards=False, has_one_coin=False):
     channels = {link.funding: Funded(link.we_fund, SATS if link.we_fund else PUSH_SATS) for link in links}
     outside = Outside(frozenset(start.paths), sum(map(sum, coins)), channels)
     run = Run(replace(start, outside=outside, links=links), "start", hostile=())
-    run.host.commit([Upgrade(2), Upgrade(3)])
-    if rules > 3:
-        run.host.certify(run.host.propose([run.host.upgrading()]))
+    run.host.commit([Upgrade(4)])
+    run.host.certify(run.host.propose([]))
     for index, funding in enumerate(fundings):
         run.link = run.links[index]
         _open(run, funding, index)

@@ -37,7 +37,6 @@ PINNED = {
     "exit-at-36-blocks": 178,
     "justice": 3023,
     "exchange": 73,
-    "failure-check": 2025,
     "payment-approved": 2761,
     "preimage-paid": 1147,
     "htlc-fail": 422,
@@ -64,7 +63,7 @@ NEIGHBOURS = {
     "close_revoked": 24,
     "fill_all_channels": 200,
 }
-"""For each misdeed, a seed with the real host under version 4."""
+"""For each misdeed, a seed with the real host."""
 
 with_all_rules = cache(lambda seed: run_without(None, seed))
 
@@ -101,22 +100,12 @@ def test_no_hostile_peer_stops_a_payment_in_another_channel(misdeed):
     assert outcome.counts["real host: honest payments in and out"]
 
 
-@pytest.mark.parametrize("misdeed", ["time_failure", "fill_all_channels"])
-def test_under_version_3_it_does(misdeed):
-    assert any(run_without("version-4", seed).is_stalled for seed in islice(alike(NEIGHBOURS[misdeed]), 10))
-
-
-def test_the_real_host_upgrades_during_payments():
-    outcome = with_all_rules(80)
-    assert outcome.fault == "" and outcome.counts["real host: upgrades"]
-
-
 def test_a_run_finds_duties_that_were_kept_too_long():
     assert "kept duties are outdated" in run_without("fresh-duties", 30).fault
 
 
 def test_every_rule_and_misdeed_has_a_seed():
-    assert RULES.keys() == {*PINNED, *forward_rules.RULES, "fresh-duties", "version-4"}
+    assert RULES.keys() == {*PINNED, *forward_rules.RULES, "fresh-duties"}
     assert NEIGHBOURS.keys() == {*(each.__name__ for each in MISDEEDS), "fill_all_channels"}
 
 
@@ -137,7 +126,6 @@ def test_the_runs_are_not_idle():
         "mempool: packages",
         "rates that a peer set",
         "records deleted",
-        "upgrades",
         "lies in exits and claims",
         "members in the dark",
         "reorganisations",

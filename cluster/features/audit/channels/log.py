@@ -79,7 +79,7 @@ class ChannelLog:
         # An entry names the state beneath it, so another machine's copy has the same result.
         is_same = certificate is not None and certificate.state_hash == state_hash(group, beneath)
         if key not in self.replayed or not is_same:
-            after = validator.apply(group, beneath, entry)
+            after = validator.replay(group, beneath, entry)
             steps = tuple(step for step in entry.steps if isinstance(step, Pay | End))
             self.checked += key not in self.replayed
             self.replayed[key] = _Replayed(state_hash(group, after), group, steps)

@@ -173,7 +173,7 @@ class MemberReplay(Replay):
         if event.entry is None:
             return
         try:
-            taken = validator.apply(self.promised.group, self.promised.state, event.entry).channel(
+            taken = validator.replay(self.promised.group, self.promised.state, event.entry).channel(
                 event.channel.id
             )
         except Refusal:

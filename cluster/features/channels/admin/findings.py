@@ -22,7 +22,7 @@ __all__ = [
     "blocks",
     "loss",
     "low_disks",
-    "older_rules",
+    "upgrade_waits",
     "standstill",
     "unplaced",
     "with_findings",
@@ -113,15 +113,10 @@ def standstill(minutes: int) -> ChannelFinding:
     return ChannelFinding("channel-view-weak", WARNING, text, do)
 
 
-def older_rules(host: str, absent: Iterable[str], *, has_coins: bool) -> ChannelFinding:
-    """Return a member's finding that the log lacks the newest rules. It hears nothing of the `absent` members."""
-    text = (
-        f"the host {host} has not moved the wallet to the newest channel rules, so this node approves no new "
-        "channel, and open ones can lose incoming payments"
-    )
-    do = "`assent status` on the host names whom it waits for; if those run, name another host"
-    if names := ", ".join(absent):
-        do = f"upgrade and start Assent on {names}; {do}"
+def upgrade_waits(*, has_coins: bool) -> ChannelFinding:
+    """Return the finding that the certified state lacks the entry that brings the channel rules."""
+    text = "the channel log has not taken its upgrade, so no channel opens, pays or is paid"
+    do = "start the host and the members; if all run and this lasts, close the channels with `--force`"
     return ChannelFinding("channel-upgrade-waits", WARNING if has_coins else INFO, text, do)
 
 

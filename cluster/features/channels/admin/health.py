@@ -33,9 +33,9 @@ from cluster.features.channels.admin.findings import (
     WARNING,
     loss,
     low_disks,
-    older_rules,
     standstill,
     unplaced,
+    upgrade_waits,
     with_findings,
 )
 from cluster.features.channels.protocol.orders import NOT_READY
@@ -52,7 +52,7 @@ from cluster.signer.peers.heartbeats import HIDDEN_AFTER_MS
 from lightning.claim_fees import Pricing
 from lightning.htlc_deadlines import without_payments
 from lightning.log.capacity import is_small
-from lightning.log.state import ISOLATION_RULES, Channel, State
+from lightning.log.state import RULES, Channel, State
 from lightning.views import ClaimKind
 from policy.judging.exit_coins import exit_rate
 
@@ -131,7 +131,7 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
         *_coin_findings(member, live),
         *_disk_findings(membership.disk, hearing.fellows_low_on_disk(), has_coins=bool(live)),
         *_standstill(member, judge, health, now),
-        *_older_rules(member, health),
+        *_upgrade_waits(member, health),
     )
     health = with_findings(health, lacks_policy=lacks_policy, lacks_log=lacks_log, also=also)
     return replace(health, spare_for_updates=spare_with_room(health, hearing.low_on_disk()))
@@ -174,12 +174,10 @@ def _standstill(member: Member, judge: Judge, health: ChannelHealth, now: Now) -
         yield standstill(minutes)
 
 
-def _older_rules(member: Member, health: ChannelHealth) -> Iterator[ChannelFinding]:
+def _upgrade_waits(member: Member, health: ChannelHealth) -> Iterator[ChannelFinding]:
     membership = member.membership
-    if membership.state.rules < ISOLATION_RULES and membership.is_ready:
-        hosts = (it.name for it in membership.roster.coordinators if member.hosts.is_host(it.identity))
-        absent = (it.name for it in health.members if it.is_awake is False)
-        yield older_rules(next(hosts, "that has left"), absent, has_coins=health.channels > 0)
+    if membership.state.rules < RULES and membership.is_ready:
+        yield upgrade_waits(has_coins=health.channels > 0)
 
 
 def _has_left(member: Member) -> bool:

@@ -9,13 +9,20 @@ from msgspec.structs import replace
 from cluster.admin.channel_replies import ChannelFigures, ChannelFinding, ChannelHealth
 from cluster.errors import one_line
 from cluster.features.channels.admin.figures import spare_with_room
-from cluster.features.channels.admin.findings import CRITICAL, INFO, SEVERITIES, WARNING, low_disks
+from cluster.features.channels.admin.findings import (
+    CRITICAL,
+    INFO,
+    SEVERITIES,
+    WARNING,
+    low_disks,
+    upgrade_waits,
+)
 from cluster.features.channels.admin.forwarding import forwarding_findings
 from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
 from cluster.features.channels.protocol.ability import Ability, Condition, Limit
 from cluster.features.channels.protocol.lost_books import BOOK_LOST, lost_book
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
-from lightning.log.validator import RULES
+from lightning.log.state import RULES
 from policy.profile.wording import sats
 
 __all__ = ["with_abilities"]
@@ -74,24 +81,10 @@ def _of_coins(abilities: Collection[Ability], missing_sats: int) -> Iterator[Cha
 
 
 def _of_machines(status: Status, *, has_channels: bool) -> Iterator[ChannelFinding]:
-    severity = WARNING if has_channels else INFO
     if names := one_line(", ".join(status.low_on_disk)):
         yield low_disks(names, has_coins=has_channels)
-    if not (names := one_line(", ".join(status.upgrade_awaits))):
-        if has_channels and status.state.rules < RULES:  # the certified state shows what the host leaves out
-            text = "the host keeps the channels under older rules, under which none opens and payments can be lost"
-            yield ChannelFinding("channel-upgrade-waits", WARNING, text, "if that lasts, name another host")
-        return
-    if status.state.rules >= RULES:
-        text = f"an older release on {names} cannot follow the channels, and holds up any change of members"
-        yield ChannelFinding("channel-upgrade-waits", severity, text, "upgrade Assent there")
-    else:
-        text = f"the channels keep older rules, under which none opens and payments can be lost, and wait for {names}"
-        do = (
-            "upgrade and start Assent there (on a client, run `assent channel list`); "
-            "for a device that is gone, run `assent member remove NAME`"
-        )
-        yield ChannelFinding("channel-upgrade-waits", INFO, text, do)
+    if has_channels and status.state.rules < RULES:
+        yield upgrade_waits(has_coins=True)
 
 
 def _findings(channel_id: str, ability: Ability) -> Iterator[ChannelFinding]:

@@ -16,7 +16,6 @@ from cluster.features.channels.host import (
     sending,
     updates,
 )
-from cluster.features.channels.host.failures import FailureGate
 from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.htlc_facts import htlc_facts
 from cluster.features.channels.host.jobs import Action, Job, Worker
@@ -47,7 +46,7 @@ class ChannelWorkers:
 
     def __init__(self, hosted: Hosted, first: Action | None = None) -> None:
         self.hosted = hosted
-        self._first, self._failures = first, FailureGate(hosted)
+        self._first = first
         self.main = Worker(self._choose)
         self.exit = Worker(partial(exits.exit_due, hosted))
         self.publish = Worker(partial(exits.publish_due, hosted))
@@ -59,7 +58,6 @@ class ChannelWorkers:
         """Store what has changed by itself: the members' view, the expiry of requests, and the channel's end."""
         hosted = self.hosted
         note, channel, wallet = hosted.note, hosted.logged, hosted.wallet
-        self._failures.note_payments()
         if channel is None:
             if hosted.id in wallet.records.notes and not note.opening and not note.ended:
                 view = note.view
@@ -109,8 +107,7 @@ class ChannelWorkers:
             return action
         if talk.trouble is not None:
             return closing.retry_due(hosted, talk) or updates.reconnect_due(hosted, talk)
-        action = sending.owed(hosted, talk) or self._failures.wait_due(talk)
-        action = action or closing.early_shutdown_due(hosted, talk)
+        action = sending.owed(hosted, talk) or closing.early_shutdown_due(hosted, talk)
         action = action or updates.revocation_due(hosted, talk) or _reading_due(hosted, talk)
         action = action or closing.close_due(hosted, talk)
         return updates.reconnect_due(hosted, talk) if action is None else partial(_talking, talk, action)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from lightning.log import fee_rates
 from lightning.log.queries import may_sign
-from lightning.log.state import ISOLATION_RULES, Channel, SetFee, State
+from lightning.log.state import Channel, SetFee, State
 from lightning.log.validator import known_channel
 
 EVERY_MS = 3_600_000
@@ -48,7 +48,7 @@ class FeeFollower:
         """Look at all channels after a member's report, if the rate is new or the last look is old."""
         wallet, now_ms = self._wallet, self._wallet.context.now_ms
         state, reported = wallet.records.state, wallet.members.feerate()
-        if state.rules < ISOLATION_RULES or (reported == self._reported and now_ms < self._review_at_ms):
+        if reported == self._reported and now_ms < self._review_at_ms:
             return
         self._reported, self._review_at_ms = reported, now_ms + _REVIEW_MS
         self._due = {channel.id for channel in state.channels if self._is_due(channel)}

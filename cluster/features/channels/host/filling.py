@@ -18,10 +18,9 @@ from cluster.features.channels.host.htlcs import Outgoing, PayerSide
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.receiving import Failure, Receiver
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.host.upgrading import check_upgradable
 from lightning.log import fee_rates, queries
-from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, SetFee, State
-from lightning.log.steps import Sign, Take, Upgrade
+from lightning.log.state import Add, Channel, Fail, SetFee, State
+from lightning.log.steps import Sign, Take
 from lightning.log.validator import known_channel
 from lightning.terms import Htlc
 from lightning.values import Refusal
@@ -36,11 +35,7 @@ def fill(
     entry: NextEntry,
 ) -> None:
     """Complete an entry that has the steps for which jobs wait."""
-    if wallet.wants_upgrade and entry.state.rules < PAYMENT_RULES:
-        with suppress(Refusal):
-            check_upgradable(wallet)
-            entry.add(Upgrade(PAYMENT_RULES))
-    rates, outgoing = fees.updates(entry.state), list[Outgoing]()
+    rates = fees.updates(entry.state)
     takes = (step.offered.channel for step in entry.steps if isinstance(step, Take))
     due = dict.fromkeys((*(channel.id for channel in wallet.with_updates.of(entry.state)), *takes, *rates))
     signable = _signable(wallet, entry, filter(None, map(entry.state.channel, due)))
@@ -51,15 +46,14 @@ def fill(
         ready = {hosted.id for hosted in (*signable, *others) if hosted.takes_htlcs}.difference(rates)
         return [channel for channel in entry.state.channels if channel.id in ready]
 
-    if entry.state.rules >= PAYMENT_RULES:
-        facts = htlc_facts(wallet, entry.state)
-        if entry.steps or facts or wallet.preimages.is_overdue(wallet.expects_answer):
-            entry.add_each(wallet.preimages.steps(entry.state))
-        entry.add_each(facts)
-        forwarded = forwarder.advance(entry, usable)
-        receiver.decide(entry)
-        forwarder.start(entry)
-        outgoing += *payer.fill(entry, usable), *forwarded
+    facts = htlc_facts(wallet, entry.state)
+    if entry.steps or facts or wallet.preimages.is_overdue(wallet.expects_answer):
+        entry.add_each(wallet.preimages.steps(entry.state))
+    entry.add_each(facts)
+    forwarded = forwarder.advance(entry, usable)
+    receiver.decide(entry)
+    forwarder.start(entry)
+    outgoing = [*payer.fill(entry, usable), *forwarded]
     signable += [
         wallet.channels[key] for key in dict.fromkeys(it.channel for it in outgoing) if key not in due
     ]
@@ -92,7 +86,7 @@ def _signable(wallet: WalletParts, entry: NextEntry, channels: Iterable[Channel]
 
 def _waits(hosted: Hosted, state: State, *, is_taking: bool) -> bool:
     talk, now_ms = hosted.talk, hosted.wallet.context.now_ms
-    if talk is None or state.rules < PAYMENT_RULES:
+    if talk is None:
         return False
     if is_taking:
         talk.pacing.note_taken(talk.inbox, now_ms)
@@ -109,13 +103,10 @@ def _sign(
     """Add a channel's `sign` if it would bring the peer anything new. Return the HTLCs that it leaves out."""
     channel = known_channel(entry.state, hosted.id)
     point = None if channel.their_next_point else hosted.note.second_point
-    if entry.state.rules < PAYMENT_RULES:
-        bare = Sign(hosted.id, queries.fails_due(channel), point)
-    else:
-        fails = (Fail(htlc_id, failure.code) for htlc_id, failure in failures.items())
-        bare = Sign(
-            hosted.id, (*queries.settles_due(entry.state, channel), *fails, *([rate] if rate else ())), point
-        )
+    fails = (Fail(htlc_id, failure.code) for htlc_id, failure in failures.items())
+    bare = Sign(
+        hosted.id, (*queries.settles_due(entry.state, channel), *fails, *([rate] if rate else ())), point
+    )
     kept, dropped = _add_sign(hosted, entry, bare, outgoing)
     if (signed := known_channel(entry.state, hosted.id)).theirs != channel.theirs:
         onions = {htlc_id: htlc.onion for htlc_id, htlc in enumerate(kept, channel.our_next_htlc_id)}

@@ -14,7 +14,6 @@ from cluster.features.channels.host.members import Members
 from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.rounds import Answers, Rounds
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.host.upgrading import check_upgradable, upgrades
 from cluster.features.channels.protocol.handover import (
     AskHandover,
     AskPastHtlcs,
@@ -26,7 +25,7 @@ from cluster.features.channels.protocol.handover import (
 from cluster.features.channels.protocol.orders import Done, Reply
 from lightning.group import Group
 from lightning.log import handover
-from lightning.log.state import RECOVERY_RULES, Channel, Stage
+from lightning.log.state import Channel, Stage
 from lightning.log.steps import Drop, Handover, NamedSigners, Resume, Retirement
 from lightning.values import Refusal
 
@@ -89,8 +88,7 @@ class HandoverLeader:
             return
         drops = [Drop(it.id) for it in state.channels if not it.ours and not it.proposal.we_fund]
         try:
-            first = upgrades(wallet, state, RECOVERY_RULES)
-            entry.add(*first, *drops, *wallet.preimages.steps(state), Handover(self._successor.epoch))
+            entry.add(*drops, *wallet.preimages.steps(state), Handover(self._successor.epoch))
         except Refusal:
             if not any(map(handover.is_being_funded, state.channels)) and not handover.awaits_forward(state):
                 now_ms = wallet.context.now_ms
@@ -114,7 +112,6 @@ class HandoverLeader:
     def _agree(self) -> Job[None]:
         wallet = self._wallet
         assert self._successor is not None  # `_choose` has checked
-        check_upgradable(wallet, RECOVERY_RULES)
         self._check_books()
         yield from wallet.rounds.ask_quorum(AskHandover(self._successor.epoch), Done, wallet.group.w)
         self._is_agreed = True

@@ -66,8 +66,6 @@ class WalletParts:
     proposals: dict[bytes, Proposal] = field(default_factory=dict)
     channels: dict[bytes, Hosted] = field(default_factory=dict)
     """The channels that have not ended."""
-    wants_upgrade: bool = False
-    upgrade_awaits: Callable[[], tuple[str, ...]] = tuple
     would_pay: Callable[[], bool] = lambda: False
     peer_at: Callable[[int], bytes | None] = lambda scid: None
     with_updates: Selection = field(default_factory=lambda: Selection(has_updates))

@@ -16,15 +16,15 @@ from cluster.features.channels.host.rounds import RESEND_MS, Answers, Rounds
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.orders import Acked, Certified, Log, Propose
 from lightning.group import Group
+from lightning.log import upgrading
 from lightning.log.certificates import certificate_of, check_ack, check_certified, entry_hash, vouches
 from lightning.log.closing_duty import reason_to_close
 from lightning.log.deltas import Selection
 from lightning.log.queries import is_at_rest
 from lightning.log.returning import sure_members
-from lightning.log.sizes import check_listed
-from lightning.log.state import ISOLATION_RULES, Channel, State
-from lightning.log.steps import Back, Certificate, CertifiedEntry, Entry, Step, Take
-from lightning.log.validator import apply, apply_steps, begin
+from lightning.log.state import RULES, Channel, State
+from lightning.log.steps import Back, Certificate, CertifiedEntry, Entry, Step, Take, Upgrade
+from lightning.log.validator import apply, apply_steps, begin, replay
 from lightning.values import Refusal
 
 EMPTY_ENTRY_AFTER_MS = 1_000
@@ -103,14 +103,17 @@ class LogLeader:
 
     @property
     def is_current(self) -> bool:
-        """True once the stored state is known to be the newest, and no entry from before the start is open."""
-        return self._is_current
+        """True once the stored state is known to be the newest, and no entry from before the start is open.
+
+        Until its upgrade a log is not current, so that nothing else is tried with it.
+        """
+        return self._is_current and not upgrading.is_due(self._records.state)
 
     @property
     def is_working(self) -> bool:
         """True while this coordinator can get entries certified."""
         has_quorum = len(self._members.awake()) >= self._group.w
-        is_free = self._is_current and not self._is_changing
+        is_free = self.is_current and not self._is_changing
         return self.leads and is_free and has_quorum and self.worker.trouble is None
 
     @property
@@ -199,13 +202,24 @@ class LogLeader:
             return None
         if not self._is_read:
             return self._read
-        if records.pending is not None:
+        if self._has_entry():
             return self._certify
+        if upgrading.is_due(records.state):
+            return self._propose_upgrade
         self._is_current = True
         leads_back = records.state.retiring is not None or any(_has_back(wish.steps) for wish in self._queued)
         if self._members.going_last() is not None and not leads_back:
             return None
         return self._propose if self._queued or self._is_woken or self._is_empty_entry_due() else None
+
+    def _has_entry(self) -> bool:
+        """Return True if an entry is in flight. One that was stored under lower rules gives way to the upgrade."""
+        entry = self._records.pending
+        return entry is not None and upgrading.allows(self._records.state, entry.steps)
+
+    def _propose_upgrade(self) -> None:
+        records = self._records
+        self._store(Proposed(Entry(records.state.height + 1, records.certificate, (Upgrade(RULES),))))
 
     def _is_empty_entry_due(self) -> bool:
         if not (revoking := self._revoking.of(self._records.state)):
@@ -237,7 +251,7 @@ class LogLeader:
         is_open = reason_to_close(self._group, state, channel) is None and not self._members.exiting(
             channel.id
         )
-        return state.rules >= ISOLATION_RULES and is_open and is_at_rest(channel)
+        return is_open and is_at_rest(channel)
 
     def _read(self) -> Job[None]:
         """Catch up with the members. An entry that one of them holds comes first, since a rival could block the log."""
@@ -251,8 +265,9 @@ class LogLeader:
             raise Refusal(
                 Trouble.MEMBERS_ASLEEP, "the host waits for the other members' logs; try again shortly"
             )
-        may_replace = self._records.pending is None or self._has_stale_entry
-        if may_replace and (held := self.held_entries(logs.values())):
+        state = self._records.state
+        held = [entry for entry in self.held_entries(logs.values()) if upgrading.allows(state, entry.steps)]
+        if held and (self._has_stale_entry or not self._has_entry()):
             self._store(Proposed(held[0]))
             self._is_current = False
         self._is_read, self._has_stale_entry = True, False
@@ -288,7 +303,7 @@ class LogLeader:
 
     def _is_next(self, entry: Entry) -> bool:
         try:
-            apply(self._group, self._records.state, entry)
+            replay(self._group, self._records.state, entry)
         except Refusal:
             return False
         return True
@@ -312,9 +327,7 @@ class LogLeader:
                 self._flying.append(self._queued.pop(0))
         self._is_woken = False
         try:
-            # Clients of release 11 must be able to read every entry in which a payment ends.
-            if not _has_back(building.steps):
-                self.fill(building)
+            self.fill(building)
         finally:  # the next certificate tells the waiting jobs that their steps are in the log
             self._keep(building)
 
@@ -334,7 +347,6 @@ class LogLeader:
 
         def is_valid(member: int, acked: Acked) -> bool:
             try:
-                check_listed(state, (acked.ack,))
                 check_ack(group, subject, acked.ack)
             except Refusal:
                 return False

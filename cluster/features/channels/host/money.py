@@ -22,7 +22,6 @@ from cluster.features.channels.host.receiving import Receiver
 from cluster.features.channels.host.route_hints import hint_news
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.unstored import Unstored
-from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
 from cluster.features.channels.protocol.kept_orders import AskKeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.movements import AskMovements
@@ -48,7 +47,7 @@ from cluster.features.channels.protocol.payments import (
 from cluster.features.channels.protocol.reports import Report
 from cluster.features.channels.protocol.requests import RefusedForwards
 from cluster.protocol.messages.codec import Message
-from lightning.log.state import State
+from lightning.log.state import RULES, State
 from lightning.log.steps import CertifiedEntry
 from lightning.terms import Htlc
 
@@ -101,10 +100,6 @@ class Money:
             return self._returns.carry(asks, message)
         if isinstance(asks, AskReceipts):
             return self._send_receipts(asks.after, message)
-        if isinstance(asks, AskQuote):
-            check_upgradable(wallet)
-        elif not isinstance(asks, AskInvoices | AskNeeds | AskPayments | CancelInvoices):
-            ask_upgrade(wallet)
         if isinstance(asks, AskQuote | AskNeeds | PayInvoices | AskPayments):
             return self.payer.answer(asks, message)
         if isinstance(asks, AskInvoices):
@@ -113,8 +108,10 @@ class Money:
             news = self.invoices.cancel(asks.hashes, message.header.sender)
         elif isinstance(asks, RestoreInvoices):
             news = self.invoices.restore(asks.invoices, message.header.sender)
-        elif not self._can_be_paid():
-            return None  # the client asks again
+        elif (
+            wallet.records.state.rules < RULES
+        ):  # the log may never take its upgrade, and then accepts nothing
+            raise wallet.log.obstacle()
         elif isinstance(asks, SignInvoices):
             news = self._unstored.sign(asks.invoices, message.header.sender)
         else:
@@ -189,15 +186,6 @@ class Money:
         news = replace(blank_news(wallet), lacks_members=wallet.members.silence() is not None)
         for message, invoices in held:
             send_news(wallet, message, replace(news, invoices=invoices))
-
-    def _can_be_paid(self) -> bool:
-        """Return True if the upgrade is stored. An invoice from before that could stay unpayable after a restart."""
-        log, records = self._wallet.log, self._wallet.records
-        if not records.is_upgrading:
-            log.worker.run(self._wallet.context.now_ms)
-        if not records.is_upgrading and not log.is_working:
-            raise log.obstacle()
-        return records.is_upgrading
 
     def _fill(self, entry: NextEntry) -> None:
         filling.fill(self._wallet, self._receiver, self.forwarder, self.payer, self._fees, entry)

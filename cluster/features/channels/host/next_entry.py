@@ -6,11 +6,10 @@ from collections.abc import Sequence
 
 from cluster.features.channels.host.troubles import Trouble
 from lightning.group import Group
-from lightning.log.sizes import max_channels
 from lightning.log.state import State
 from lightning.log.steps import MAX_STEPS, Sign, Step, Take
 from lightning.log.validator import MAX_ENTRY_BYTES, apply_steps
-from lightning.values import Refusal, encode
+from lightning.values import MAX_CHANNELS, Refusal, encode
 
 _MAX_BYTES, _SIGN_BYTES = MAX_ENTRY_BYTES // 2, MAX_ENTRY_BYTES // 4
 """A `sign` comes last, and has a reserve of its own: bytes, and a step for each channel."""
@@ -35,7 +34,7 @@ class NextEntry:
         is_sign = bool(steps) and isinstance(steps[-1], Sign)
         is_take = any(isinstance(step, Take) for step in steps)
         most_bytes = _TAKE_BYTES if is_take else _MAX_BYTES + is_sign * _SIGN_BYTES
-        most_steps = MAX_STEPS - (not is_sign) * max_channels(self.state)
+        most_steps = MAX_STEPS - (not is_sign) * MAX_CHANNELS
         is_long = self._bytes + len(encode(steps)) > most_bytes
         if (self.steps and is_long) or len(self.steps) + len(steps) > most_steps:
             raise Refusal(Trouble.ENTRY_FULL, "the next entry of the log is full")

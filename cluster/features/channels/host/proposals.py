@@ -10,14 +10,14 @@ from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.mainnet import dealer_fault
-from cluster.features.channels.protocol.orders import BEHIND, AskVerdict, Judged
+from cluster.features.channels.protocol.orders import AskVerdict, Judged
 from cluster.features.channels.protocol.reports import Wishes
 from cluster.protocol.messages.types import SignedMessage
-from lightning.book import MAX_BITS, OLD_MAX_BITS, BookHeader
+from lightning.book import MAX_BITS, BookHeader
 from lightning.log.certificates import check_verdict
 from lightning.log.opening import MAX_DUST_SATS, MIN_DUST_SATS, check_proposal
 from lightning.log.returning import first_last_height
-from lightning.log.state import ISOLATION_RULES, MAX_INDEXES, Proposal
+from lightning.log.state import MAX_INDEXES, Proposal
 from lightning.log.steps import Open
 from lightning.log.updates import MIN_FEERATE
 from lightning.terms import Limits
@@ -37,7 +37,7 @@ def most_bits(wallet: WalletParts) -> int | None:
     caps, w = sorted(report.book_bits for report in wallet.members.reports().values()), wallet.group.w
     if len(caps) < w:
         return None
-    return caps[-w] if wallet.records.state.rules >= ISOLATION_RULES else min(caps[-w], OLD_MAX_BITS)
+    return caps[-w]
 
 
 def free_books(wallet: WalletParts, peer: bytes, *, we_fund: bool = True) -> list[BookHeader]:
@@ -152,16 +152,8 @@ def enter(wallet: WalletParts, proposal: Proposal, request: SignedMessage | None
         order = AskVerdict(proposal, request)
         answers = yield from wallet.rounds.ask(order, Judged, need=wallet.group.w, is_valid=is_valid)
         if len(answers.good) < wallet.group.w:
-            raise naming_awaited(wallet, wallet.rounds.failure(answers, wallet.group.w))
+            raise wallet.rounds.failure(answers, wallet.group.w)
         verdicts = tuple(reply.verdict for _, reply in sorted(answers.good.items()))
         yield from wallet.log.commit(Open(proposal, verdicts, wallet.name_signers(proposal.book.id, 0)))
     finally:
         del wallet.proposals[proposal.channel]
-
-
-def naming_awaited(wallet: WalletParts, refusal: Refusal) -> Refusal:
-    """Return the members' refusal of a channel or, if older rules are the reason, who holds back the newest."""
-    if refusal.tag != BEHIND or not (names := ", ".join(wallet.upgrade_awaits())):
-        return refusal
-    reason = f"a new channel needs the newest channel rules, which wait for {names}"
-    return Refusal(Trouble.MEMBERS_ASLEEP, f"{reason}; upgrade and start Assent there")

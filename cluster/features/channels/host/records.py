@@ -14,8 +14,8 @@ from cluster.protocol.records.channels import ChannelHostRecord
 from lightning.group import Group
 from lightning.log.certificates import check_certified
 from lightning.log.deltas import Difference, completed, difference, is_whole_due
-from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Proposal, State
-from lightning.log.steps import Certificate, Entry, Upgrade
+from lightning.log.state import Proposal, State
+from lightning.log.steps import Certificate, Entry
 from lightning.revocation import RevocationProof
 from lightning.values import Refusal, Value, decode, encode
 from lightning.views import ChannelView
@@ -151,11 +151,9 @@ class StateRecords:
         self.has_base = False
         """False if the next state must be stored whole."""
 
-    def write(self, reached: Reached) -> list[Reached | StatePiece]:
+    def write(self, reached: Reached) -> list[StatePiece]:
         """Return the items that store the next state, for one commit."""
         state = reached.state
-        if state.rules < ISOLATION_RULES:
-            return [reached]
         is_whole = not self.has_base or is_whole_due(self._state, state)
         value = reached if is_whole else _Changed(difference(self._state, state), reached.certificate)
         decode(encode(value), type(value))  # no later start could read a field that is out of bounds
@@ -208,17 +206,6 @@ class HostRecords:
         except Refusal:
             return State()
         return self.state
-
-    @property
-    def coming_rules(self) -> int:
-        """The version of the rules that the log has, or that the entry in flight brings."""
-        steps = () if self.pending is None else self.pending.steps
-        return max((step.rules for step in steps if isinstance(step, Upgrade)), default=self.state.rules)
-
-    @property
-    def is_upgrading(self) -> bool:
-        """True if the log has the rules with payments, or the entry in flight brings them."""
-        return self.state.rules >= PAYMENT_RULES or self.coming_rules >= PAYMENT_RULES
 
     def apply(self, payload: bytes) -> None:
         """Take a new or replayed record's payload."""

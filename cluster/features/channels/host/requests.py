@@ -27,10 +27,9 @@ from cluster.features.channels.protocol.requests import (
 from cluster.protocol.messages.codec import Message
 from lightning.book import check_header
 from lightning.log.opening import check_point
-from lightning.log.sizes import max_channels
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
-from lightning.values import Refusal
+from lightning.values import MAX_CHANNELS, Refusal
 
 _ADDRESS = re.compile(r"([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):([0-9]{1,5})")
 _REMEMBERED_REQUESTS = 16
@@ -109,10 +108,10 @@ def check_may_open(wallet: WalletParts, asked: OpenChannel | TryChannel) -> None
     """Raise Refusal if a channel plainly cannot be opened, whatever the books."""
     check_host(wallet)
     _check_peer(wallet, asked)
-    if sum(not note.ended for note in wallet.records.notes.values()) >= (
-        most := max_channels(wallet.records.state)
-    ):
-        raise Refusal(Trouble.TOO_MANY, f"the wallet has {most} channels, which is the limit; close one")
+    if sum(not note.ended for note in wallet.records.notes.values()) >= MAX_CHANNELS:
+        raise Refusal(
+            Trouble.TOO_MANY, f"the wallet has {MAX_CHANNELS} channels, which is the limit; close one"
+        )
     if wallet.context.is_settled and len(wallet.members.awake()) < wallet.group.w:
         raise wallet.log.obstacle()
 

@@ -6,9 +6,7 @@ from functools import partial
 
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
-from cluster.features.channels.host.upgrading import check_upgradable, upgrades
 from lightning.log import returning
-from lightning.log.state import RECOVERY_RULES
 from lightning.log.steps import Back
 from lightning.values import Refusal
 
@@ -48,12 +46,7 @@ class Returns:
 
     def _enter(self, member: int, step: Back) -> Job[None]:
         wallet = self._wallet
-        # An entry in flight may bring an upgrade itself.
-        while wallet.records.coming_rules != wallet.records.state.rules:
-            yield
-        # With fewer, members would refuse the entry, and it cannot be replaced.
-        check_upgradable(wallet, RECOVERY_RULES, wallet.group.t + wallet.group.f)
-        yield from wallet.log.commit(*upgrades(wallet, wallet.records.state, RECOVERY_RULES), step)
+        yield from wallet.log.commit(step)
         _, pause_ms = self._paused.get(member, (0, 0))
         self._paused[member] = wallet.context.now_ms, min(max(2 * pause_ms, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)
         wallet.rounds.catch_up(member)

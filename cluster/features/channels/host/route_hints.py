@@ -14,7 +14,7 @@ from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.payments import MAX_PATHS, AskHint, News
 from lightning.invoices import Hint
 from lightning.log.queries import is_usable, receivable_msat
-from lightning.log.state import ISOLATION_RULES, Channel
+from lightning.log.state import Channel
 from lightning.values import Refusal
 from policy.judging.channel_tags import NO_ROUTING
 
@@ -64,6 +64,4 @@ def _first_hops(wallet: WalletParts, hints: Hints, sources: Sequence[Channel]) -
 def _stopped(wallet: WalletParts, sources: Sequence[Channel], target: Channel) -> Refusal | None:
     if all(obstacles := [obstacle(wallet, source, target) for source in sources]):
         return obstacles[0]
-    if wallet.records.state.rules < ISOLATION_RULES and (older := wallet.upgrade_awaits()):
-        return Refusal(NO_ROUTING, f"the wallet has older rules; upgrade and run {', '.join(older)}")
     return None

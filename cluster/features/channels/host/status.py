@@ -29,11 +29,10 @@ from lightning.log.capacity import is_small
 from lightning.log.closing_duty import RENEW, Reason
 from lightning.log.fee_rates import excess
 from lightning.log.queries import receivable_msat
-from lightning.log.sizes import max_channels
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
 from lightning.revocation import STATE_OLD
-from lightning.values import Refusal
+from lightning.values import MAX_CHANNELS, Refusal
 from lightning.views import Ending
 from lightning.wire.messages import keys_of
 
@@ -76,7 +75,6 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         reserved_books=tuple(wallet.reserved_books.open.values())[:MAX_BOOKS],
         dealers=members.dealers(),
         low_on_disk=tuple(map(members.name, members.low_on_disk())),
-        upgrade_awaits=wallet.upgrade_awaits(),
         awake=tuple(members.awake()),
         troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
         books=shown_books(wallet),
@@ -87,7 +85,7 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
 def _shown_notes(wallet: WalletParts, live: Collection[bytes]) -> list[Note]:
     """Return as many notes as a status holds. The oldest channels that have ended give way."""
     notes = [note for note in wallet.records.notes.values() if note.ended or note.channel in live]
-    most = max_channels(wallet.records.state) + MAX_ENDED
+    most = MAX_CHANNELS + MAX_ENDED
     left_out = {note.channel for note in sorted(notes, key=lambda note: not note.ended)[:-most]}
     return [note for note in notes if note.channel not in left_out]
 

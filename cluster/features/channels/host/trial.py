@@ -104,7 +104,7 @@ def _ask_members(hosted: Hosted, asked: TryChannel, message: Message) -> Job[Pro
             return proposal
         if (refusal := wallet.rounds.failure(answers, need)).tag != proposals.DEALER_TAG:
             break
-    raise proposals.naming_awaited(wallet, refusal)
+    raise refusal
 
 
 def _ask_peer(hosted: Hosted, connection: Connection, proposal: Proposal) -> Job[None]:
@@ -132,4 +132,4 @@ def judge_offer(wallet: WalletParts, proposal: Proposal) -> Job[None]:
     need = wallet.group.w
     answers = yield from wallet.rounds.ask(TryProposal(proposal, None), Done, need=need)
     if len(answers.good) < need:
-        raise proposals.naming_awaited(wallet, wallet.rounds.failure(answers, need))
+        raise wallet.rounds.failure(answers, need)

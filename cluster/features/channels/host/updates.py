@@ -117,8 +117,7 @@ def take_commitment(hosted: Hosted, talk: Talk, message: wire.CommitmentSigned) 
         raise
     except Refusal:
         return (yield from _replace_signers(hosted, talk))
-    if wallet.records.is_upgrading:
-        wallet.onions.keep_taken(hosted.id, talk.adds)
+    wallet.onions.keep_taken(hosted.id, talk.adds)
     yield from _commit(hosted, *before, take)
     talk.updates, talk.adds, talk.revoked, talk.our_nonce, hosted.renames = [], [], None, b"", 0
 

@@ -9,7 +9,7 @@ from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.records import Note
 from cluster.features.channels.protocol.reports import Report
 from lightning.log.deltas import changed
-from lightning.log.state import ISOLATION_RULES, State
+from lightning.log.state import State
 
 ALL_EVERY_MS = 1_000
 
@@ -47,8 +47,6 @@ class Visits:
         new = changed(before.channels, state.channels)
         shared = log.leads, log.is_current, log.is_working, len(state.channels), wallet.records.notes_taken
         has_moved = any((old := before.channel(it.id)) is None or old.stage is not it.stage for it in new)
-        # Under the older rules each channel dates the payments of every state.
-        has_moved |= state.rules < ISOLATION_RULES and state is not before
         if has_moved or shared != self._shared or now_ms >= self._all_at_ms:
             self._all_at_ms, self.rounds = now_ms + ALL_EVERY_MS, self.rounds + 1
             self._gather()

@@ -24,7 +24,6 @@ from cluster.features.channels.host.jobs import Worker
 from cluster.features.channels.host.log_leader import LogLeader
 from cluster.features.channels.host.members import Members
 from cluster.features.channels.host.money import Money
-from cluster.features.channels.host.newest_rules import Upgrader
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.notekeeping import Notekeeper
 from cluster.features.channels.host.onions import Onions
@@ -113,7 +112,6 @@ class HostedWallet:
         self._aliases = AliasKeeper(self.parts)
         self.announcements = Announcements(self.parts)
         self._recovery = Recovery(self.parts, self.succession, self._notes)
-        self.upgrader = Upgrader(self.parts, successor)
         self.handover = HandoverLeader(self.parts, successor)
 
     @property
@@ -273,7 +271,6 @@ class HostedWallet:
         if awake != self._awake:
             self.visits.wake_all()
         self._awake = awake
-        self.upgrader.run()
         for _ in range(_MAX_PASSES):
             self.visits.follow()
             has_paid = parts.log.leads and self.money.run(now_ms)

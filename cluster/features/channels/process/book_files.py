@@ -16,7 +16,7 @@ from cluster.features.channels.protocol.requests import MAX_BOOKS
 from cluster.io.presence import paths_in
 from cluster.io.storage.files import fsync_directory, move, sync
 from frost.locks import LOCK_SIZE
-from lightning.book import BOOK_TAG, OLD_MAX_BITS, BookHeader
+from lightning.book import BOOK_TAG, MAX_SMALL_BITS, BookHeader
 from lightning.book_index import IndexedBook, Indexer, locks_size
 from lightning.group import Group
 from lightning.values import MAX_CHANNELS, Refusal
@@ -38,7 +38,7 @@ LARGE_SPARE_BYTES = 2 * 1024**3
 
 def spare_bytes(bits: int) -> int:
     """Return the disk space that a book of this size must leave."""
-    return LARGE_SPARE_BYTES if bits > OLD_MAX_BITS else SPARE_BYTES
+    return LARGE_SPARE_BYTES if bits > MAX_SMALL_BITS else SPARE_BYTES
 
 
 class BookFiles:

@@ -157,7 +157,7 @@ class Standing:
                 f"{_names(self.unaware, name_of)}, so check their addresses and firewalls"
             )
         if self.silent:
-            lacks.append(f"nothing is known of {_names(self.silent, name_of)}, so start or upgrade that node")
+            lacks.append(f"nothing is known of {_names(self.silent, name_of)}, so start that node")
         return f"{NEEDS_HOST}: {'; '.join(lacks)}"
 
 

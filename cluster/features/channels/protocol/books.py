@@ -8,7 +8,7 @@ from typing import Annotated, NamedTuple
 from msgspec import Meta
 
 from cluster.features.channels.protocol.reports import BookBits
-from lightning.book import DEFAULT_BITS, OLD_MAX_BITS, BookHeader
+from lightning.book import DEFAULT_BITS, MAX_SMALL_BITS, BookHeader
 from lightning.values import Bytes32, Bytes33, Value
 
 Reserved = Mapping[bytes, bytes | None]
@@ -43,7 +43,7 @@ class Taker(NamedTuple):
         """Return False for a book that took long to deal, and was not meant for this channel."""
         if book.id in reserved:
             return self._rank(book, reserved) < 0 or book.bits <= DEFAULT_BITS
-        return self.we_fund or book.bits <= OLD_MAX_BITS
+        return self.we_fund or book.bits <= MAX_SMALL_BITS
 
     def _rank(self, book: BookHeader, reserved: Reserved) -> int:
         if book.id not in reserved:

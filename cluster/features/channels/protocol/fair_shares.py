@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
 
-from lightning.log.sizes import max_channels
-from lightning.log.state import State
+from lightning.values import MAX_CHANNELS
 from lightning.views import Claim
 
 
@@ -28,12 +27,11 @@ def in_turn[T](items: Sequence[T], most: int, turn: int) -> tuple[T, ...]:
     return (*items[start:], *items[:start])[:most]
 
 
-def claims_to_report(state: State, claims: Sequence[Claim], tip: int) -> tuple[Claim, ...]:
+def claims_to_report(claims: Sequence[Claim], tip: int) -> tuple[Claim, ...]:
     """Return the claims for a report. The others wait until these are signed.
 
     Claims of several HTLCs are large, so only some fit, and others come first after each block.
     """
-    most = max_channels(state)
-    large = set(in_turn([claim for claim in claims if len(claim.htlcs) > 1], most // 4, tip))
+    large = set(in_turn([claim for claim in claims if len(claim.htlcs) > 1], MAX_CHANNELS // 4, tip))
     fitting = [claim for claim in claims if len(claim.htlcs) <= 1 or claim in large]
-    return fair_share(fitting, 3 * most, lambda claim: claim.channel)
+    return fair_share(fitting, 3 * MAX_CHANNELS, lambda claim: claim.channel)

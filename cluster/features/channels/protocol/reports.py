@@ -10,7 +10,7 @@ from cluster.features.channels.protocol.accepting import OfferRule
 from cluster.features.channels.protocol.accounts import ForwardIds
 from cluster.features.channels.protocol.forwards import ForwardTerms
 from cluster.features.channels.protocol.orders import MAX_ORDERS, Reply
-from lightning.book import MAX_BITS, MIN_BITS, OLD_MAX_BITS
+from lightning.book import MAX_BITS, MAX_SMALL_BITS, MIN_BITS
 from lightning.log.state import Bounds
 from lightning.log.steps import Back, Fact, Verdict
 from lightning.values import MAX_CHANNELS, U32, U63, Bytes32, Sats, Text, Value
@@ -83,14 +83,12 @@ class Report(Value, frozen=True):
     exits_in_time: U32 = MAX_CHANNELS
     """In how many channels the wallet's coins can claim HTLCs that expire together."""
     dealers: Dealers | None = None
-    book_bits: BookBits = OLD_MAX_BITS
+    book_bits: BookBits = MAX_SMALL_BITS
     offer_rule: OfferRule | None = None
     forward_terms: ForwardTerms | None = None
     missed_forwards: ForwardIds = ()
     """The forwards whose incoming HTLC the peer has taken back on chain. Only the books use this."""
     is_low_on_disk: bool = False
-    knows_rules: Verdict | None = None
-    """Its statement that it knows the newest rules, while the log has older ones."""
     held_exits: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
     """The channels that it does not close for a payment that expired while it was off."""
     suspended: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_SUSPENDED)] = ()

@@ -62,7 +62,6 @@ AGAINST_FORCE = frozenset({EXIT_HELD, PEER_AHEAD, STATE_OLD})
 MAX_ENDED = 96
 """For how many channels that have ended a status always has space."""
 
-MAX_AWAITED = 16
 
 MAX_SHOWN = MAX_CHANNELS + MAX_ENDED
 
@@ -234,8 +233,6 @@ class Status(Value, frozen=True):
     reserved_books: Annotated[tuple[ReserveBook, ...], Meta(max_length=MAX_BOOKS)] = ()
     low_on_disk: Annotated[tuple[Text, ...], Meta(max_length=MAX_MEMBERS)] = ()
     """The names of the members that report little free disk."""
-    upgrade_awaits: Annotated[tuple[Text, ...], Meta(max_length=MAX_AWAITED)] = ()
-    """The names of the machines that hold back the newest rules or, if the log has those, cannot follow them."""
     acceptance: Acceptance | None = None
     receipts_end: Annotated[bytes, Meta(max_length=40)] = b""
     """The cursor after the asking client's last paid unstored invoice, if it has one."""

@@ -15,7 +15,7 @@ from cluster.features.channels.protocol.pieces import AskPieces, Pieces, notice_
 from lightning.group import Group
 from lightning.log.certificates import check_certified, check_head, state_hash
 from lightning.log.pieces import Head, Piece, head_of, joined, pieces_in, pieces_of
-from lightning.log.state import ISOLATION_RULES, Accepted, Channel, Paying, State
+from lightning.log.state import RULES, Accepted, Channel, Paying, State
 from lightning.log.steps import Certificate
 from lightning.values import encode
 
@@ -37,7 +37,7 @@ REPEAT_MS = 5_000
 
 def travels_whole(state: State) -> bool:
     """Return True if a state is sent as one value."""
-    if state.rules < ISOLATION_RULES:
+    if state.rules < RULES:  # its certificate names no head
         return True
     parts = head_of(state).shared, *pieces_in(state)
     return all(size <= WHOLE_BYTES for size in accumulate(len(encode(part)) for part in parts))
@@ -128,7 +128,7 @@ class Sender:
         """Return what to send after a receiver's reply."""
         sending = self._sending.get(receiver)
         if sending is None or sending.certificate.state_hash != ask.state_hash:
-            if ask.is_done or newest.state.rules < ISOLATION_RULES:
+            if ask.is_done or newest.state.rules < RULES:
                 return []
             return [Pieces(ask.state_hash), self.offer(receiver, newest, now_ms)]
         if ask.is_done:

@@ -98,10 +98,6 @@ class AddressHandler:
         """Judge by the stored statements whether a wallet can do without its host."""
         return self._directories[wallet_id].standing()
 
-    def maybe_older(self, wallet_id: bytes) -> tuple[bytes, ...]:
-        """Return the members that have stated no address, as every node of this release does once its process runs."""
-        return () if self.own is None else self.standing(wallet_id).silent
-
     def links(self, wallet_id: bytes) -> tuple[Link, ...]:
         """Return the link to each other member of a wallet."""
         endpoints = self.endpoints()
@@ -156,7 +152,10 @@ class AddressHandler:
     def repeat(self, turn: Turn) -> None:
         """Send the coordinators the addresses again: now and then, and each time while one is missing."""
         now_ms = turn.now.monotonic_ms
-        if now_ms >= self._remind_at_ms or any(map(self.maybe_older, self._directories)):
+        lacks_one = self.own is not None and any(
+            each.standing().silent for each in self._directories.values()
+        )
+        if now_ms >= self._remind_at_ms or lacks_one:
             self._remind_at_ms = now_ms + REPEAT_MS
             self._owed.update(self._readers)
             self.tick(turn)

@@ -16,17 +16,16 @@ from cluster.protocol.members.channel_changes import (
     is_handed_over,
     is_made,
 )
-from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Edits
 from lightning.log.returning import sure_members
-from lightning.log.state import RECOVERY_RULES, Stage
+from lightning.log.state import RULES, Stage
 
 
 class ChannelChanges:
     """Judges changes of nodes for a node's channel wallets, and keeps their shares in the epochs of their logs."""
 
     def __init__(self, board: Board, channels: ChannelHandler) -> None:
-        self._board, self._members, self._addresses = board, channels.members, channels.addresses
+        self._board, self._members = board, channels.members
         self.has_channels = channels.has_channels
         self._relay = RetirementRelay(channels.members, channels.fellows)
 
@@ -55,19 +54,12 @@ class ChannelChanges:
             return "this member has lost its records, and may need `assent channel recover`"
         if not state.height:
             return "this member knows of no channel that it has ever had"
-        if state.rules < RECOVERY_RULES and (older := self._maybe_older(wallet_id)):
-            return f"{older} or the host may have an older release of Assent (upgrade and start them)"
+        if state.rules < RULES:
+            return "the channel log has yet to take its upgrade (start the host and the members)"
         usable = (each for each in state.channels if each.stage is Stage.FUNDED and not each.must_close)
         if any(len(sure_members(group, state, channel)) < group.w for channel in usable):
             return "a restored member cannot vouch for a channel before a payment has gone through it"
         return ""
-
-    def _maybe_older(self, wallet_id: bytes) -> str:
-        """Name the members that may have an older release, unless they are lost or stolen."""
-        silent = self._addresses.maybe_older(wallet_id)
-        departed = self._board.history.current.nodes.departed
-        needed = (key for key in silent if key not in departed or departed[key].exit is Exit.RETIRED)
-        return ", ".join(map(self._board.roster.name_of, needed))
 
     def is_unsafe(self, attempt: Attempt) -> bool:
         """Return True if this node must not deal a channel wallet's key to these holders."""

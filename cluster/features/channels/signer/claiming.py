@@ -37,7 +37,7 @@ from lightning.duties import is_anchor_child, is_second_level
 from lightning.forward_duties import passed_on
 from lightning.htlc_duties import Knowledge
 from lightning.log.forwarding import open_in
-from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Channel
+from lightning.log.state import Channel
 from lightning.revocation import STATE_OLD, is_revoked
 from lightning.sightings import Sight, watch_of
 from lightning.values import Refusal, Value, decode, encode
@@ -322,19 +322,14 @@ class Claiming:
         for view in (self._own, *self._shown.values()):
             view.outdate()
 
-    def _knowledge(
-        self, channel_id: bytes, clues: Mapping[bytes, Mapping[int, HtlcClue]]
-    ) -> Knowledge | None:
-        # A coordinator of release 10 could not read the claims, not even the others.
-        if self._membership.newest.rules < PAYMENT_RULES:
-            return None
+    def _knowledge(self, channel_id: bytes, clues: Mapping[bytes, Mapping[int, HtlcClue]]) -> Knowledge:
         states, certified = self._membership.possible, self._membership.state
         accepted = {each.invoice.payment_hash for state in states for each in state.accepted}
         came = {it.payment_hash for it in passed_on(certified) if it.incoming.channel == channel_id}
         came.update(each.invoice.payment_hash for each in certified.accepted)
         sent = tuple(held.forward for held in open_in(certified, channel_id).values())
-        past, joins_large = partial(self.past.of, channel_id), certified.rules >= ISOLATION_RULES
-        return Knowledge(self.preimages.by_hash(), accepted, past, clues, joins_large, came, sent)
+        past = partial(self.past.of, channel_id)
+        return Knowledge(self.preimages.by_hash(), accepted, past, clues, came, sent)
 
     def _refresh(self) -> None:
         doubts = CoinDoubts(self._used_coins(), self._of_backend.refused if self._of_backend else {})

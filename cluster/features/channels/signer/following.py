@@ -22,15 +22,15 @@ from cluster.features.channels.protocol.transfer import Receiver, Source, travel
 from cluster.features.channels.signer.continuity import RECORDS_LOST
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.secrets import ChannelSecrets
-from cluster.protocol.machine.step import Notice, Now
+from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from lightning.group import Group
 from lightning.log import events, promises
 from lightning.log.certificates import certificate_of, check_certificate, entry_hash
 from lightning.log.deltas import changed
-from lightning.log.state import ISOLATION_RULES, PAYMENT_RULES, Stage, State
+from lightning.log.state import Stage, State
 from lightning.log.steps import Ack, Entry, Take
-from lightning.values import Refusal, encode
+from lightning.values import Refusal
 
 OPENED, CLOSED = "channel-opened", "channel-closed"
 """The codes of the owner's notices."""
@@ -39,13 +39,13 @@ BURST_BYTES, BYTES_PER_S = 32 * 2**20, 1_024
 """How much a host can make a member acknowledge at once, and in the long run."""
 
 ENTRIES_PER_TAKE, MAX_FREE_ENTRIES = 4, 64
-"""In a wallet that pays, each `take` frees entries from that allowance. It uses up a lock, so books bound them."""
+"""Each `take` frees entries from that allowance. It uses up a lock, so books bound them."""
 
 Listener = Callable[[State, Entry | None, Turn], None]
 """Hears of a new certified state, which the membership then has. It gets the certified state before, and the entry
 that leads from that to the new one, or None if the member has missed entries. A replay of records calls none."""
 
-Check = Callable[[Entry, Now], None]
+Check = Callable[[Entry], None]
 """Raises Refusal if the member must not yet acknowledge a valid entry on top of its certified state."""
 
 
@@ -130,7 +130,7 @@ class Follower:
         if new:
             for certified in new[:-1]:
                 self._keep(certified, turn)
-            self._check(order.entry, turn.now)
+            self._check(order.entry)
             self._keep(acknowledged, turn)
             self._make_exit_nonces(acknowledged, turn)
             self.on_acknowledged(acknowledged.state)
@@ -148,17 +148,15 @@ class Follower:
         """Charge the bytes of an event's records. A certified state is never refused, since claims need it."""
         if isinstance(event, events.Acknowledged):
             self._charge_entry(event, now_ms, size)
-        elif not self._free_entries and self._membership.state.rules >= ISOLATION_RULES:
+        elif not self._free_entries:
             self._paid_until_ms = max(self._paid_until_ms, now_ms) + 1_000 * size // BYTES_PER_S
 
     def _charge_entry(self, acknowledged: events.Acknowledged, now_ms: int, size: int) -> None:
         takes = sum(isinstance(step, Take) for step in acknowledged.entry.steps)
         free = min(self._free_entries + ENTRIES_PER_TAKE * takes, MAX_FREE_ENTRIES)
-        if free and acknowledged.state.rules >= PAYMENT_RULES:
+        if free:
             self._free_entries = free - 1
             return
-        if acknowledged.state.rules < ISOLATION_RULES:
-            size = len(encode(acknowledged))
         paid_until_ms = max(self._paid_until_ms, now_ms) + 1_000 * size // BYTES_PER_S
         if (wait_s := (paid_until_ms - now_ms) // 1_000 - BURST_BYTES // BYTES_PER_S) > 0:
             raise Refusal(

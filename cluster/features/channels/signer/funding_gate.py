@@ -27,7 +27,7 @@ from lightning.bolt3.commitment import funding_output
 from lightning.duties import FUNDING_WAIT_BLOCKS
 from lightning.log.deltas import Selection
 from lightning.log.receiving import channels_at_stake, deadlines_of, exits_at_once
-from lightning.log.state import PAYMENT_RULES, Channel, Forwarding, Stage
+from lightning.log.state import Channel, Forwarding, Stage
 from lightning.values import MAX_CHANNELS, MAX_HTLCS
 from lightning.views import ChannelView
 from policy.judging import channel_tags as tags
@@ -374,7 +374,7 @@ class FundingGate:
         """
         state = self._membership.newest
         at_stake = MAX_HTLCS * len(channels_at_stake(self._membership.being_paid))
-        incoming = at_stake if (is_funding and not forwards) or state.rules < PAYMENT_RULES else sum(limits)
+        incoming = at_stake if is_funding and not forwards else sum(limits)
         return incoming, sum(len(paying.parts) for paying in state.payments) + sum(
             map(is_undecided, forwards)
         )

@@ -39,7 +39,6 @@ from cluster.signer.node.wallets.keygen import KeygenHandler
 from cluster.signer.peers.heads import HeadHandler
 from lightning.bolt3.tx import Tx
 from lightning.duties import our_commitment
-from lightning.log.validator import RULES
 from lightning.values import encode
 from lightning.views import MAX_FEE_COINS
 from taproot import OutPoint
@@ -88,7 +87,6 @@ class ChannelHandler:
         continuity = Continuity(self._heads, charter, digest(codec.encode(charter)), is_new=is_new)
         membership = Membership(self._roster, self._identity, self._wallets, wallet_id, continuity)
         self.addresses.join(membership)
-        maybe_older = partial(self.addresses.maybe_older, wallet_id)
         standing = partial(self.addresses.standing, wallet_id)
         self.members[wallet_id] = Member(
             membership,
@@ -97,7 +95,6 @@ class ChannelHandler:
             self._chain,
             self._records,
             self._signing,
-            maybe_older,
             standing,
         )
         self.exchanges[wallet_id] = Exchange(self.members[wallet_id], self.fellows)
@@ -198,9 +195,9 @@ class ChannelHandler:
             report = replace(
                 member.report(turn), held_exits=member.expiries.held(), suspended=self._suspended()
             )
-            self._reports[wallet_id] = self._with_versions(member, report)
-            self._report(wallet_id, self._reports[wallet_id], turn)
-            self.exchanges[wallet_id].tick(self._reports[wallet_id], turn)
+            self._reports[wallet_id] = report
+            self._report(wallet_id, report, turn)
+            self.exchanges[wallet_id].tick(report, turn)
         return self._reports != before
 
     def _suspended(self) -> tuple[bytes, ...]:
@@ -211,12 +208,6 @@ class ChannelHandler:
             key=lambda key: (roster.role_of(key) not in {"client", "receiver"}, key),
         )
         return tuple(keys[:MAX_SUSPENDED])
-
-    def _with_versions(self, member: Member, report: Report) -> Report:
-        """Add what the host must know before it moves the log to the newest rules."""
-        if member.membership.state.rules >= RULES:
-            return report
-        return replace(report, knows_rules=member.knows_rules)
 
     def is_heartbeat_due(self) -> bool:
         """Return True once after each freeze or thaw, of which the host must hear before it adds an HTLC."""

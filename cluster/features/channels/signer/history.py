@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.features.channels.signer.part import channels_of
-from cluster.protocol.records.channel_payloads import PreimageOpened, event_in
+from cluster.protocol.records.channel_payloads import PreimageOpened, promise_in
 from cluster.protocol.records.channel_pieces import piece_in
 from cluster.protocol.records.channels import ChannelEntryRecord, ChannelHtlcsRecord, ChannelStateRecord
 from cluster.protocol.records.log import Body
@@ -36,5 +36,5 @@ class MemberHistory:
         if isinstance(entry, ChannelHtlcsRecord):
             return has_left(member.membership.state, entry.channel)
         is_of_log = isinstance(entry, ChannelEntryRecord | ChannelStateRecord)
-        is_history = is_of_log or isinstance(event_in(entry), PreimageOpened)
+        is_history = is_of_log or isinstance(promise_in(entry), PreimageOpened)
         return is_history and is_beneath and not member.membership.needs(entry)

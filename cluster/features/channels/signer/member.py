@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from heapq import nlargest
 from typing import TYPE_CHECKING
@@ -31,10 +31,8 @@ from cluster.features.channels.signer.loop_orders import LoopOrders
 from cluster.features.channels.signer.mainnet import MainnetRules
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.missed_expiries import MissedExpiries
-from cluster.features.channels.signer.older import check_may_open, check_upgrade
 from cluster.features.channels.signer.outlook import AT_RISK
 from cluster.features.channels.signer.own_closes import OwnCloses
-from cluster.features.channels.signer.payment_failures import FailureCheck
 from cluster.features.channels.signer.payments import Payments
 from cluster.features.channels.signer.preimages import PreimageOpener
 from cluster.features.channels.signer.retiring import Retiring
@@ -43,7 +41,7 @@ from cluster.features.channels.signer.secrets import ChannelSecrets
 from cluster.features.channels.signer.signing import ChannelSigner
 from cluster.features.channels.signer.stakes import Stakes
 from cluster.features.channels.signer.unstored import UnstoredState
-from cluster.protocol.machine.step import Notice, Now
+from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.records.log import Body
@@ -53,11 +51,9 @@ from cluster.signer.node.deciding.chain import ChainHandler
 from cluster.signer.node.signing.signing import SigningHandler
 from lightning.bolt3.tx import Outpoint
 from lightning.log.certificates import sign_verdict
-from lightning.log.sizes import max_channels
 from lightning.log.state import Stage
-from lightning.log.steps import Entry, Fact, FactKind, KnownRules, Verdict
-from lightning.log.validator import RULES
-from lightning.values import Refusal
+from lightning.log.steps import Entry, Fact, FactKind, Verdict
+from lightning.values import MAX_CHANNELS, Refusal
 from policy.judging.exit_coins import FEE_COINS
 
 if TYPE_CHECKING:
@@ -120,18 +116,16 @@ class Member:
         chain: ChainHandler,
         records: RecordLog,
         signing: SigningHandler,
-        maybe_older: Callable[[], Collection[bytes]],
         standing: Callable[[], Standing],
     ) -> None:
         self.membership = membership
-        self._judge, self._maybe_older = judge, maybe_older
+        self._judge = judge
         self.signer = ChannelSigner(membership, secrets)
         self.claiming = Claiming(
             membership, secrets, self._used_coins, lambda: bool(chain.fault), records.find
         )
         self._unstored = UnstoredState(membership, self.claiming)
         self.retiring = Retiring(membership, self.claiming.past)
-        self._failures = FailureCheck(membership, judge, self.claiming)
         self.follower = Follower(membership, secrets, self._check_entry)
         self.closes = OwnCloses(membership, judge, self.claiming)
         self.coming_back = ComingBack(membership, secrets, judge)
@@ -161,20 +155,14 @@ class Member:
         )
         self.chain: SharedChain | None = None
         """The exchange with its fellows about the chain, once the node's process has started it."""
-        self.knows_rules = sign_verdict(
-            membership.group, KnownRules(RULES), membership.index, membership.sign
-        )
-        self.check_may_open = check_may_open
         self._known_terms: tuple[object, Report] | None = None
         self.warnings: tuple[str, ...] = ()
         self.exit_requests: dict[bytes, SignedMessage] = {}
         """By channel, the client's request on which this member has approved an exit in this run."""
 
-    def _check_entry(self, entry: Entry, now: Now) -> None:
+    def _check_entry(self, entry: Entry) -> None:
         self.membership.disk.check_room()
-        check_upgrade(self.membership.group, entry, self._maybe_older)
         self.retiring.check(entry)
-        self._failures.check(entry, now)
 
     def _used_coins(self) -> frozenset[Outpoint]:
         return self.judging.gate.exit_coins().used
@@ -227,7 +215,7 @@ class Member:
             feerate=on_chain.feerate,
             change_index=membership.wallet.next_change,
             views=on_chain.views,
-            facts=fair_share(facts, 2 * max_channels(membership.state), lambda stated: stated[0].channel),
+            facts=fair_share(facts, 2 * MAX_CHANNELS, lambda stated: stated[0].channel),
             claims=on_chain.claims,
             missed_forwards=on_chain.missed_forwards,
             exiting=tuple(
@@ -312,7 +300,6 @@ class Member:
     def _obey_host(self, host: bytes, order: Order, turn: Turn) -> Reply:
         match order:
             case orders.AskVerdict() | orders.TryProposal():
-                self.check_may_open(self.membership.state)
                 check = partial(self._mainnet.check, host=host, oracles=self.judging.oracle_rule)
                 if isinstance(order, orders.TryProposal):
                     return self.judging.try_proposal(order, turn, check)

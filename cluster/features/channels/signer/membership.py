@@ -20,7 +20,7 @@ from cluster.protocol.records.channel_payloads import (
     ExitApproved,
     PreimageOpened,
     Stored,
-    event_in,
+    promise_in,
 )
 from cluster.protocol.records.channel_pieces import piece_in
 from cluster.protocol.records.channels import ChannelEntryRecord, ChannelsBack, ChannelStateRecord
@@ -33,7 +33,7 @@ from lightning.log.commitments import point_of_secret
 from lightning.log.deltas import changed
 from lightning.log.events import Acknowledged, Certified, LockOpened
 from lightning.log.promises import Promises
-from lightning.log.state import ISOLATION_RULES, Accepted, Channel, State
+from lightning.log.state import Accepted, Channel, State
 from lightning.log.steps import Certificate, Fact, Verdict
 from lightning.notes import ChannelNote, channel_of
 from lightning.revocation import RevocationProof
@@ -155,7 +155,7 @@ class Membership:
     def has_ended_htlcs(self, channel_id: bytes) -> bool:
         """Return True if a channel's HTLCs in the certified state only wait for the next entry to remove them."""
         state = self.state
-        return state.rules >= ISOLATION_RULES and has_revoked_its_htlcs(
+        return has_revoked_its_htlcs(
             certifiers(self.group, state), self.certificate, state.channel(channel_id)
         )
 
@@ -288,7 +288,7 @@ class Membership:
         return old != new
 
     def _write(self, event: Stored, turn: Turn, charge: Callable[[int], None]) -> None:
-        if isinstance(event, LockOpened) and self.state.rules >= ISOLATION_RULES:
+        if isinstance(event, LockOpened):
             event = replace(event, beneath=None)  # it is the certified state, which the earlier records hold
         records = self._records.write(event, self.promises.nonces, turn.now.wall_ms)
         charge(sum(len(record.payload) for record in records))
@@ -302,7 +302,7 @@ class Membership:
         if self._is_checked:
             return
         self._is_checked = True
-        self.is_damaged = self._has_gap or (self.state.rules >= ISOLATION_RULES and not self._is_as_signed())
+        self.is_damaged = self._has_gap or not self._is_as_signed()
         if self.is_damaged:
             self._records.start_over()
             self.continuity.lose(turn)
@@ -361,7 +361,7 @@ class Membership:
         """Return False for a record that a snapshot can archive, because it holds no current promise."""
         if isinstance(entry, ChannelEntryRecord | ChannelStateRecord):
             return self._records.needs(entry)
-        event = event_in(entry)
+        event = promise_in(entry)
         if isinstance(event, RevocationProof):
             newest = self.revocations.get(event.channel)
             return event == newest or newest in self._unwritten

@@ -19,8 +19,7 @@ from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue, without
 from lightning.htlc_duties import HtlcOutputs, Knowledge, forward_rank
 from lightning.log.failing import paying_channels
 from lightning.log.receiving import EXIT_BLOCKS, deadlines_of
-from lightning.log.sizes import max_channels
-from lightning.log.state import ISOLATION_RULES, Channel, State
+from lightning.log.state import RULES, Channel, State
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight
 from lightning.values import MAX_CHANNELS
@@ -128,9 +127,12 @@ class Outlook:
 
     @cached_property
     def uncertified_secrets(self) -> list[bytes]:
-        """The secrets of the peers' mined commitments that are live in the certified state. Others may lack them."""
+        """The secrets of the peers' mined commitments that are live in the certified state. Others may lack them.
+
+        Only a log that waits for its upgrade needs this: its last entry may be a revocation that some never got.
+        """
         state = self._membership.state
-        channels = state.channels if state.rules < ISOLATION_RULES else ()
+        channels = state.channels if state.rules < RULES else ()
         mined = ((self.htlcs(channel.id), channel.theirs[:1]) for channel in channels)
         return [it.secret for it, live in mined if it and it.secret and live and it.point == live[0].point]
 
@@ -188,7 +190,7 @@ class Outlook:
                 facts += failure_facts(member.state, channel, htlcs, self.sight)
         if facts and member.state.forwards and (known := self._knowledge_of(facts[0].channel)):
             facts = [fact for fact in facts if may_state(member.state, fact, self.sight, known.preimages)]
-        shared = fair_share(facts, 2 * max_channels(member.state), lambda fact: fact.channel)
+        shared = fair_share(facts, 2 * MAX_CHANNELS, lambda fact: fact.channel)
         return tuple((fact, member.verdict_on(fact)) for fact in shared)
 
     @cached_property
@@ -207,10 +209,10 @@ class Outlook:
 
     @cached_property
     def _claims(self) -> tuple[Claim, ...]:
-        # Older members sign no child for a commitment of the peer, so those could stay in the report for long.
+        # A child for a commitment of the peer goes last, since it can stay in the report for long.
         ordered = sorted(self._proposals, key=lambda pair: pair[0].duty.is_remote_anchor)
         claims = [claim for _, claim in ordered if claim is not None]
-        return claims_to_report(self._membership.state, claims, self.sight.tip)
+        return claims_to_report(claims, self.sight.tip)
 
     @cached_property
     def _proposals(self) -> list[tuple[Pricing, Claim | None]]:
@@ -259,7 +261,7 @@ class Outlook:
         """
         state, tip = self._membership.state, self.sight.tip
         # All members must use one order, or each would refuse the others' coins.
-        deadlines = deadlines_of(state.accepted) if state.rules >= ISOLATION_RULES else set()
+        deadlines = deadlines_of(state.accepted)
         deadlines.update((it.incoming.channel, it.incoming.expiry) for it in passed_on(state))
         return {channel for channel, expiry in deadlines if 0 < expiry - tip <= EXIT_BLOCKS}
 

@@ -12,7 +12,7 @@ from cluster.protocol.records.table import read
 from lightning.bolt3.commitment import untrimmed
 from lightning.htlc_duties import PastHtlc
 from lightning.log.deltas import changed
-from lightning.log.state import PAYMENT_RULES, State
+from lightning.log.state import State
 from lightning.values import decode, encode
 
 Find = Callable[[bytes], Iterable[Record]]
@@ -36,7 +36,7 @@ class PastHtlcs:
 
     def note(self, certified: State) -> None:
         """Take each certified state, new or replayed, so that a crash before `store` loses nothing."""
-        if certified is self._noted or certified.rules < PAYMENT_RULES:
+        if certified is self._noted:
             return
         before, self._noted = self._noted, certified
         for channel in changed(before.channels, certified.channels):

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from cluster.features.channels.protocol.exchange import ShownEntry
 from lightning.group import Group
-from lightning.log import sizes, validator
+from lightning.log import validator
 from lightning.log.certificates import certificate_of, check_ack
 from lightning.log.events import Acknowledged
 from lightning.log.state import State
@@ -48,9 +48,8 @@ def with_shown(group: Group, state: State, entries: tuple[Shown, ...], item: Sho
     acks = tuple({ack.member: ack for ack in item.acked.acks if ack.member not in known}.values())
     if not acks or item.entry.height != state.height + 1:
         return entries
-    after = validator.apply(group, state, item.entry)
+    after = validator.replay(group, state, item.entry)
     subject = certificate_of(group, item.entry, after, ())
-    sizes.check_listed(after, acks)
     for ack in acks:
         check_ack(group, subject, ack)
     return _joined(entries, Shown(item.entry, after, acks))

@@ -42,7 +42,7 @@ from lightning.bolt3.tx import Tx
 from lightning.claim_fees import Held
 from lightning.log import promises
 from lightning.log.events import CloseSigned, LockOpened
-from lightning.log.steps import Drop, Upgrade
+from lightning.log.steps import Drop, Preimage
 from lightning.values import decode, encode
 from policy.judging import velocity
 
@@ -267,9 +267,9 @@ def test_members_that_ran_from_old_disks_and_certified_a_rival_entry_are_named()
     for member, (seat, disk, anchor) in zip(world.members, seats, strict=True):
         seat.disk, seat.anchor = disk, anchor
         member.restart()
-    world.members[0].acknowledge(world.entry(Upgrade(2)))
+    world.members[0].acknowledge(world.entry(Preimage(bytes(32))))
     check_blames(audit_of(world.nodes, *left), "node0", "acknowledged two entries")
-    world.commit(Upgrade(2))
+    world.commit(Preimage(bytes(32)))
     found = blamed(audit_of(world.nodes, *left), "N7")
     assert ("wallet channels", f"two entries are certified at height {world.state.height}") in found
 

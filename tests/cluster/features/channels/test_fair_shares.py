@@ -3,7 +3,6 @@
 import json
 
 import pytest
-from msgspec.structs import replace
 from worlds.channel_log import World, tag_of
 
 from cluster.features.channels.host import next_entry
@@ -16,12 +15,11 @@ from cluster.features.channels.signer.fellows import MAX_PAYLOAD_BYTES
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.wallets.backup_channels import channel_lines, channels_in, settings_in
 from lightning.log.openings import SignedOpening
-from lightning.log.state import ISOLATION_RULES, State
 from lightning.log.steps import Fact, FactKind, Verdict
 from lightning.values import MAX_CHANNELS, MAX_HTLCS, decode, encode
 from lightning.views import ChannelView, Claim, ClaimKind, Ending, HtlcClue
 
-STATE, IDS = State(rules=ISOLATION_RULES), tuple(bytes([n]) * 32 for n in range(MAX_CHANNELS))
+IDS = tuple(bytes([n]) * 32 for n in range(MAX_CHANNELS))
 HASH, SATS, HEIGHT, VERDICT = bytes(32), 10**15, 2**31, Verdict(6, bytes(64))
 
 
@@ -35,7 +33,7 @@ def test_other_channels_crowd_no_claim_out_of_a_report(has_rule, monkeypatch):
     if not has_rule:
         monkeypatch.setattr(fair_shares, "fair_share", lambda items, most, _: items[:most])
     claims = [claim(key, vout=vout) for key in IDS for vout in range(2 * MAX_HTLCS)]
-    assert ({each.channel for each in claims_to_report(STATE, claims, 0)} == set(IDS)) == has_rule
+    assert ({each.channel for each in claims_to_report(claims, 0)} == set(IDS)) == has_rule
 
 
 @pytest.mark.parametrize("has_rule", [True, False])
@@ -43,7 +41,7 @@ def test_large_claims_that_nobody_signs_take_turns(has_rule, monkeypatch):
     if not has_rule:
         monkeypatch.setattr(fair_shares, "in_turn", lambda items, most, _: items[:most])
     claims = [claim(key, MAX_HTLCS) for key in IDS]
-    reported = {each.channel for tip in range(101, 105) for each in claims_to_report(STATE, claims, tip)}
+    reported = {each.channel for tip in range(101, 105) for each in claims_to_report(claims, tip)}
     assert (reported == set(IDS)) == has_rule
 
 
@@ -53,7 +51,7 @@ def test_every_item_has_its_turn(count):
 
 
 def test_the_longest_report_and_summary_fit_a_message():
-    claims = claims_to_report(STATE, [claim(key, count) for count in (MAX_HTLCS, 1, 1, 1) for key in IDS], 0)
+    claims = claims_to_report([claim(key, count) for count in (MAX_HTLCS, 1, 1, 1) for key in IDS], 0)
     report = Report(
         2**62,
         views=tuple(
@@ -80,7 +78,7 @@ def test_the_longest_report_and_summary_fit_a_message():
 def test_the_peers_commitments_leave_room_in_an_entry(monkeypatch):
     monkeypatch.setattr(next_entry, "apply_steps", lambda group, state, steps: state)
     world = World().open()
-    entry, take = next_entry.NextEntry(world.group, replace(world.state, rules=ISOLATION_RULES)), world.take()
+    entry, take = next_entry.NextEntry(world.group, world.state), world.take()
     while tag_of(entry.add, take) is None:
         pass
     assert entry.add_each([world.seen(FactKind.CLOSED)] * 50) == []

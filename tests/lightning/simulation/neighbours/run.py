@@ -10,7 +10,6 @@ from worlds.deleted_history import delete_history
 from worlds.nested import fresh
 
 from cluster.features.channels.protocol.requests import CloseChannel
-from lightning.log.state import ISOLATION_RULES
 from lightning.wire import messages as wire
 from tests.lightning.simulation import money
 from tests.lightning.simulation.neighbours.misdeeds import MISDEEDS, fill_all_channels
@@ -41,25 +40,16 @@ class Run:
     def play(self):
         """Return the count of the wallet's money. Raise Stalled if a hostile peer stops the honest one."""
         world, random = self.world, self.random
-        world.note(
-            f"{self.plan.shape}, {self.plan.versions}", f"peer {world.peers.index(world.honest)} is honest"
-        )
+        world.note(f"{self.plan.shape}", f"peer {world.peers.index(world.honest)} is honest")
         self._change_fees()
-        if self.plan.upgrades:
-            self._overlap([self._pay_both_ways(), self._upgrade()])
         chosen = [fill_all_channels] if world.crowd else misdeeds_of(self.plan.seed)
         acts = [self._act(misdeed, peer) for misdeed, peer in zip(chosen, self.hostile, strict=False)]
         acts += [self._delete_history()] * self.plan.deletes
-        try:
-            self._overlap(acts + [self._pay_both_ways()] * (random.random() < 0.5))
-            world.run(ms=random.choice((1, 1, 1_500, 1_500, 1_500, 1_500, 1_500, 65_000)))
-            if random.random() < 0.25:
-                self._close()
-            self._overlap([self._pay_both_ways()])
-        except Stalled as stall:
-            if self.plan.is_isolated:
-                raise
-            world.note("stalls under version 3", str(stall))
+        self._overlap(acts + [self._pay_both_ways()] * (random.random() < 0.5))
+        world.run(ms=random.choice((1, 1, 1_500, 1_500, 1_500, 1_500, 1_500, 65_000)))
+        if random.random() < 0.25:
+            self._close()
+        self._overlap([self._pay_both_ways()])
         self._close()
         self.counts["real host: rates that we set"] += sum(
             isinstance(update, wire.UpdateFee) for peer in world.peers for update in peer.received
@@ -94,12 +84,6 @@ class Run:
             yield from misdeed(self.world, peer, self.random)
         except TimeoutError:
             self.world.note(f"kept waiting: {misdeed.__name__}")
-
-    def _upgrade(self):
-        self.world.allow_upgrade()
-        self.world.mine()
-        yield lambda: self.world.state.rules == ISOLATION_RULES
-        self.world.note("upgrades")
 
     def _delete_history(self):
         for name in self.random.sample((HOST, *self.world.node_names), 2):

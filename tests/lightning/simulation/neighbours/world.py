@@ -14,7 +14,6 @@ from worlds.many_peers import Many
 
 from cluster.features.channels.host import ports, proposals
 from cluster.features.channels.protocol.payments import PayInvoices
-from lightning.log.state import ISOLATION_RULES
 from taproot import WalletPath
 from tests.lightning.simulation.backend import Backend
 from tests.lightning.simulation.chain import Chain
@@ -44,16 +43,15 @@ class _FirstBlocks(channels.Chain):
 class Neighbourhood(Many):
     """Each side funds two channels of `peers`, and all can pay both ways. Nothing in those of `crowd` is ours."""
 
-    def __init__(self, t, n, rules, crowd):
+    def __init__(self, t, n, crowd):
         self.backends, self.channel_ids, self.story, self.counts = {}, {}, [], Counter()
         self.luck = Random(0)
-        super().__init__(t, n, books=4 + crowd, spare=True, chain=_FirstBlocks(), rules=rules)
+        super().__init__(t, n, books=4 + crowd, spare=True, chain=_FirstBlocks())
         self.peers = [self._add(opening) for opening in (self.accept, self.open) * 2]
         self.crowd = [self._add(lambda: self.accept(push_msat=0)) for _ in range(crowd)]
         self.use(Neighbour())
         self.run(ms=35_000)
-        if rules == ISOLATION_RULES:
-            self.stop(OTHER)
+        self.stop(OTHER)
         self._take_chain()
 
     def _add(self, opening):
@@ -162,11 +160,11 @@ class Neighbourhood(Many):
 
 
 @cache
-def world_of(t, n, rules, crowd):
+def world_of(t, n, crowd):
     """Return the world with which runs begin. It is the same whatever this process has done before."""
     # Off mainnet the host would open at the policy's highest rate, and could then set no other.
     with (
         patch.object(nested, "_drawn", count(10**12)),
         patch.object(proposals, "LEAST_FEERATE", OPENING_FEERATE),
     ):
-        return Neighbourhood(t, n, rules, crowd)
+        return Neighbourhood(t, n, crowd)

@@ -20,12 +20,11 @@ from cluster.features.channels.protocol.payment_orders import AskLapsed
 from cluster.features.channels.protocol.payments import MAX_BATCH, PaymentNews, PayTrouble, Progress
 from lightning.log.certificates import check_verdict
 from lightning.log.paying import free_places, has_entered
-from lightning.log.sizes import max_payments
-from lightning.log.state import MAX_AHEAD, OLD_MAX_PAYMENTS, PAYMENT_RULES
+from lightning.log.state import MAX_AHEAD, MAX_PAYMENTS, SHARED_PAYMENTS
 from lightning.log.steps import Lapsed
 from lightning.values import Refusal
 
-MAX_UNDECIDED = MAX_ACTIVE = OLD_MAX_PAYMENTS // 2
+MAX_UNDECIDED = MAX_ACTIVE = SHARED_PAYMENTS // 2
 """The most stored payments that wait for people, and the most others that no peer holds up. All fit the log."""
 
 MAX_QUEUED, QUEUED_MS = 2_048, 120_000
@@ -100,7 +99,7 @@ class Arrivals:
     def admit(self, uncounted: Callable[[], set[bytes]]) -> list[Pending]:
         """Store as many payments as the log has places for, and return them."""
         wallet = self._wallet
-        if not any(self._queues.values()) or not self._is_ready():
+        if not any(self._queues.values()) or not self._wallet.log.is_working:
             return []
         held = uncounted()
         active = sum(
@@ -147,9 +146,6 @@ class Arrivals:
         if not self.worker.is_busy:
             self._late = list(islice(late, MAX_BATCH))
 
-    def _is_ready(self) -> bool:
-        return self._wallet.log.is_working and self._wallet.records.state.rules >= PAYMENT_RULES
-
     def _in_turns(self) -> Iterator[Pending]:
         """Take the oldest payment of each client in turn."""
         while clients := [c for c, queue in self._queues.items() if queue and not self._fails_too_often(c)]:
@@ -184,15 +180,13 @@ class Arrivals:
     def _choose(self) -> Action | None:
         wallet = self._wallet
         if self._late:
-            return self._prove_lapsed if self._is_ready() else None
+            return self._prove_lapsed if self._wallet.log.is_working else None
         # The state forgets payments only as the log grows, which nothing else may make it do.
         state = wallet.records.state
         is_stuck = (
-            any(self._queues.values())
-            and len(state.payments) < max_payments(state)
-            and free_places(state) <= 0
+            any(self._queues.values()) and len(state.payments) < MAX_PAYMENTS and free_places(state) <= 0
         )
-        return wallet.log.commit if is_stuck and self._is_ready() else None
+        return wallet.log.commit if is_stuck and self._wallet.log.is_working else None
 
     def _prove_lapsed(self) -> Job[None]:
         wallet, late, self._late = self._wallet, self._late, []

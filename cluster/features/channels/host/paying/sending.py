@@ -22,8 +22,7 @@ from cluster.features.channels.protocol.payments import PayTrouble, Progress
 from lightning.log import queries
 from lightning.log.capacity import check_dust, is_small
 from lightning.log.paying import unspent_msat
-from lightning.log.sizes import is_shared
-from lightning.log.state import MAX_PARTS, MAX_PAYMENTS, OLD_MAX_PAYMENTS, Paying, Payment, State
+from lightning.log.state import MAX_PARTS, MAX_PAYMENTS, SHARED_PAYMENTS, Paying, Payment, State
 from lightning.log.validator import known_channel
 from lightning.routing.finding import FirstHop, Wish
 from lightning.routing.routes import Route, onion_for
@@ -122,8 +121,6 @@ class Sending:
     def aside(self) -> set[bytes]:
         """Return the ids of the payments that leave their places to others: a peer has their HTLCs, or is slow."""
         state, now_ms = self._wallet.records.state, self._wallet.context.now_ms
-        if is_shared(state):
-            return set()
         waiting = self._lines.aside(self._attempts, now_ms)
         return {held.payment.id for held in state.payments if held.parts}.union(waiting)
 
@@ -196,14 +193,13 @@ class Sending:
             self._freed_at_ms = self._wallet.context.now_ms
 
     def _has_choice(self) -> bool:
-        state = self._wallet.records.state
-        return not is_shared(state) and len(state.channels) > 1
+        return len(self._wallet.records.state.channels) > 1
 
     def _make_space(self) -> None:
         """Stop the oldest payments that wait for slow channels if they are too many."""
         state, now_ms, known = self._wallet.records.state, self._wallet.context.now_ms, self._ledger.open
         waiting = self._lines.aside(self._attempts, now_ms)
-        places = MAX_PAYMENTS - OLD_MAX_PAYMENTS - sum(bool(held.parts) for held in state.payments)
+        places = MAX_PAYMENTS - SHARED_PAYMENTS - sum(bool(held.parts) for held in state.payments)
         for payment_id in waiting[: max(0, len(waiting) - min(MAX_ASIDE, places))]:
             if payment_id in known:
                 self._ledger.stop(known[payment_id], _CROWDED)

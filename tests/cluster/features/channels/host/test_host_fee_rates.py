@@ -278,10 +278,3 @@ def test_one_member_cannot_move_our_rate():
     world.mine()
     world.run(ms=15_000)
     assert not rates_heard(world)
-
-
-def test_a_log_with_older_rules_keeps_its_rate():
-    world = funded(rules=3)
-    blocks_pay(world, 30)
-    world.run(ms=15_000)
-    assert pays(world) and not rates_heard(world)

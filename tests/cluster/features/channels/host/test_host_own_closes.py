@@ -19,7 +19,7 @@ from cluster.signer.judge.profiles import Texts
 from lightning.log import closing_duty
 from lightning.log.book_life import book_warning
 from lightning.log.closing_duty import LAST_LOCKS, MUTUAL_BLOCKS, STUCK_BLOCKS, locks_left
-from lightning.log.steps import Rename, Upgrade
+from lightning.log.steps import Rename
 from lightning.log.tags import Tag
 from lightning.views import Ending
 from policy.judging import channel_tags as tags
@@ -182,7 +182,7 @@ def test_a_sleeper_whose_old_state_lacks_a_preimage_closes_nothing():
 def test_members_sign_an_offer_without_a_request_only_with_a_reason_and_at_a_capped_fee():
     world = World().open()
     assert tag_of(world.close, we_pay=True) == tags.REQUEST
-    world.commit(Upgrade(2), *(Rename(world.channel.id, world.named(lock)) for lock in range(2, 257)))
+    world.commit(*(Rename(world.channel.id, world.named(lock)) for lock in range(2, 257)))
     most_sats = closing_duty.max_close_fee_sats(world.channel)
     assert most_sats == 1_540 and tag_of(world.close, we_pay=True, fee_sats=most_sats + 1) == Tag.MUTUAL_FEE
     assert world.close(we_pay=True, fee_sats=most_sats)
@@ -190,7 +190,7 @@ def test_members_sign_an_offer_without_a_request_only_with_a_reason_and_at_a_cap
 
 def test_a_freeze_stops_an_offer_without_a_request():
     world = World().open()
-    world.commit(Upgrade(2), *(Rename(world.channel.id, world.named(lock)) for lock in range(2, 257)))
+    world.commit(*(Rename(world.channel.id, world.named(lock)) for lock in range(2, 257)))
     for member in world.members:
         call(world.nodes, member.name, FreezeWallet("channels", 0))
     assert tag_of(world.close, we_pay=True) == tags.FROZEN

@@ -1,10 +1,9 @@
 """The host brings a restored member back by itself, and upgrades the log for that only if every member allows it."""
 
-import pytest
 from msgspec.structs import replace
-from worlds.channel_members import made
+from worlds.channel_members import HOST, made
 from worlds.channel_returns import longer, roll_back
-from worlds.channels import Cluster
+from worlds.channels import Cluster, under_rules_3
 
 from cluster.features.channels.protocol.handover import PastPage
 from cluster.features.channels.protocol.requests import Phase
@@ -25,13 +24,11 @@ class Restoring(Cluster):
         self.wait(lambda: self.member(name).membership.is_ready and self.hosted().parts.log.is_working)
 
 
-@pytest.mark.parametrize("rules", [3, 4])
-def test_a_restored_member_comes_back_and_later_stands_in_for_payments_and_an_exit(rules):
-    cluster = Restoring(3, 4, rules=rules).accept()
+def test_a_restored_member_comes_back_and_later_stands_in_for_payments_and_an_exit():
+    cluster = Restoring(3, 4).accept()
     before_sats = cluster.balance_sats()
     cluster.restore("node3")
     cluster.wait_until_back("node3")
-    assert cluster.records.state.rules == rules
 
     # It may not vouch yet, so the channel waits for the sleeper, and does not close.
     cluster.stop("node0")
@@ -141,3 +138,14 @@ def test_the_pages_are_passed_again_if_a_member_that_reports_gave_none(monkeypat
     assert not any(past("node3"))
     silent.clear()
     assert cluster.run(lambda: any(past("node3")), ms=15_000) and past("node3") == past("node1")
+
+
+def test_a_restored_member_of_a_2_of_3_completes_the_upgrade_and_comes_back():
+    with under_rules_3():
+        cluster = Restoring().accept()
+        cluster.run(ms=35_000)
+        cluster.stop(HOST)
+        cluster.restore("node2")
+    cluster.restart(HOST)
+    cluster.wait_until_back("node2")
+    assert cluster.member("node2").membership.state.rules == 4

@@ -37,8 +37,8 @@ from cluster.protocol.records.table import note
 from curve import Point
 from frost.locks import make_lock
 from lightning.book import Purpose
-from lightning.log.state import PAYMENT_RULES
-from lightning.log.steps import Entry, Upgrade
+from lightning.log.certificates import entry_hash
+from lightning.log.steps import Entry, Preimage
 from lightning.node_key import identity_label
 from lightning.preimages import hash_of
 from lightning.values import encode
@@ -251,10 +251,10 @@ def test_a_host_cannot_fill_a_members_disk_with_addresses():
 
 
 def test_a_host_that_is_named_again_gives_up_its_unsent_entry_for_the_one_that_a_member_holds():
-    cluster = noted(Hosts(rules=3).accept())
+    cluster = noted(Hosts().accept())
     records = cluster.hosted().parts.records
     held = Entry(records.state.height + 1, records.certificate)
-    unsent = Proposed(replace(held, steps=(Upgrade(PAYMENT_RULES),)))
+    unsent = Proposed(replace(held, steps=(Preimage(bytes(32)),)))
     cluster.hand_to(OTHER)
     cluster.wait(
         lambda: cluster.running_host(HOST).node_key is None and cluster.hosted().parts.log.is_working
@@ -268,7 +268,7 @@ def test_a_host_that_is_named_again_gives_up_its_unsent_entry_for_the_one_that_a
     cluster.restart(HOST)
     cluster.hand_to(HOST)
     cluster.wait(lambda: cluster.hosted().parts.log.is_working)
-    assert (cluster.status().state.height, cluster.status().state.rules) == (held.height, 1)
+    assert cluster.hosted().parts.records.certificate.entry_hash == entry_hash(cluster.group, held)
 
 
 def test_the_oracles_of_the_new_hosts_device_count_in_place_of_the_old_ones():

@@ -36,10 +36,9 @@ def pay(world, invoice):
     return world.peer.pay(invoice.invoice, world.blocks.tip + 147)[0]
 
 
-@pytest.mark.parametrize("rules", [3, 4])
-def test_payments_that_a_peer_holds_leave_room_for_those_of_another(rules, monkeypatch):
+def test_payments_that_a_peer_holds_leave_room_for_those_of_another(monkeypatch):
     monkeypatch.setattr(arrivals, "MAX_ACTIVE", 3)
-    world = Many(2, 3, rules=rules)
+    world = Many(2, 3)
     honest = world.add_peer()
     world.add_peer().network.is_holding = True
     world.ask_news(PayInvoices(tuple(world.order(world.peer_invoice(1_000)[0])[1] for _ in range(3))))
@@ -48,7 +47,7 @@ def test_payments_that_a_peer_holds_leave_room_for_those_of_another(rules, monke
     payment_id, request = world.order(world.peer_invoice(1_000)[0])
     world.ask_news(PayInvoices((request,)))
     world.run(lambda: payment_id in world.ends, ms=5_000)
-    assert (payment_id in world.ends and world.ends[payment_id].sent_msat > 0) == (rules == 4)
+    assert world.ends[payment_id].sent_msat > 0
 
 
 def jammed(count):

@@ -12,7 +12,6 @@ from cluster.features.channels.protocol.orders import TOO_MANY, AskExit, Refused
 from cluster.features.channels.protocol.pieces import AskPieces, notice_of
 from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer import member, outlook
-from lightning.log import sizes
 from lightning.log.pieces import head_of
 from lightning.log.steps import Fact, FactKind
 
@@ -41,10 +40,7 @@ def with_sleeper(world):
     return world
 
 
-@pytest.mark.parametrize("is_shared", [False, True])
-def test_peers_that_fill_their_channels_do_not_halt_another(is_shared, monkeypatch):
-    if is_shared:
-        monkeypatch.setattr(sizes, "is_shared", lambda state: True)
+def test_peers_that_fill_their_channels_do_not_halt_another():
     world = Many(2, 3, books=11)
     honest, invoice = world.add_peer(), world.invoice(5_000_000)
     for peer in [world.add_peer() for _ in range(10)]:
@@ -52,7 +48,7 @@ def test_peers_that_fill_their_channels_do_not_halt_another(is_shared, monkeypat
         peer.add(*[1] * 30)  # 1 msat each
     world.run(ms=3_000)
     world.use(honest)
-    assert is_paid(world, invoice) != is_shared, [it.trouble for it in world.status().channels if it.trouble]
+    assert is_paid(world, invoice), [it.trouble for it in world.status().channels if it.trouble]
 
 
 @pytest.mark.parametrize("has_rule", [True, False])

@@ -64,9 +64,8 @@ def never_need(monkeypatch, kind):
     also_delete(monkeypatch, kind)
 
 
-@pytest.mark.parametrize("rules", [3, 4])
-def test_the_wallet_goes_on_and_the_audit_names_where_it_begins(rules):
-    cluster = Payers(rules=rules)
+def test_the_wallet_goes_on_and_the_audit_names_where_it_begins():
+    cluster = Payers()
     cluster.be_paid(cluster.invoice(5_000_000))
     cluster.pay_invoice(cluster.peer_invoice(4_000_000)[0])
     assert not delete_history(cluster, "node0", KEEP_MS - DAY_MS) + delete_history(cluster, "node0", copied=0)
@@ -126,7 +125,6 @@ def test_htlc_outputs_go_once_their_channel_has_left_the_log():
 @RULE
 def test_a_lock_gets_no_second_nonce(monkeypatch, has_rule):
     world = World().open()
-    world.commit(*world.upgrading())
     member, signers = world.members[0], world.named()
     entry = world.entry(Rename(world.channel.id, signers))
     ask = signing_orders.AskExitNonce(world.channel.id, world.channel.next_signers.exit_lock.number + 1)
@@ -142,7 +140,6 @@ def test_a_lock_gets_no_second_nonce(monkeypatch, has_rule):
 @RULE
 def test_a_clock_set_forward_loses_no_promise(monkeypatch, has_rule):
     world = World().open()
-    world.commit(*world.upgrading())
     member = world.members[0]
     assert member.open_exit(world.channel)
     for _ in range(9):

@@ -5,11 +5,10 @@ from msgspec.structs import replace
 from worlds.channel_changes import MORE, Changing, dealt
 from worlds.channel_members import World
 from worlds.channel_returns import bring_back, lose
+from worlds.channels import under_rules_3
 
 from cluster.admin.member_verbs import origins_at
 from cluster.admin.node_changes import node_change
-from cluster.features.channels.signer.addresses import Listening
-from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.members import channel_changes
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Resharing
@@ -108,11 +107,10 @@ def test_a_further_node_joins_the_roster_but_not_the_wallet(cluster):
     cluster.node("node1").members.check(edits)
 
 
-def test_a_member_that_has_not_shown_this_release_holds_the_change_back(monkeypatch):
-    cluster = Changing(3, 4, rules=3).accept()
-    monkeypatch.setattr(channels_of(cluster.node("node1")).addresses, "own", Listening())
-    assert "older release" in refusal(cluster, change(cluster, ["node3"], node3=Exit.RETIRED))
-    assert origins_at(cluster.node("node0")) and not origins_at(cluster.node("node1"))
+def test_a_log_that_lacks_its_upgrade_holds_the_change_back():
+    with under_rules_3():
+        cluster = Changing(3, 4).accept()
+        assert "upgrade" in refusal(cluster, change(cluster, ["node3"], node3=Exit.RETIRED))
 
 
 def test_a_second_change_waits_until_the_first_is_handed_over():
@@ -130,7 +128,8 @@ def obstacle_at(member):
     return member.node.dealing.channels.obstacle(member.world.wallet.wallet_id)
 
 
-def test_a_member_with_an_empty_log_holds_the_change_back():
+def test_a_member_with_an_empty_log_holds_the_change_back(monkeypatch):
+    monkeypatch.setattr(World, "commit", lambda *_: None)
     assert "knows of no channel" in obstacle_at(World().members[0])
 
 

@@ -4,27 +4,22 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_gate import GateWorld
 from worlds.channel_log import tag_of
-from worlds.channel_members import HOST, World
-from worlds.channel_returns import bring_back, lose, with_upgrades
+from worlds.channel_members import World
+from worlds.channel_returns import bring_back, lose
 from worlds.paying_members import DAY_MS, Payers
 
 from cluster.features.channels.protocol import orders, payment_orders
-from cluster.features.channels.protocol.addresses import Address, Addresses, sign_address
-from cluster.features.channels.signer.addresses import Listening
 from cluster.features.channels.signer.coming_back import BACK
 from cluster.features.channels.signer.continuity import RECORDS_LOST
-from cluster.features.channels.signer.part import channels_of
-from cluster.features.channels.signer.payment_failures import FailureCheck
-from cluster.protocol.messages.channels import ChannelPayload
-from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.log import Anchored
 from cluster.signer.node.owner_commands import ClockConfirmed, QuarantineEnded
 from lightning.log import returning, validator
 from lightning.log.certificates import certificate_of
 from lightning.log.state import MAX_AHEAD, MAX_ENTRIES_AHEAD
-from lightning.log.steps import Entry, Open, Rename, Upgrade
+from lightning.log.steps import Entry, Open, Rename
 from lightning.log.tags import Tag
-from lightning.values import Refusal, encode
+from lightning.values import Refusal
 from policy.judging import channel_tags as tags
 
 
@@ -57,7 +52,7 @@ def test_a_member_vouches_again_only_from_the_second_commitment_after_its_return
 def test_a_member_acknowledges_nothing_until_the_others_have_certified_its_return():
     world, member, _ = restored()
     member.ask(orders.CatchUp(world.state, world.certificate))
-    steps = with_upgrades(world, member.report().back)
+    steps = (member.report().back,)
     entry, state = world.entry(*steps), world.apply(*steps)
     acks = tuple(world.members[i].acknowledge(entry) for i in (0, 1))
     assert (
@@ -111,16 +106,14 @@ def test_a_return_that_is_interrupted_needs_a_new_step_and_no_step_serves_twice(
     assert [each.count for each in world.state.returns] == [2]
 
 
-def test_a_back_step_needs_version_3_and_the_signature_of_its_member():
+def test_a_back_step_needs_the_signature_of_its_member():
     world, member, _ = restored()
     back = member.report().back
-    assert tag_of(world.apply, back) == tag_of(world.apply, Upgrade(2), back) == Tag.LOG_STEP
-    assert tag_of(world.apply, Upgrade(3)) == Tag.LOG_STEP
     for forged in (
         replace(back, verdict=replace(back.verdict, member=0)),
         replace(back, statement=replace(back.statement, nonce=bytes(32))),
     ):
-        assert tag_of(world.apply, *with_upgrades(world, forged)) == Tag.LOG_VERDICTS
+        assert tag_of(world.apply, forged) == Tag.LOG_VERDICTS
 
 
 def test_where_all_must_acknowledge_a_lost_member_goes_last_vouches_for_nothing_and_makes_no_nonce():
@@ -140,33 +133,6 @@ def test_a_member_that_is_back_helps_to_exit_while_a_hostile_one_is_silent(t, n)
     bring_back(world, member)
     ours = world.channel.ours[-1]
     assert world.exit_tx(ours, world.exit_openings(ours, range(1, n)))
-
-
-def state_addresses(world, *indexes):
-    """Start these members' connections to their fellows, and show each the statements of all of them."""
-    members, wallet_id = [world.members[i] for i in indexes], world.group.wallet_id
-    signed = tuple(sign_address(wallet_id, Address(it.seat.identity.public, 1), it.sign) for it in members)
-    for member in members:
-        channels_of(member.node).addresses.own = Listening()
-        body = ChannelPayload(encode(Addresses(signed)))
-        world.nodes.tell(member.name, Kind.CHANNEL_ADDRESSES, body, HOST, wallet_id=wallet_id)
-
-
-def test_a_hostile_member_and_host_cannot_cut_off_a_member_of_release_11_that_an_exit_needs():
-    world = World(3, 4).open()
-    state_addresses(world, 0, 1, 2)
-    back = returning.ask_back(world.group, world.state, 0, 0, bytes(32), world.members[0].sign)
-    for steps in (with_upgrades(world, back), (Upgrade(2), Upgrade(3))):
-        assert world.members[1].refusal(orders.Propose(world.entry(*steps))) == orders.NOT_READY
-    state_addresses(world, 1, 3)
-    world.members[1].acknowledge(world.entry(*with_upgrades(world, back)))
-
-
-def test_the_step_of_a_restored_member_shows_that_its_release_is_new_enough():
-    world, member, _ = restored()
-    state_addresses(world, 0, 1, 2)
-    bring_back(world, member)
-    assert member.member.membership.is_ready
 
 
 def test_a_member_that_is_back_refuses_old_invoices_and_counts_its_budgets_as_used_up():
@@ -201,8 +167,6 @@ def test_a_member_never_says_that_a_payment_lapsed_which_it_may_have_approved():
     world.commit()
     assert world.members[0].refusal(payment_orders.AskLapsed(order.request)) is None
     assert member.refusal(payment_orders.AskLapsed(order.request)) == tags.PAYMENT_LAPSED
-    failures = FailureCheck(member.member.membership, member.node.judge, member.member.claiming)
-    assert failures._is_old(order.payment, world.nodes.now)  # so its HTLCs fail only with a view of the chain
     [last] = world.state.returns
     beyond = replace(order.payment, last_height=last.height + MAX_AHEAD)
     assert not returning.may_have_approved(world.group, world.state, 3, beyond)
@@ -220,9 +184,7 @@ def come_back_in(world, name, disk):
     if world.certificate is not None:
         world.order(name, orders.CatchUp(world.state, world.certificate))
     member = world.member(name)
-    entry = Entry(
-        world.state.height + 1, world.certificate, with_upgrades(world, member.coming_back.request())
-    )
+    entry = Entry(world.state.height + 1, world.certificate, (member.coming_back.request(),))
     world.state = validator.apply(world.group, world.state, entry)
     acks = [world.order(other, orders.Propose(entry)).ack for other in world.node_names if other != name]
     world.certificate = certificate_of(world.group, entry, world.state, acks)

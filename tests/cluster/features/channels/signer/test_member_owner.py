@@ -21,7 +21,7 @@ from cluster.protocol.records.channels import ChannelStateRecord
 from cluster.protocol.records.table import note
 from cluster.signer.node.owner_commands import QuarantineEnded
 from lightning.log import promises
-from lightning.log.steps import FactKind, Upgrade
+from lightning.log.steps import FactKind
 
 
 def status(world, name="node0"):
@@ -93,10 +93,9 @@ def findings(world):
     return [finding.text for _, finding in audit_of(world.nodes).findings]
 
 
-@pytest.mark.parametrize(("members_lie", "steps"), [(False, ()), (True, ()), (True, (Upgrade(2),))])
-def test_the_audit_finds_a_commitment_that_was_both_exited_with_and_revoked(members_lie, steps, monkeypatch):
+@pytest.mark.parametrize("members_lie", [False, True])
+def test_the_audit_finds_a_commitment_that_was_both_exited_with_and_revoked(members_lie, monkeypatch):
     world = World().open()
-    world.commit(*steps)
     old = world.channel.ours[0]
     assert world.exit_tx(old, world.exit_openings(old, [0, 1]))
     if members_lie:

@@ -218,7 +218,6 @@ def test_nonces_are_only_for_signers_that_include_the_member():
 @AGAIN
 def test_a_verdict_and_an_abandoned_funding_are_kept(again):
     world = World()
-    world.commit(*world.upgrading())
     member, proposal = world.members[0], world.propose(we_fund=True).proposal
     coin = OutPoint(b"c" * 32, 0)
     world.nodes.see_chain(

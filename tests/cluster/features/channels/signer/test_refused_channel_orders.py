@@ -1,8 +1,6 @@
 """A member refuses an order about a channel that comes too early, too late, or from a party that does not count."""
 
 import pytest
-from msgspec.structs import replace
-from worlds import hidden_close
 from worlds.channel_changes import Changing
 from worlds.channel_members import HOST, OTHER, TIP, World
 from worlds.members import DAY_MS
@@ -14,7 +12,6 @@ from cluster.features.channels.protocol.orders import BEHIND, NOT_READY, AskAban
 from cluster.features.channels.protocol.payment_orders import AskPayment
 from cluster.features.channels.protocol.requests import CloseChannel, Request
 from cluster.features.channels.protocol.signing_orders import AskClaimNonces
-from cluster.features.channels.signer import payment_failures
 from cluster.features.channels.signer.hosts import NOT_APPOINTED
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.messages.channels import ChannelPayload
@@ -64,32 +61,6 @@ def test_a_claim_waits_until_the_chain_is_scanned_for_its_channel():
     member, claim = world.members[0], Claim(world.channel.id, ClaimKind.DELAYED, bytes(32), 500)
     member.member.claiming.see(Sight(TIP, 253, {}), world.nodes.now)
     assert member.refusal(AskClaimNonces(claim, world.signers)) == NOT_READY
-
-
-class OldRules(hidden_close.Hiding):
-    rules = 3
-
-
-VIEWS = {
-    "another coin": lambda trace: replace(
-        trace, watch=replace(trace.watch, terms=replace(trace.watch.terms, txid=fresh()))
-    ),
-    "unread blocks": lambda trace: replace(trace, has_gap=True),
-    "no funding": lambda trace: replace(trace, funding=None),
-}
-
-
-@pytest.mark.parametrize("case", VIEWS)
-def test_an_older_payment_fails_only_with_a_whole_view_of_the_channels_own_coin(monkeypatch, case):
-    world = OldRules()
-    monkeypatch.setattr(payment_failures, "RECENT_MS", 0)
-    sight = world.member("node0").claiming.look().sight
-    world.lose_views()
-    traces = {key: VIEWS[case](trace) for key, trace in sight.traces.items()}
-    for name in world.node_names:
-        world.member(name).claiming.see(replace(sight, traces=traces), world.now)
-    world.revoke()
-    assert not world.has_failed() and world.refusals == {NOT_READY}
 
 
 # Who asks.
