@@ -10,9 +10,8 @@ import zmq
 
 from cluster.io.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.io.transport.dialer import Dialer, LinkState
-from cluster.io.transport.frames import PROBE, Frame, check_size, is_probe, join_frames, split_frames
+from cluster.io.transport.frames import PROBE, Frame, check_size, is_probe, split_frames
 from cluster.io.transport.messages import send_message, take_message
-from cluster.io.transport.profile import READS_ONE_FRAME
 
 __all__ = ["LinkState", "NodeEndpoint"]
 
@@ -60,7 +59,6 @@ class NodeEndpoint(Dialer):
         super().__init__(endpoint, server_key, secret_key, socks, clock)
         self._buckets = PeerBuckets(allowance, clock())
         self.dropped = 0
-        self._as_one = False
         self._silent_checks = 0
         self._has_received = self._has_sent = False
         self._check_at = clock() + CHECK_EVERY_S
@@ -77,7 +75,6 @@ class NodeEndpoint(Dialer):
             is_allowed = self._buckets.admit(sum(map(len, parts)), self._clock())
             if is_allowed and (frame := split_frames(self._server_key, parts)) is not None:
                 frames.append(frame)
-                self._as_one = self._as_one or _reads_one_frame(parts[0])
             elif not is_probe(parts):
                 self.dropped += 1
         if self._state is LinkState.CONNECTED and self._clock() >= self._check_at:
@@ -93,7 +90,7 @@ class NodeEndpoint(Dialer):
         check_size(letter, signature)
         self._watch()
         try:
-            send_message(self._socket, *join_frames(letter, signature, as_one=self._as_one))
+            send_message(self._socket, letter + signature)
         except zmq.Again:
             return False
         self._has_sent = True
@@ -114,15 +111,5 @@ class NodeEndpoint(Dialer):
 
     def _handle_event(self, event: int) -> None:
         super()._handle_event(event)
-        # The listener may return as another release. With IMMEDIATE, libzmq discards what the previous one sent.
-        self._as_one = False
         self._silent_checks = 0
         self._begin_interval()
-
-
-def _reads_one_frame(part: zmq.Frame) -> bool:
-    """Return True if the listener that sent this frame stated in its handshake that it reads one frame."""
-    try:
-        return str(part.get("Identity")) == READS_ONE_FRAME
-    except (zmq.ZMQError, ValueError):  # the routing id is missing, or is not UTF-8
-        return False

@@ -1,4 +1,7 @@
-"""The wire framing: a message and its signature share one ZeroMQ frame, or have one each as in revision 8."""
+"""The wire framing: a message and its signature share one ZeroMQ frame.
+
+libzmq can abort the process when a connection breaks between two outgoing frames.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ It leaves space for the signature and CURVE's overhead, since libzmq silently di
 """
 
 PROBE = b"?"
-"""A frame that a listener sends back, to show that the connection works. Revision 9 drops it as malformed."""
+"""A frame that a listener sends back, to show that the connection works."""
 
 
 class Oversize(ValueError):
@@ -43,17 +46,12 @@ def check_size(letter: bytes, signature: bytes) -> None:
         )
 
 
-def join_frames(letter: bytes, signature: bytes, *, as_one: bool) -> tuple[bytes, ...]:
-    """Return the frames to send. One is better, because libzmq can abort when a connection breaks between two."""
-    return (letter + signature,) if as_one else (letter, signature)
-
-
 def split_frames(peer: bytes, parts: list[zmq.Frame]) -> Frame | None:
-    """Return the message in one or two received frames, or None if their number or sizes are invalid."""
+    """Return the message in the received frames, or None if their number or sizes are invalid."""
     if len(parts) == 1:
         data = parts[0].bytes
         letter, signature = data[:-SIGNATURE_BYTES], data[-SIGNATURE_BYTES:]
-    elif len(parts) == 2:
+    elif len(parts) == 2:  # as a 0.15 machine greets, which must be named when it is refused
         letter, signature = parts[0].bytes, parts[1].bytes
     else:
         return None

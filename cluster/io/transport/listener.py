@@ -7,7 +7,6 @@ from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import NamedTuple
 
 import zmq
 from nacl.bindings import crypto_scalarmult_base
@@ -16,7 +15,7 @@ from cluster.errors import ConfigError
 from cluster.io.transport.admission import Admission, shut_down_connection
 from cluster.io.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.io.transport.connector import RECEIVE_AT_ONCE
-from cluster.io.transport.frames import PROBE, Frame, check_size, is_probe, join_frames, split_frames
+from cluster.io.transport.frames import PROBE, Frame, check_size, is_probe, split_frames
 from cluster.io.transport.messages import send_message, take_message
 from cluster.io.transport.profile import (
     ROUTER_OPTIONS,
@@ -50,13 +49,6 @@ class Counters:
     flooded: int = 0
     put_off: int = 0
     unsent: int = 0
-
-
-class _Route(NamedTuple):
-    """A connection's routing id, and whether its latest message came in one frame, as ours then do."""
-
-    routing_id: bytes
-    as_one: bool
 
 
 class CoordinatorEndpoint:
@@ -100,7 +92,7 @@ class CoordinatorEndpoint:
         self._shared = frozenset(shared)
         self._allowance = allowance
         self._clock = clock
-        self._routes: dict[bytes, list[_Route]] = {}
+        self._routes: dict[bytes, list[bytes]] = {}
         self._buckets: dict[bytes, PeerBuckets] = {}
         self._disconnected: set[int] = set()
         self._waiting: deque[Frame] = deque()
@@ -177,9 +169,7 @@ class CoordinatorEndpoint:
         is_sent = False
         for route in tuple(self._routes.get(peer, ())) if peer in self._allowed else ():
             try:
-                send_message(
-                    self._socket, route.routing_id, *join_frames(letter, signature, as_one=route.as_one)
-                )
+                send_message(self._socket, route, letter + signature)
                 is_sent = True
             except zmq.Again:
                 pass
@@ -226,7 +216,7 @@ class CoordinatorEndpoint:
         if frame is None:
             self.counters.malformed += 1
             return None
-        self._store_route(peer, _Route(parts[0].bytes, len(parts) == 2))
+        self._store_route(peer, parts[0].bytes)
         self.counters.received += 1
         return frame
 
@@ -240,11 +230,11 @@ class CoordinatorEndpoint:
             self._disconnected.add(descriptor)
             shut_down_connection(descriptor)
 
-    def _store_route(self, peer: bytes, route: _Route) -> None:
+    def _store_route(self, peer: bytes, route: bytes) -> None:
         routes = self._routes.setdefault(peer, [])
         if routes[:1] == [route]:
             return
-        routes[:] = [route, *(other for other in routes if other.routing_id != route.routing_id)]
+        routes[:] = [route, *(other for other in routes if other != route)]
         del routes[ROUTES_PER_SHARED_KEY if peer in self._shared else ROUTES_PER_PEER :]
 
 

@@ -23,7 +23,6 @@ __all__ = [
     "LARGEST_MESSAGE_S",
     "MAX_FRAME_BYTES",
     "NOT_READABLE",
-    "READS_ONE_FRAME",
     "ROUTER_OPTIONS",
     "ZAP_DOMAIN",
     "check_endpoint",
@@ -51,9 +50,6 @@ DIAL_S = 15.0
 ZAP_DOMAIN = b"assent"
 """The ZAP domain. An empty domain would disable authentication."""
 
-READS_ONE_FRAME = "assent/one-frame"
-"""A listener's routing id, which tells peers in the handshake that it reads a message in one frame."""
-
 Options = Mapping[zmq.SocketOption, int | bytes]
 
 KEEPALIVE_OPTIONS: Options = {
@@ -68,7 +64,7 @@ KEEPALIVE_OPTIONS: Options = {
 COMMON_OPTIONS: Options = {
     zmq.SocketOption.MAXMSGSIZE: MAX_FRAME_BYTES,
     zmq.SocketOption.SNDHWM: 64,
-    zmq.SocketOption.RCVHWM: 32_768,
+    zmq.SocketOption.RCVHWM: 64,
     zmq.SocketOption.LINGER: 0,
     zmq.SocketOption.HANDSHAKE_IVL: int(1000 * DIAL_S),
     **KEEPALIVE_OPTIONS,
@@ -76,8 +72,7 @@ COMMON_OPTIONS: Options = {
 """Options for both sides: bounded frames and queues, and no lingering.
 
 ZeroMQ's heartbeats must stay off. They cut off a message that takes long to arrive, and abort the process if a
-connection breaks while its receive queue is full (libzmq issue 4364). So does libzmq's reply to a heartbeat, and
-revision 9 sends them. The receive queue therefore holds all that a peer's rate limit allows in a minute.
+connection breaks while its receive queue is full (libzmq issue 4364).
 """
 
 ROUTER_OPTIONS: Options = {
@@ -87,7 +82,6 @@ ROUTER_OPTIONS: Options = {
     zmq.SocketOption.ZAP_ENFORCE_DOMAIN: 1,
     zmq.SocketOption.ROUTER_MANDATORY: 1,
     zmq.SocketOption.ROUTER_HANDOVER: 0,
-    zmq.SocketOption.ROUTING_ID: READS_ONE_FRAME.encode(),
     zmq.SocketOption.BACKLOG: 128,
 }
 """The coordinator's options: admit only known keys, and report an unroutable message instead of dropping it."""

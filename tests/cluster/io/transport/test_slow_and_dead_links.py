@@ -1,19 +1,14 @@
-"""Real sockets whose link is slow or silently dead, or whose reader is busy."""
+"""Real sockets whose link is slow or silently dead."""
 
 from __future__ import annotations
 
-import select
 import socket
-import struct
-import subprocess
-import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from functools import partial
 
 import pytest
-import zmq
 from nacl.bindings import crypto_scalarmult_base as public_of
 from worlds import socks
 from worlds.codes import has_code
@@ -133,64 +128,6 @@ def test_only_the_first_attempt_counts_as_dialling(stack: ExitStack) -> None:
 
 
 # A busy reader beside a peer of release 14, which sends ZeroMQ's heartbeats.
-
-BUSY_READER = """
-import resource, sys
-from nacl.bindings import crypto_scalarmult_base as public_of
-from cluster.io.transport import CoordinatorEndpoint, NodeEndpoint
-resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-server, home = bytes([1]) * 32, bytes([2]) * 32
-if sys.argv[1] == "node":
-    end = NodeEndpoint(sys.argv[2], public_of(server), home)
-else:
-    end = CoordinatorEndpoint(sys.argv[2], server, {public_of(home): "home"})
-print(flush=True)
-sys.stdin.read()
-while end.pollables()[0].poll(200):
-    end.receive()
-end.close()
-"""
-
-
-@pytest.mark.parametrize("role", ["node", "coordinator"])
-def test_a_busy_reader_survives_a_heartbeat_behind_a_backlog_on_a_broken_connection(
-    stack: ExitStack, role: str
-) -> None:
-    """The test carries the bytes itself, so that 100 messages and a heartbeat arrive in one read before the reset."""
-    port = free_port()
-    old = stack.enter_context(stack.enter_context(zmq.Context()).socket(zmq.DEALER))
-    old.linger, old.heartbeat_ivl, old.heartbeat_ttl, old.heartbeat_timeout = 0, 100, 8_000, 1000 * PATIENCE_S
-    proxy = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
-    listens, dials = f"tcp://127.0.0.1:{port}", f"tcp://127.0.0.1:{proxy.getsockname()[1]}"
-    command = [sys.executable, "-c", BUSY_READER, role, dials if role == "node" else listens]
-    reader = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
-    reader.stdout.readline()
-    handshake = stack.enter_context(old.get_monitor_socket(zmq.EVENT_HANDSHAKE_SUCCEEDED))
-    if role == "node":
-        old.curve_server, old.curve_secretkey = True, SERVER
-        old.bind(listens)
-    else:
-        old.curve_serverkey, old.curve_publickey, old.curve_secretkey = (
-            public_of(SERVER),
-            public_of(HOME),
-            HOME,
-        )
-        old.connect(dials)
-    with proxy.accept()[0] as near, socket.create_connection(("127.0.0.1", port)) as far:
-        to_reader, to_old = (near, far) if role == "node" else (far, near)
-        while not handshake.poll(0):
-            for source in select.select([near, far], [], [], 0.01)[0]:
-                (far if source is near else near).sendall(source.recv(4096))
-        for _ in range(100):
-            old.send(b"x")
-        message_bytes, ping_bytes = 36, 42
-        to_reader.sendall(to_old.recv(100 * message_bytes + 5 * ping_bytes, socket.MSG_WAITALL))
-        to_old.recv(3 * ping_bytes, socket.MSG_WAITALL)  # meanwhile the reader's libzmq takes the bytes
-        to_reader.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-        to_reader.close()
-        to_old.recv(3 * ping_bytes, socket.MSG_WAITALL)
-    reader.stdin.close()
-    assert reader.wait(PATIENCE_S) == 0
 
 
 # Strangers.

@@ -75,14 +75,12 @@ class Net:
         made.connect(address)
         return made
 
-    def raw_listener(self, bind: str = LOOPBACK, routing_id: bytes = b"") -> zmq.Socket[bytes]:
+    def raw_listener(self, bind: str = LOOPBACK) -> zmq.Socket[bytes]:
         """Return a plain ROUTER socket. Without a routing id, its handshake is that of releases 12 and 13."""
         context = self._stack.enter_context(zmq.Context())
         made: zmq.Socket[bytes] = self._stack.enter_context(context.socket(zmq.ROUTER))
         made.linger, made.rcvtimeo = 0, int(PATIENCE_S * 1000)
         made.curve_server, made.curve_secretkey = True, SERVER
-        if routing_id:
-            made.routing_id = routing_id
         made.bind(bind)
         return made
 
@@ -305,7 +303,7 @@ def test_a_node_drops_other_forms_too(net: Net) -> None:
     coordinator, node = net.pair()
     node.send(b"hello", SIGNATURE)
     take(coordinator)
-    route = coordinator._routes[public_of(HOME)][0].routing_id
+    route = coordinator._routes[public_of(HOME)][0]
     for parts in ([b"one"], [b"a", b"b", b"c"], [b"letter", b"short"]):
         coordinator._socket.send_multipart([route, *parts])
     coordinator.send(public_of(HOME), b"good", SIGNATURE)
@@ -313,88 +311,26 @@ def test_a_node_drops_other_forms_too(net: Net) -> None:
     assert node.dropped == 3
 
 
-ONE_FRAME, TWO_FRAMES = [b"letter" + SIGNATURE], [b"letter", SIGNATURE]
-
-
-def frames_after_a_reply(node: NodeEndpoint, server: zmq.Socket[bytes]) -> list[bytes]:
-    """Check that a connection starts with two frames, reply, and return the frames of the node's next message."""
-    until(lambda: node.connected() and node.send(b"letter", SIGNATURE))
-    route, *first = server.recv_multipart()
-    assert first == TWO_FRAMES
-    server.send_multipart([route, *TWO_FRAMES])
-    take(node)
-    assert node.send(b"letter", SIGNATURE)
-    return server.recv_multipart()[1:]
-
-
-def test_two_machines_of_this_release_send_one_frame_after_the_first_reply(net: Net) -> None:
-    coordinator, node = net.pair()
-    node.send(b"hello", SIGNATURE)
-    take(coordinator)
-    coordinator.send(public_of(HOME), b"hello", SIGNATURE)
-    take(node)
-    node.send(b"letter", SIGNATURE)
-    assert coordinator._socket.poll(PATIENCE_S * 1000)
-    assert coordinator._socket.recv_multipart()[1:] == ONE_FRAME
-
-
-def test_a_listener_replies_on_each_connection_in_the_form_that_it_last_received(net: Net) -> None:
-    coordinator = net.coordinator()
-    first, second = (net.raw(coordinator.address, RCVTIMEO=int(PATIENCE_S * 1000)) for _ in range(2))
-    for forms in ((TWO_FRAMES, ONE_FRAME), (ONE_FRAME, TWO_FRAMES)):
-        first.send_multipart(forms[0])
-        second.send_multipart(forms[1])
-        assert take(coordinator, 2) == [Frame(public_of(HOME), b"letter", SIGNATURE)] * 2
-        coordinator.send(public_of(HOME), b"letter", SIGNATURE, to_all=True)
-        assert (first.recv_multipart(), second.recv_multipart()) == forms
-
-
-@pytest.mark.parametrize("routing_id", [b"", b"another", b"\xff\xfe"])
-def test_a_listener_that_does_not_offer_one_frame_gets_two(net: Net, routing_id: bytes) -> None:
-    server = net.raw_listener(routing_id=routing_id)
-    assert frames_after_a_reply(net.node(server.last_endpoint.decode()), server) == TWO_FRAMES
-
-
-def test_the_form_follows_a_listener_that_restarts_as_another_release(net: Net) -> None:
-    offer = profile.READS_ONE_FRAME.encode()
+def test_a_message_is_sent_in_one_frame(net: Net) -> None:
     server = net.raw_listener()
-    address = server.last_endpoint.decode()
-    node = net.node(address)
-    assert frames_after_a_reply(node, server) == TWO_FRAMES
-    for routing_id, form in ((offer, ONE_FRAME), (b"", TWO_FRAMES)):
-        server.context.destroy()
-        until(lambda: not node.connected())
-        server = net.raw_listener(address, routing_id)
-        assert frames_after_a_reply(node, server) == form
+    node = net.node(server.last_endpoint.decode())
+    until(lambda: node.connected() and node.send(b"letter", SIGNATURE))
+    assert server.recv_multipart()[1:] == [b"letter" + SIGNATURE]
 
 
-@pytest.mark.parametrize("reads_first", [False, True])
-def test_a_node_that_was_busy_during_a_downgrade_sends_two_frames(net: Net, reads_first: bool) -> None:
-    server = net.raw_listener(routing_id=profile.READS_ONE_FRAME.encode())
-    address = server.last_endpoint.decode()
-    node = net.node(address)
-    assert frames_after_a_reply(node, server) == ONE_FRAME
-    node.send(b"letter", SIGNATURE)
-    server.send_multipart(server.recv_multipart())
-    assert node._socket.poll(PATIENCE_S * 1000)  # this reply stays unread until the next connection
-    server.context.destroy()
-    until(lambda: not node._socket.poll(0, zmq.POLLOUT))
-    server = net.raw_listener(address)
-    assert node._socket.poll(PATIENCE_S * 1000, zmq.POLLOUT)
-    if reads_first:
-        node.receive()
-    assert node.send(b"letter", SIGNATURE)
-    assert server.recv_multipart()[1:] == TWO_FRAMES
+def test_a_greeting_in_two_frames_is_read_and_answered_in_one(net: Net) -> None:
+    coordinator = net.coordinator()
+    raw = net.raw(coordinator.address, RCVTIMEO=int(PATIENCE_S * 1000))
+    raw.send_multipart([b"letter", SIGNATURE])
+    assert take(coordinator) == [Frame(public_of(HOME), b"letter", SIGNATURE)]
+    coordinator.send(public_of(HOME), b"letter", SIGNATURE)
+    assert raw.recv_multipart() == [b"letter" + SIGNATURE]
 
 
 def test_oversize_is_refused_before_it_leaves(net: Net) -> None:
     coordinator, node = net.pair()
     largest = bytes(MAX_LETTER_BYTES)
     assert node.send(largest, SIGNATURE)
-    assert take(coordinator)[0].letter == largest
-    assert coordinator.send(public_of(HOME), largest, SIGNATURE)
-    assert take(node)[0].letter == largest
-    assert node.send(largest, SIGNATURE)  # from here on, both sides send one frame
     assert take(coordinator)[0].letter == largest
     assert coordinator.send(public_of(HOME), largest, SIGNATURE)
     assert take(node)[0].letter == largest
@@ -428,7 +364,7 @@ def test_a_node_that_libzmq_gave_up_is_rebuilt(net: Net, monkeypatch: pytest.Mon
     coordinator, node = net.pair()
     node.send(b"hello", SIGNATURE)
     take(coordinator)
-    route = coordinator._routes[public_of(HOME)][0].routing_id
+    route = coordinator._routes[public_of(HOME)][0]
     coordinator._socket.send_multipart([route, bytes(profile.MAX_FRAME_BYTES + 1)])
     until(lambda: not node.connected())
     until(node.connected)
@@ -587,7 +523,7 @@ def test_a_stolen_routing_id_takes_nothing_over(net: Net) -> None:
     thief.send_multipart([b"thief", SIGNATURE])
     assert nothing(coordinator)  # never ROUTER_HANDOVER
     assert coordinator.send(public_of(HOME), b"for the victim", SIGNATURE)
-    assert victim.recv_multipart()[0] == b"for the victim"
+    assert victim.recv_multipart()[0] == b"for the victim" + SIGNATURE
     assert not coordinator.send(public_of(PHONE), b"for the thief", SIGNATURE)
 
 
@@ -642,7 +578,7 @@ def test_every_option_is_in_force(net: Net) -> None:
     wanted = {
         "MAXMSGSIZE": 1 << 20,
         "SNDHWM": 64,
-        "RCVHWM": 32_768,
+        "RCVHWM": 64,
         "LINGER": 0,
         "HANDSHAKE_IVL": 15_000,
         "TCP_KEEPALIVE": 1,
@@ -663,7 +599,6 @@ def test_every_option_is_in_force(net: Net) -> None:
         **wanted,
         **router,
         "BACKLOG": 128,
-        "ROUTING_ID": b"assent/one-frame",
     }
     assert {o.name: v for o, v in DEALER_OPTIONS.items()} == {**wanted, **dealing}
 
