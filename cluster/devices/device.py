@@ -23,11 +23,13 @@ from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board
 from cluster.protocol.messages.codec import (
+    IDEMPOTENT,
     BadMessage,
     Identity,
     Message,
     MessageSigner,
     MessageVerifier,
+    header_of,
     open_message,
 )
 from cluster.protocol.messages.hello import RELEASE_ID
@@ -125,6 +127,7 @@ class Device(ABC):
                 self._verifier.check(opened.header, now.wall_ms)
                 self._hear_freeze(opened)
                 return self._end(turn)
+            is_new = sender not in self.members.gate.admitted
             self.members.admit(sender, message, signature, turn)
             opened = open_message(message, signature, sender)
             if isinstance(opened.body, Hello):
@@ -133,8 +136,13 @@ class Device(ABC):
             has_restarted = self._greetings.heard(opened.header)
             if has_restarted:
                 self._greet(turn, sender)
-                self._said_at_ms = None  # it has dropped what it got meanwhile
-            if has_restarted or now.monotonic_ms - self._heard_at_ms.get(sender, -AWAY_MS) >= AWAY_MS:
+            if is_new or has_restarted:
+                self._said_at_ms = None  # to resend at once what was withheld or dropped
+            if (
+                is_new
+                or has_restarted
+                or now.monotonic_ms - self._heard_at_ms.get(sender, -AWAY_MS) >= AWAY_MS
+            ):
                 self._reconnected()
             self._heard_at_ms[sender] = now.monotonic_ms
             self.members.heard(opened.header, now.monotonic_ms)
@@ -244,7 +252,20 @@ class Device(ABC):
             self._postponed_at_ms = now_ms
         if now_ms - self._postponed_at_ms <= REPEAT_MS:  # or a stream of new requests would stop all repeats
             self._said_at_ms = now_ms
-        return turn.step(turn.now.monotonic_ms + REPEAT_MS)
+        return self._for_admitted(turn.step(turn.now.monotonic_ms + REPEAT_MS))
+
+    def _for_admitted(self, step: Step) -> Step:
+        """Withhold requests and approvals from a coordinator that has not greeted with this release.
+
+        One of another release might have them signed. They are resent as soon as it greets.
+        """
+        admitted = self.members.gate.admitted
+        sent = (
+            out
+            for out in step.send
+            if out.addressee in admitted or header_of(out.letter).kind not in IDEMPOTENT
+        )
+        return replace(step, send=tuple(sent))
 
     def _end(self, turn: Turn) -> Step:
         now_ms = turn.now.monotonic_ms
@@ -261,7 +282,7 @@ class Device(ABC):
                 self._greet(turn, coordinator)
         again += tuple(self._resend(turn))
         step = turn.step(self._said_at_ms + REPEAT_MS)
-        return replace(step, send=(*step.send, *again))
+        return self._for_admitted(replace(step, send=(*step.send, *again)))
 
     @staticmethod
     def _query(

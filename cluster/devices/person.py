@@ -153,7 +153,7 @@ class Person(Device):
         replies = (
             Outgoing(coordinator, signed.letter, signed.signature) for coordinator in self._turning.all
         )
-        return replace(step, send=(*step.send, *replies))
+        return self._for_admitted(replace(step, send=(*step.send, *replies)))
 
     def refresh_changes(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
         """Refresh the list of announced policy changes and fetch those with ids in `wanted`, or all if it is None."""

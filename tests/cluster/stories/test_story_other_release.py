@@ -2,8 +2,11 @@
 
 import pytest
 from msgspec import msgpack
+from worlds.changing import OWNER_ALONE, ChangingWorld, looser
 from worlds.other_release import greet_as, restart_as
+from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import payment
+from worlds.suppliers import DAY_MS
 from worlds.wire import Envelope
 from worlds.world import World
 
@@ -15,6 +18,7 @@ from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.release import RELEASE, mismatch_text
 
 NEWER = RELEASE + 1
+BY_ANN = FRIENDS.replace("then: approve", "then: {ask: {people: {treasurer: 1}}}")
 
 
 @pytest.fixture
@@ -93,6 +97,38 @@ def test_a_restarted_coordinator_takes_no_request_before_the_clients_greeting(wo
     assert not is_signed(world, view) and not world.coordinator.signing.jobs.whole
     world.hook = lambda sent: [sent]
     assert is_signed(world, view) and not complaints(world)
+
+
+def test_a_client_sends_no_request_before_the_coordinators_greeting(world):
+    lose_greetings(world, "coord")
+    world.restart("client")
+    view = world.request(world.wallet, payment(world.wallet))
+    assert not is_signed(world, view) and not world.coordinator.signing.jobs.whole
+    world.hook = lambda sent: [sent]
+    assert is_signed(world, view)
+
+
+def test_an_approval_that_was_signed_during_a_refusal_counts_after_the_upgrade():
+    world = PolicedWorld(BY_ANN, people={"ann": ("treasurer",)})
+    wallet = world.make_wallet()
+    view = world.request(wallet, payment(wallet))
+    ann = world.person("ann")
+    assert world.run(lambda: world.coordinator.signing.jobs.whole)
+    world.perform("ann", ann.look(None, world.now, world.entropy()))
+    assert world.run(lambda: view.subject.request_id in ann.views)
+    restart_as(world, "coord")
+    world.perform("ann", ann.says(view.subject.request_id, True, world.now, world.entropy()))
+    assert not is_signed(world, view)
+    upgrade(world, "coord")
+    assert is_signed(world, view)
+
+
+def test_a_node_that_claims_another_release_pauses_no_cooldown():
+    world = ChangingWorld()
+    world.propose_policy("node0", looser(OWNER_ALONE))
+    restart_as(world, "node2")
+    world.wait(2 * DAY_MS)
+    assert world.limit() == "60_000sat"
 
 
 def test_a_node_reads_nothing_before_the_coordinators_greeting(world):
