@@ -33,7 +33,7 @@ __all__ = ["coordinator"]
 _REACH = {
     "online": "is online",
     "unreachable": "has stopped answering",
-    "version-mismatch": "runs a version that cannot sign with this coordinator",
+    "version-mismatch": "runs another release",
 }
 
 
@@ -124,6 +124,9 @@ def _log_admitted(log: Log, facts: Ready) -> None:
 def _log_notice(log: Log, notice: Notice) -> None:
     if notice.code == "forward-refused":
         log.warning("channel notice", code=notice.code, wallet=notice.wallet, message=notice.text)
+        return
+    if notice.code == "version-mismatch":
+        log.warning("machine refused", code=notice.code, message=notice.text)
         return
     log.warning("alarm", code=notice.code, what=notice.text, see="assent evidence list", message=notice.text)
 

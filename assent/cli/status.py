@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 from msgspec import to_builtins
 
-from assent._client.members.news import member_news, members_if_known
+from assent._client.members.news import member_news, members_if_known, release_news
 from assent._device.directory.locating import find_lone_oracle
 from assent._device.processes.processes import ServiceState, is_service_running
 from assent.cli.call import Call, common, passphrase_options
@@ -189,6 +189,7 @@ def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
         f"  coordinator {entry.name} at {entry.endpoint}: {entry.link}" for entry in cluster.coordinators
     ]
     rows += [_node_line(node) for node in cluster.nodes]
+    rows += [warning(f"  {news}") for news in release_news(cluster.other_releases)]
     for wallet in cluster.wallets:
         rows.append(f"  wallet {wallet.name}: {wallet.stage}")
         rows += _drill_lines(wallet.name, wallet.drill_passed_ms) if wallet.drill_due else []

@@ -79,6 +79,11 @@ class OpenRequests:
         """False once the coordinators have been reported as unreachable, and None while no request needs them."""
         return None if (link := self._link) is None else not link.is_reported_down
 
+    @property
+    def other_releases(self) -> tuple[str, ...]:
+        """A line for each machine of another release that the present connection has shown."""
+        return () if (link := self._link) is None else link.other_releases
+
     def start(self) -> None:
         """From now on, handle the coordinators' messages as they arrive."""
         self._thread.between_tasks(self._serve)
@@ -182,6 +187,7 @@ class _Link:
         self._closings: dict[Closing, float] = {}
         self._used_at = self._reached_at = time.monotonic()
         self.is_reported_down = False
+        self.other_releases: tuple[str, ...] = ()
         self._news: dict[bytes, tuple[object, RequestNews]] = {}
         """The news of each request as a worker last got it, with the `_facts` that it was made from."""
         self._check_at = 0.0
@@ -279,7 +285,13 @@ class _Link:
 
     def _report_if_down(self) -> None:
         states = {link.state for link in self._connection.coordinators()}
-        if LinkState.CONNECTED.value in states:
+        self.other_releases = tuple(self._client.members.mismatches().values())
+        if self._connection.are_all_refused():
+            if not self.is_reported_down:
+                error = self._connection.release_error(self._client.coordinator)
+                self._progress(ServiceTrouble(self._connection.where, error.code, f"is refused: {error}"))
+            self.is_reported_down = True
+        elif LinkState.CONNECTED.value in states:
             self._reached_at, self.is_reported_down = time.monotonic(), False
         elif not self.is_reported_down and time.monotonic() - self._reached_at > CONNECT_S:
             self.is_reported_down = True

@@ -277,7 +277,7 @@ class _Wallets:
         if self._log.is_receiver and (channels := self.board.channels()):  # it needs no other than the host
             has_coordinator = channels[0].has_host
         status = self.board.status(self._working.copy(), has_coordinator=has_coordinator)
-        return replace(status, stopped=self._parts.stopped)
+        return replace(status, stopped=self._parts.stopped, other_releases=self._requests.other_releases)
 
     def roster(self) -> Roster | None:
         return self._log.roster

@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from assent._device.members.receivers import check_nodes_read
 from assent._device.members.reviewing import (
     check_fingerprint,
     compared_with_notes,
@@ -86,8 +85,4 @@ def _review(voter: Voter, board: Board, change: Change) -> ChangeReview:
     votes = {} if is_node else board.votes(change.id)  # a computer's node times the delay itself
     ages_ms = {key: vote.body.age_ms for key, vote in votes.items() if board.roster.node(key)}
     review = review_of(change, board, known, ages_ms, now_ms=now().wall_ms)
-    try:
-        check_nodes_read(voter, board, change.body.edits)
-    except Refused as error:
-        review = replace(review, harm=str(error), harm_code=error.code)
     return replace(review, nodes=compared_with_notes(voter, board, change.body.edits, review.nodes))

@@ -96,6 +96,7 @@ class ClientSeat:
 
     datadir: DataDir
     _checked: Condition | None = None
+    _other_releases: tuple[str, ...] = ()
 
     def ask(self, request: Mapping[str, object], owner: Owner | None) -> Facts:
         """Answer the requests that read. Nothing ever waits for this device."""
@@ -107,7 +108,7 @@ class ClientSeat:
             case "find":
                 return {"found": []}
             case "members":
-                return dict(to_builtins(known_members(self.datadir)))
+                return {**to_builtins(known_members(self.datadir)), "other_releases": self._other_releases}
         raise not_allowed()
 
     def connect(self, owner: Owner) -> None:
@@ -117,6 +118,7 @@ class ClientSeat:
             client = ClientSession(ignore, party, owner.keys, wallets_of_client(party))
             fetch_lanes(client)
             status, _ = cluster_status(client)
+        self._other_releases = status.other_releases
         self._checked = Condition("up", devices_of(status.nodes), checked_ms=now().wall_ms)
 
     def condition(self) -> Condition:

@@ -262,11 +262,11 @@ class _Link:
         """Wait for a coordinator's greeting, which says whether it relays requests. Raise PeerError if none does."""
         person = self.person
         if not self._fault and not person.relays:
-            self.connection.wait(lambda: bool(person.relays) or person.has_older_coordinator, _GREETING_S)
-        if self._fault or not (person.relays or person.has_older_coordinator):
+            self.connection.wait(lambda: bool(person.relays) or person.is_refused, _GREETING_S)
+        if self._fault or not (person.relays or person.is_refused):
             raise PeerError("the first device does not answer", code="first-device-unreachable")
         if not person.relays:
-            raise PeerError("this needs a newer release on the first device", code="upgrade-needed")
+            raise PeerError(person.members.gate.text(person.coordinator), code="upgrade-needed")
 
     def answer_to(self, call: ServiceCall) -> tuple[bytes, Result] | None:
         """Wait a moment, and return the verified answer if it has come. Raise PeerError if none will."""
@@ -304,7 +304,7 @@ class _Link:
 
     def _is_loaded(self) -> bool:
         person = self.person
-        has_payees = person.has_older_coordinator or person.payees.is_loaded(person.coordinator)
+        has_payees = person.is_refused or person.payees.is_loaded(person.coordinator)
         return person.is_loaded and person.changes.is_loaded and has_payees
 
     def _answer(self, decision: requests.Decide, *, is_proven: bool) -> Facts:

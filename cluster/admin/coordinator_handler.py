@@ -61,6 +61,7 @@ class CoordinatorHandler(VerbTable):
             name=roster.name_of(self._identity),
             network=roster.network,
             records=coordinator.head.height,
+            other_releases=tuple(coordinator.members.mismatches().values()),
             record_head=coordinator.head.hash.hex(),
             nodes=tuple(
                 NodeReach(entry.name, coordinator.reach(entry.identity, now)) for entry in roster.nodes

@@ -31,7 +31,7 @@ _WORDS = {
     "keep-on": "keep {who} on until then, because only its running time counts",
     "be-on": "have {who} on then; it may be off meanwhile, if the other nodes confirm its clock afterwards",
     "stay-on": "keep {who} on until then, or approve there; otherwise the delay is the long one",
-    "ask": "look on {who} for its date, which releases before 0.14 do not report",
+    "ask": "look on {who} for its date, which has not reached this device",
     "receive": "have {who} on once the change is signed, so that it receives its new share "
     "(on a phone, open the app; if it is air-gapped, take it a bundle)",
     "catch-up": "keep {who} connected to a coordinator, for 10 minutes at most, until it knows whether anybody "

@@ -199,7 +199,7 @@ class _Nodes:
         return replace(said, refused=refused, awaited=awaited, delay_ms=delay_ms)
 
     def _unreported(self, node: bytes) -> _Part:
-        """Return the part of a node that has not heard of the change, or whose release sends no countdown."""
+        """Return the part of a node that has not heard of the change, or whose countdown has not arrived."""
         vote, name = self._votes.get(node), self._name(node)
         if vote is not None and vote.body.answer is Answer.YES:
             return _Part(node, 1, Act("ask", name))

@@ -153,7 +153,7 @@ class MembersProposal(Struct, frozen=True):
 
 
 class InvitationSent(Struct, frozen=True):
-    """`sent` is False if the coordinator is not connected, or runs an older release."""
+    """`sent` is False if the coordinator is not connected, or runs another release."""
 
     sent: bool
 

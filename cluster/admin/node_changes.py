@@ -116,7 +116,7 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
             from cluster.protocol.members.channel_changes import CLOSE_FIRST, change_obstacle
 
             why = change_obstacle(board, first, edits) or (
-                "a successor, the threshold or a member's release does not allow it, or the proposer is no member"
+                "a successor or the threshold does not allow it, or the proposer is no member"
             )
             do = f"for other members, {CLOSE_FIRST}; then empty it, and make another with `assent channel setup`"
         elif why := resharing_obstacle(first) or (

@@ -222,7 +222,7 @@ def channel_items(node: Node, wallet_id: bytes) -> list[bytes]:
 
 
 def sealed_settings(node: Node, plan: WalletProposal) -> bytes:
-    """Return the settings for a wallet's backup. An older release would call them damaged in a channel wallet's."""
+    """Return the settings for a wallet's backup, unless that is a channel wallet."""
     return b"" if is_channel_wallet(plan.charter) else node.settings.sealed
 
 

@@ -183,6 +183,7 @@ class NodeQueries:
             verdicts=dict(node.signing.verdicts.counts),
             clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
             date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
+            other_releases=tuple(node.members.sync.mismatches().values()),
             budgets_await_date=self._judge.is_undated or UNSET,
         )
         return with_sections(status, node, node.parts, now)

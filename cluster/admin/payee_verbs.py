@@ -85,7 +85,8 @@ def _propose(
     if not handler.sync.links and not isinstance(request, RemovePayee):
         here = "policy allow ADDRESS --here" if isinstance(request, ProposePayee) else "policy set"
         raise PeerError(
-            f"no coordinator has greeted this node; start one, or change only this node with `assent {here}`",
+            "no coordinator of this release has greeted this node; start one, "
+            f"or change only this node with `assent {here}`",
             code="coordinator-too-old",
         )
     draft = draft_of(node, request)

@@ -122,7 +122,7 @@ def requester_says(subject: Subject) -> RequesterSays:
 def approvals_at_node(
     node: Node, ticket: Ticket, wall_ms: int, foreseen: Judgement | None = None
 ) -> Approvals:
-    """Return who has answered a request, as a node knows it. An older coordinator does not show the other nodes.
+    """Return who has answered a request, as a node knows it.
 
     `foreseen` is the judgement that the owner's approval would meet.
     """
@@ -196,7 +196,7 @@ def _without(approvals: Approvals, suspended: Collection[str]) -> Approvals:
 
 
 def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
-    """Return who has answered a request, as an approver knows it. An older coordinator shows no other approvers."""
+    """Return who has answered a request, as an approver knows it."""
     from cluster.devices.client_views import ENDED  # imported late: a node loads this module too
 
     approvals = _answers_at_approver(person, view)

@@ -78,10 +78,10 @@ def for_liar(node: str, what: str) -> str:
     )
 
 
-def for_older(names: Iterable[str]) -> Iterator[str]:
-    """Yield the request to upgrade these peers, if there are any."""
+def for_other_release(names: Iterable[str]) -> Iterator[str]:
+    """Yield the advice about these peers of another release, if there are any."""
     if listed := ", ".join(sorted(names)):
-        yield f"the release on {listed} knows no change of nodes; upgrade Assent there and restart it"
+        yield f"another release runs on {listed}; `assent status` says which machine to upgrade"
 
 
 def for_distrusted(node: str) -> str:

@@ -34,16 +34,16 @@ class OwnPart:
     suspended: Collection[bytes] = ()
 
 
-def resharings_shown(board: Board, own: OwnPart, older: Collection[bytes]) -> tuple[ResharingShown, ...]:
+def resharings_shown(board: Board, own: OwnPart, refused: Collection[bytes]) -> tuple[ResharingShown, ...]:
     """Return each key's last dealing that counts, and then the unfinished ones.
 
-    `older` has the identity keys of the peers whose release knows no change of nodes.
+    `refused` has the identity keys of the peers that run another release.
     """
     chains = (chain for chain in board.history.shares.values() if chain.current.parent is not None)
     attempts = board.dealings.attempts.values()
     return (
-        *(_counting(chain, board, own, older) for chain in chains),
-        *(_unfinished(attempt, board, own, older) for attempt in attempts),
+        *(_counting(chain, board, own, refused) for chain in chains),
+        *(_unfinished(attempt, board, own, refused) for attempt in attempts),
     )
 
 
@@ -52,7 +52,7 @@ def _named(names: Mapping[bytes, str], keys: Iterable[bytes]) -> tuple[str, ...]
     return tuple(name for key, name in names.items() if key in wanted)
 
 
-def _counting(chain: ShareChain, board: Board, own: OwnPart, older: Collection[bytes]) -> ResharingShown:
+def _counting(chain: ShareChain, board: Board, own: OwnPart, refused: Collection[bytes]) -> ResharingShown:
     epoch, parent = chain.current, chain.current.parent
     assert parent is not None  # the caller has checked
     awaited = chain.awaited(epoch)
@@ -64,7 +64,7 @@ def _counting(chain: ShareChain, board: Board, own: OwnPart, older: Collection[b
     steps = (
         *([advice.for_handover(chain.origin.name)] if is_passing else ()),
         *advice.for_hold(hold, chain.origin.name, board.roster.name_of(board.me)),
-        *advice.for_older(map(board.roster.name_of, older)),
+        *advice.for_other_release(map(board.roster.name_of, refused)),
         *(
             advice.when_done(chain.origin.name, epoch.target)
             if is_done
@@ -86,7 +86,7 @@ def _counting(chain: ShareChain, board: Board, own: OwnPart, older: Collection[b
     )
 
 
-def _unfinished(attempt: Attempt, board: Board, own: OwnPart, older: Collection[bytes]) -> ResharingShown:
+def _unfinished(attempt: Attempt, board: Board, own: OwnPart, refused: Collection[bytes]) -> ResharingShown:
     old, new = attempt.parent.target, attempt.target
     names, dealt = holder_names(old, new), attempt.dealt()
     is_informed = board.hears(board.me) or board.history.is_coordinator(board.me)
@@ -111,7 +111,7 @@ def _unfinished(attempt: Attempt, board: Board, own: OwnPart, older: Collection[
         declined=tuple(DeclineShown(names[key], body.reason) for key, _, body in attempt.of_kind(Declined)),
         liars=tuple(LieShown(names[lie.liar], lie.what) for lie in lies),
     )
-    steps = tuple(dict.fromkeys(_next_steps(shown, attempt, board, own, older)))
+    steps = tuple(dict.fromkeys(_next_steps(shown, attempt, board, own, refused)))
     me, wallet = board.roster.name_of(board.me), shown.holders.wallet
     of_holds = {step for hold in ("locked", "forgot") for step in advice.for_hold(hold, wallet, me)}
     own_steps = tuple(step for step in steps if step in of_holds)
@@ -135,7 +135,7 @@ def _summary(shown: ResharingShown) -> str:
 
 
 def _next_steps(
-    shown: ResharingShown, attempt: Attempt, board: Board, own: OwnPart, older: Collection[bytes]
+    shown: ResharingShown, attempt: Attempt, board: Board, own: OwnPart, refused: Collection[bytes]
 ) -> Iterator[str]:
     wallet, names = shown.holders.wallet, holder_names(attempt.parent.target, attempt.target)
     if len(attempt.dealers) < shown.holders.t_before:
@@ -146,7 +146,7 @@ def _next_steps(
         yield from advice.for_hold(declined.reason, wallet, declined.node)
     if own.book is not None and own.book.has_forgotten and board.me in attempt.target.holders:
         yield from advice.for_hold("forgot", wallet, names[board.me])
-    yield from advice.for_older(map(board.roster.name_of, older))
+    yield from advice.for_other_release(map(board.roster.name_of, refused))
     barred = {*own.suspended, *board.history.removed}
     yield from map(advice.for_distrusted, _named(names, barred.intersection(attempt.target.holders)))
     if shown.failed or not attempt.is_linked:

@@ -222,7 +222,7 @@ class NodeStatus(Struct, frozen=True):
     channels: tuple[MemberOfChannels, ...] | UnsetType = UNSET
     features: dict[str, object] | UnsetType = UNSET  # the sections of features that have no field above
     is_replaced: bool | UnsetType = UNSET  # whether Assent's files have changed since the node started
-
+    other_releases: tuple[str, ...] = ()  # a line for each machine of another release
     budgets_await_date: bool | UnsetType = UNSET  # they refill only once the date is confirmed
 
     @property
@@ -290,3 +290,4 @@ class CoordinatorStatus(Struct, frozen=True):
     features: dict[str, object] | UnsetType = UNSET
     air_gapped: tuple[str, ...] | UnsetType = UNSET  # the nodes that have answered in a bundle
     channels: tuple[ChannelHealth, ...] | UnsetType = UNSET  # of the wallets that it hosts
+    other_releases: tuple[str, ...] = ()  # a line for each machine of another release

@@ -96,7 +96,7 @@ def _apply_record(
             try:
                 subject = read_once(wallets[record.wallet_id], message.body, message.header.sender)
             except BadRequest:
-                return  # nor must a request that an earlier release accepted and this one rejects
+                return  # nor must a request that is stored but no longer passes the checks
             requests[subject.request_id] = ClientRequest(subject, request, message.header.expires_at_ms)
         case CosigningRecord() | FinalRecord() | ClosedRecord() if entry.request_id in requests:
             requests[entry.request_id].apply(entry)

@@ -421,6 +421,7 @@ class Client(InquiringDevice):
         match reply:
             case Status():
                 receive_state(self._turning, view, reply, turn.now)
+                view.other_releases = tuple(self.members.mismatches().values())
             case PartlySigned():
                 view.receive_parts(reply.parts)
                 if view.final is None and not view.asked.parts:

@@ -77,6 +77,7 @@ class SigningView:
     `votes.replies()` has the approvers' replies. `open_at` has the coordinators that have reported the request as
     open, and `asked_at` those asked since one reported a failure. `backoff` is the pause before it is sent again.
     `is_put_off` is True if the latest reply was `Busy`. Without `may_send`, only its status is queried.
+    `other_releases` has a line for each machine that was refused at the latest status.
     """
 
     asked: ClientRequest
@@ -93,6 +94,7 @@ class SigningView:
     backoff: Backoff = field(default_factory=Backoff)
     is_put_off: bool = False
     may_send: bool = True
+    other_releases: tuple[str, ...] = ()
     _is_read_twice: bool = False
 
     @property

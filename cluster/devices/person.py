@@ -251,7 +251,7 @@ class Person(Device):
         return tuple(filter(self._greetings.has_greeted, self._turning.all))
 
     @property
-    def has_older_coordinator(self) -> bool:
+    def is_refused(self) -> bool:
         """True if the current coordinator has greeted with another release."""
         return self._greetings.is_refused(self.coordinator)
 

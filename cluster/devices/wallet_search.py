@@ -25,7 +25,6 @@ from cluster.protocol.messages.kinds import (
     StatusQuery,
     WalletShown,
 )
-from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.backup import VERSION, Backup, BackupError, in_order, others_of, validate_backup
@@ -41,12 +40,11 @@ Shown = tuple[Charter, WalletShown]
 
 @dataclass(slots=True)
 class WalletSearch:
-    """A client's search for the cluster's wallets. `behind` holds coordinators whose software is too old to answer."""
+    """A client's search for the cluster's wallets."""
 
     board: Board
     question: bytes
     coordinators: tuple[bytes, ...]
-    behind: set[bytes] = field(default_factory=set)
     _listed: dict[bytes, tuple[bytes, ...]] = field(default_factory=dict)
     _shown: dict[bytes, dict[bytes, Shown | None]] = field(default_factory=dict)
     _used: dict[bytes, dict[bytes, HeldWalletId]] = field(default_factory=dict)
@@ -54,14 +52,13 @@ class WalletSearch:
 
     @property
     def answered(self) -> bool:
-        """True if any coordinator has listed its wallets or rejected the query."""
-        return bool(self.behind or self._listed)
+        """True if any coordinator has listed its wallets."""
+        return bool(self._listed)
 
     @property
     def is_whole(self) -> bool:
         """True if every coordinator has replied and has sent all the wallets that it listed."""
-        have = self.behind | self._listed.keys()
-        return have == set(self.coordinators) and not any(
+        return self._listed.keys() == set(self.coordinators) and not any(
             self._missing(coordinator) for coordinator in self._listed
         )
 
@@ -75,7 +72,7 @@ class WalletSearch:
         now_ms = turn.now.monotonic_ms
         for coordinator in self.coordinators:
             backoff = self._backoffs.setdefault(coordinator, Backoff(longest_ms=ATTENDED_PAUSE_MS))
-            if coordinator not in self.behind and backoff.is_due(now_ms):
+            if backoff.is_due(now_ms):
                 backoff.sent(now_ms)
                 turn.send(Kind.STATUS_QUERY, coordinator, StatusQuery("wallets"), request_id=self.question)
                 self._fetch(self._missing(coordinator)[:MAX_FETCHED], coordinator, turn)
@@ -97,8 +94,6 @@ class WalletSearch:
             case WalletShown() as shown if message.header.wallet_id in self._missing(coordinator):
                 self._shown.setdefault(coordinator, {})[message.header.wallet_id] = _read(shown)
                 self._fetch(self._missing(coordinator)[MAX_FETCHED - 1 : MAX_FETCHED], coordinator, turn)
-            case Status(state=StatusState.REJECTED):
-                self.behind.add(coordinator)
             case Status(nodes=nodes):
                 for node in nodes:
                     self._receive_used(node, turn.now.wall_ms)

@@ -218,14 +218,14 @@ class _Connection:
             waited_s = self._clock_s() - started
             if not connected and self._clock_s() - called > CONNECT_S:
                 raise _unreachable(self._entries.values())
-            is_in_vain = not any_release and waited_s > _UPGRADED_S and self._are_all_refused()
+            is_in_vain = not any_release and waited_s > _UPGRADED_S and self.are_all_refused()
             return until() or waited_s > timeout_s or is_in_vain
 
         if self._driver.run(until=enough):
             raise KeyboardInterrupt
         if not connected:
             raise _unreachable(self._entries.values())
-        if not any_release and self._are_all_refused() and not until():
+        if not any_release and self.are_all_refused() and not until():
             raise self.release_error(self._machine.coordinator)
         if self._clock_s() - called > LOCK_HOLD_S:
             self._release_lock()  # the command may prompt the user next
@@ -263,7 +263,8 @@ class _Connection:
         if len(self._endpoints) > 1 and _is_dialling(self._endpoints.values()):
             self._machine.postpone_failover(now())
 
-    def _are_all_refused(self) -> bool:
+    def are_all_refused(self) -> bool:
+        """Return True if every coordinator runs another release."""
         return self._entries.keys() <= self._machine.members.gate.refused.keys()
 
     def _release_lock(self, after_s: float = 0) -> None:

@@ -170,16 +170,16 @@ def test_a_coordinator_that_is_down_is_named(cluster: CrashCluster) -> None:
     one_line(done, 7, "coordinator-unreachable", f"coordinator at {endpoint}")
 
 
-def test_a_coordinator_that_is_too_old_is_named(
+def test_a_coordinator_of_another_release_is_named(
     cluster: CrashCluster, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cluster.start(COORDINATOR)
     words = cluster.words(CLIENT, "status", "--json", passphrase=True)[len(cluster.program(CLIENT)) :]
     with monkeypatch.context() as patch:
-        patch.setattr("cluster.protocol.messages.hello.OLDEST_REVISION", 1_000)
+        patch.setattr("cluster.protocol.machine.release_gate.release_in", lambda session_id: 99)
         assert run(words) == 7
     error = json.loads(capsys.readouterr().out)["error"]
-    assert error["code"] == "coordinator-too-old" and "0.14" in str(error)
+    assert error["code"] == "coordinator-too-old" and "runs 0.99; upgrade" in str(error)
     assert run(words) == 0
 
 

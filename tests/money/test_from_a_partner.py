@@ -245,7 +245,7 @@ def test_a_theft_does_not_hide_that_an_address_is_from_an_old_copy(partner, monk
     assert "old copy" in partner.said
 
 
-def test_beside_an_older_coordinator_the_node_reads_the_chain_itself(partner, monkeypatch):
+def test_beside_a_coordinator_of_another_release_the_node_reads_the_chain_itself(partner, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr("cluster.coordinator.coordinator.RELEASE_ID", (7).to_bytes(32))
         partner.world.run(ms=6_000)

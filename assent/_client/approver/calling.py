@@ -21,7 +21,7 @@ _GREETING_S = 5.0
 def call_service(connection: PersonConnection, wallet_id: bytes, wish: Wish) -> Result:
     """Return the wallet service's verified answer of any kind. Raise PeerError if none comes."""
     person = connection.person
-    connection.wait(lambda: bool(person.relays) or person.has_older_coordinator, _GREETING_S)
+    connection.wait(lambda: bool(person.relays) or person.is_refused, _GREETING_S)
     call = start_call(connection, wallet_id, wish)
     if (answer := await_answer(connection, call, LOOK_S)) is None:
         raise _failure(connection, call)

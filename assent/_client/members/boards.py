@@ -74,7 +74,6 @@ def store_members_file(datadir: DataDir, text: str) -> None:
                 "a running coordinator learns changes from the nodes; import the file on a node, or stop it first",
                 code="datadir-in-use",
             )
-        Node(datadir).members()  # an older process is reported here
         Node(datadir).import_members(text)
         return
     with with_roster(datadir) as party:

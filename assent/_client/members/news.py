@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from assent._client.members.known import known_members
@@ -11,7 +11,7 @@ from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.release import RELEASE, release_name
 
-__all__ = ["News", "member_news", "members_if_known", "older_releases", "rival_news", "unacknowledged_names"]
+__all__ = ["News", "member_news", "members_if_known", "release_news", "rival_news", "unacknowledged_names"]
 
 
 class News(NamedTuple):
@@ -71,7 +71,7 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
             "or take it a file from `assent member export`"
         )
         yield News("epoch-unacknowledged", text, advice)
-    yield from older_releases(shown)
+    yield from release_news(shown.other_releases)
     yield from map(_unanswered_signer, shown.unanswered_signers)
 
 
@@ -107,7 +107,7 @@ def _resharing_news(shown: MembersShown) -> Iterator[News]:
             yield News("resharing-stuck" if is_stuck else "resharing-unfinished", text, do)
 
 
-def older_releases(shown: MembersShown) -> Iterator[News]:
+def release_news(lines: Iterable[str]) -> Iterator[News]:
     """Yield a warning about each machine that runs another release."""
-    for line in shown.other_releases:
+    for line in lines:
         yield News("older-release", line, "until then it counts as switched off")

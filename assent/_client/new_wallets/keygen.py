@@ -58,7 +58,7 @@ _STATES = {
     "acknowledged": "backup confirmed",
     "declined": "declined",
     "unreachable": "cannot be reached",
-    "version-mismatch": "runs an incompatible version of Assent",
+    "version-mismatch": "runs another release; see `assent status`",
 }
 
 _OWNER_COMMANDS = {

@@ -197,12 +197,6 @@ def _search(client: ClientSession, *, needs_used: bool = True) -> tuple[WalletSe
             lambda: search.is_whole and (sync.is_level(coordinator) or not sync.has_greeted(coordinator)),
             FURTHER_REPLIES_S,
         )
-        if search.behind and not search.listed:
-            raise PeerError(
-                f"{connection.where} runs an older release that cannot send wallets; "
-                "import each from its backup with `assent backup check FILE`",
-                code="coordinator-outdated",
-            )
         missing = []
         for backup, wallet in search.found(client.book.by_id, _chosen_charters(client)):
             try:

@@ -105,9 +105,10 @@ class ServiceConnection:
             try:
                 return self.node.start_wallet_call(request, signer=proof.signer, token=proof.token)
             except PeerError as error:
-                is_older = error.code == "upgrade-needed"
-                if is_older or time.monotonic() > deadline_s:
-                    raise self._failure("unreadable" if is_older else "sent") from None
+                if error.code == "upgrade-needed":
+                    raise RelayError(str(error), code=error.code) from None
+                if time.monotonic() > deadline_s:
+                    raise self._failure("sent") from None
             time.sleep(_GREETING_POLL_S)
 
     def _answer_to(self, call_id: str) -> bytes:

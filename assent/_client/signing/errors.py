@@ -50,7 +50,12 @@ def outcome_error(
     if not heard and not view.nodes:
         return PeerError(silence, code="coordinator-unreachable")
     asking = [*verdicts.names(Decision.ASK), *verdicts.named(Decision.WAIT)]
-    advice = [*verdicts.approval_advice(view), *verdicts.remedies(), *filter(None, [resume])]
+    advice = [
+        *verdicts.approval_advice(view),
+        *verdicts.remedies(),
+        *view.other_releases,
+        *filter(None, [resume]),
+    ]
     if (still := verdicts.still_needed(view)) is not None and still.is_blocked:
         refusing = ", ".join(verdicts.named(Decision.REFUSE))
         lead = f"request {short_request_id(view)} is refused by {refusing}"

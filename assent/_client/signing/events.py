@@ -24,7 +24,7 @@ from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, awaits_cha
 
 ABSENCES = {
     "unreachable": "cannot be reached",
-    "version-mismatch": "runs another version",
+    "version-mismatch": "runs another release",
     "not-asked": "not asked, as the others are enough",
 }
 """Descriptions of a node that gave no verdict, by the reachability that the coordinator reports."""
@@ -327,7 +327,7 @@ class NodesAwaited(Event, frozen=True):
 
 
 class NodeIncompatible(NodeAbsent, frozen=True):
-    """A node cannot take part because it runs an incompatible version."""
+    """A node cannot take part because it runs another release."""
 
     level: ClassVar[Level] = Level.WARNING
 

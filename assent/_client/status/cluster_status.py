@@ -62,6 +62,7 @@ class ClusterStatus(Struct, frozen=True, omit_defaults=True):
     """A client's status report on the coordinators, nodes and wallets.
 
     `wallets_to_take` is the number of the cluster's wallets that this client has not imported yet.
+    `other_releases` has a line for each machine of another release.
     """
 
     role: str
@@ -74,6 +75,7 @@ class ClusterStatus(Struct, frozen=True, omit_defaults=True):
     wallets_to_take: int
     clock_off_ms: int
     channels: tuple[ChannelHealth, ...] = ()
+    other_releases: tuple[str, ...] = ()
 
 
 def cluster_status(client: ClientSession, *, with_channels: bool = False) -> tuple[ClusterStatus, str]:
@@ -119,6 +121,7 @@ def cluster_status(client: ClientSession, *, with_channels: bool = False) -> tup
             wallets_to_take=len(search.listed - client.book.by_id.keys()),
             clock_off_ms=clocks.own_ms,
             channels=_channels(client, connection) if with_channels else (),
+            other_releases=tuple(connection.client.members.mismatches().values()),
         )
     return status, str(clocks) if clocks.own_ms else ""
 

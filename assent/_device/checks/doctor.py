@@ -24,7 +24,7 @@ from assent._client.datadir.held_programs import HoldReason
 from assent._client.datadir.records import wallets_of_client
 from assent._client.hold.notices import held_wallets
 from assent._client.keeping import may_drive
-from assent._client.members.news import member_news, members_if_known
+from assent._client.members.news import member_news, members_if_known, release_news
 from assent._client.settings.service_config import read_service_config, service_file
 from assent._device.channels.checks import (
     channel_problems,
@@ -38,7 +38,7 @@ from assent._device.checks.checklist import Check, open_checks
 from assent._device.checks.leaf_checks import leaf_problems
 from assent._device.checks.policy_checks import copy_problems, rescue_problems
 from assent._device.directory.anchors import is_on_data_disk
-from assent._device.monitoring.readings import stopped_parts
+from assent._device.monitoring.readings import read_parties, stopped_parts
 from assent._device.phone.app_failure import OPEN_THE_PORT, app_failure
 from assent._device.policies.checks import policy_problems
 from assent._device.policies.profile_files import wall_ms
@@ -162,6 +162,11 @@ def _check_members(datadir: DataDir, config: Config) -> Iterator[Problem]:
             ProblemCode.RESHARING_UNFINISHED,
         }
         yield (Reminder if is_stale else Problem)(ProblemCode(code), text, do)
+    if config.is_client_or_viewer:  # only its service is connected
+        [service] = read_parties([datadir], needs_service=False)
+        yield from (
+            Problem(ProblemCode(code), text, do) for code, text, do, _ in release_news(service.other_releases)
+        )
 
 
 def _check_hold(client: DataDir) -> Iterator[Problem]:

@@ -167,7 +167,7 @@ def _no_wallet(board: Board, wallet: str, wanted: Edits) -> UsageError:
             way = "use `assent wallet move`"
             if is_channel_wallet(first):
                 why = change_obstacle(board, first, wanted) or (
-                    "this is no member of it, or a member or the host has an older release"
+                    "a successor or the threshold does not allow it, or this node is no member of it"
                 )
                 way = "close its channels first, empty it, and make another with `assent channel setup --name NAME`"
             return UsageError(

@@ -61,7 +61,7 @@ def policy_for_move(
         return choice
     # With a file, the warnings say that the old policy is unknown or withheld, which its digest has disproved.
     warnings = choice.warnings if given is None else ()
-    if not noted:  # a phone of release 14 reports no default policy
+    if not noted:  # the old phone's note has not reached this node
         return Choice(policies, f"the policy that the old {old.name} reports for its wallets", warnings)
     return Choice(policies, f"exactly the policy of the old {old.name}", warnings)
 

@@ -8,9 +8,7 @@ from collections.abc import Iterator
 from msgspec import structs
 
 from assent._device.members.vacancies import check_names
-from assent._device.members.voters import NodeVoter, Voter
-from assent._device.policies.noted import notes_of_node
-from cluster.errors import Refused, UsageError
+from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.vacancies import Vacancy
 from cluster.protocol.members.board import Board
@@ -21,7 +19,7 @@ from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
 
-__all__ = ["check_nodes_read", "check_proposer", "keeping_wallet", "receiver_addition", "receiver_warnings"]
+__all__ = ["keeping_wallet", "receiver_addition", "receiver_warnings"]
 
 
 def receiver_addition(name: str, wallet: str, board: Board) -> Vacancy:
@@ -42,31 +40,6 @@ def keeping_wallet(vacancy: Vacancy, board: Board) -> Vacancy:
     return dataclasses.replace(vacancy, seats=tuple(map(inherited, vacancy.seats)))
 
 
-def check_nodes_read(voter: Voter, board: Board, edits: Edits) -> None:
-    """Raise Refused if a change adds the first receiver, and a node may run release 14. Only a node can tell.
-
-    That release cannot read the link, so it would also miss every later removal. It publishes no note.
-    """
-    if not isinstance(voter, NodeVoter) or not _adds_first(board, edits):
-        return
-    noted = {board.me, *notes_of_node(voter.node, board)}
-    if older := [node.name for key, node in board.history.current.nodes.present.items() if key not in noted]:
-        raise Refused(
-            f"a receiver needs release 15 on every machine, and this node has not heard that from {', '.join(older)}; "
-            "upgrade and start them and the coordinators (an air-gapped signer answers one bundle), and try again",
-            code="version-mismatch",
-        )
-
-
-def check_proposer(voter: Voter, board: Board, edits: Edits) -> None:
-    """Raise UsageError if a device that cannot run `check_nodes_read` proposes the first receiver."""
-    if _adds_first(board, edits) and not isinstance(voter, NodeVoter):
-        raise UsageError(
-            "only a node knows whether all nodes can read this change; add the first receiver on a node",
-            code="wrong-role",
-        )
-
-
 def receiver_warnings(board: Board, edits: Edits) -> Iterator[str]:
     """Yield what the proposer of a receiver must know."""
     if not any(member.receives_for for member in edits.added):
@@ -80,17 +53,6 @@ def receiver_warnings(board: Board, edits: Edits) -> Iterator[str]:
             f"it can also learn the addresses of wallet {', '.join(exposed)}, since a change of members that no "
             "majority of the nodes signs carries that wallet as proof"
         )
-    if _adds_first(board, edits):
-        names = ", ".join(member.name for member in board.history.current.members.values())
-        yield (
-            f"check that these run version 0.15 or later: {names}; an older one would miss this change of members and "
-            "all later ones, also removals, until it is upgraded"
-        )
-
-
-def _adds_first(board: Board, edits: Edits) -> bool:
-    earlier = (member for epoch in board.history.current.line() for member in epoch.edits.added)
-    return any(it.receives_for for it in edits.added) and not any(it.receives_for for it in earlier)
 
 
 def _proving_wallets(board: Board) -> list[str]:

@@ -13,7 +13,6 @@ from msgspec import Struct
 from assent._client.keeping import uses_store
 from assent._client.signing.phones import known_phones
 from assent._device.checks.losses import recognise, wallet_views
-from assent._device.members.receivers import check_nodes_read
 from assent._device.members.sent_policies import own_policies, profile_in
 from assent._device.members.voters import NodeVoter, Voter
 from assent._device.policies.noted import notes_of_node
@@ -82,7 +81,6 @@ def review(voter: Voter, edits: Edits) -> Review:
     board, now_ms = voter.board(), now().wall_ms
     known = known_policies(voter.node) if isinstance(voter, NodeVoter) else {}
     known, named = with_newcomers(board, edits, known)
-    check_nodes_read(voter, board, edits)
     check_effects(board, edits, known, now_ms=now_ms)
     same = (
         change.id.hex()

@@ -100,8 +100,7 @@ def check_changeable(shown: MembersShown) -> None:
         )
     if not shown.can_change:
         raise PeerError(
-            f"coordinator {', '.join(shown.older_coordinators)} runs an older release, so members cannot be "
-            "changed; upgrade Assent there and restart it",
+            f"members cannot be changed: {'; '.join(shown.other_releases)}",
             code="coordinator-too-old",
         )
 
@@ -223,18 +222,18 @@ class ApproverVoter:
         """Exchange changes and votes with every coordinator. Raise PeerError if none replies."""
         connection, person = self.connection, self._person
 
-        def is_older() -> bool:
+        def is_refused() -> bool:
             return person.coordinator in person.members.gate.refused
 
         for _ in connection.rounds():
             # A coordinator lists its changes right after its greeting, or not at all if it has none. So the list is
             # known once it has answered a later question.
-            connection.wait(lambda: is_older() or person.members.has_greeted(person.coordinator), LOOK_S)
+            connection.wait(lambda: is_refused() or person.members.has_greeted(person.coordinator), LOOK_S)
             connection.send(person.look(set(), now(), os.urandom(32)))
             connection.wait(
                 lambda: (
                     person.is_loaded
-                    and (is_older() or person.members.is_level(person.coordinator, with_countdowns=True))
+                    and (is_refused() or person.members.is_level(person.coordinator, with_countdowns=True))
                 ),
                 LOOK_S,
             )

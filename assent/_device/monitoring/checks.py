@@ -116,18 +116,29 @@ class StoreHealth(Struct, frozen=True):
 
 
 class Health(Struct, frozen=True, omit_defaults=True):
-    """The result of a health check. `ok` is True if there are no `reasons`."""
+    """The result of a health check. `ok` is True if there are no `reasons`.
+
+    `other_releases` has a line for each machine of another release. That alone is no fault of this device.
+    """
 
     ok: bool
     reasons: tuple[Reason, ...]
     client_store: StoreHealth | None = None
+    other_releases: tuple[str, ...] = ()
 
 
-def health(datadirs: Iterable[DataDir], *, needs_service: bool = False, needs_writer: bool = False) -> Health:
+def health(
+    datadirs: Iterable[DataDir],
+    *,
+    needs_service: bool = False,
+    needs_writer: bool = False,
+    with_names: bool = False,
+) -> Health:
     """Check the processes of these parties. This reads only a stopped client's records, and raises no ClusterError.
 
     With `needs_service`, even the wallet service of a client that is alone and has no service.yaml must be running.
     With `needs_writer`, a standby is unhealthy, so that a load balancer sends it nothing.
+    Only `with_names` fills `other_releases`, since anybody who can connect may read a check over HTTP.
     """
     try:
         readings = read_parties(datadirs, needs_service=needs_service)
@@ -139,16 +150,19 @@ def health(datadirs: Iterable[DataDir], *, needs_service: bool = False, needs_wr
         for reading in readings
         for code in faults_of(reading)
     )
+    lines = tuple(
+        dict.fromkeys(line for reading in readings for line in reading.other_releases if with_names)
+    )
     if (
         store := next(
             (reading.store for reading in readings if reading.store and not reading.is_removed), None
         )
     ) is None:
-        return Health(not reasons, reasons)
+        return Health(not reasons, reasons, other_releases=lines)
     shown = StoreHealth(store.role == "writer", store.lag_records == 0 and not store.is_failing)
     if needs_writer and not shown.writer:
         reasons += (Reason(ReasonCode.STANDBY, Role.SERVICE, REASON_TEXTS[ReasonCode.STANDBY]),)
-    return Health(not reasons, reasons, shown)
+    return Health(not reasons, reasons, shown, lines)
 
 
 def faults_of(reading: Reading) -> list[ReasonCode]:

@@ -68,7 +68,7 @@ class Reading:
     Attributes:
         is_required: False for a wallet service that may be stopped on purpose.
         failure: the code of the error if the process did not answer, and otherwise "".
-        status: None if the process did not answer, or is a wallet service too old to report its status.
+        status: None if the process did not answer.
         wallets: the wallets of a node or a coordinator.
         is_removed: the party is a client or viewer that knows that it is no member any more.
         store: the state store of a client that has one.
@@ -83,6 +83,13 @@ class Reading:
     wallets: tuple[WalletShown, ...] = ()
     is_removed: bool = False
     store: ClientStore | None = None
+
+    @property
+    def other_releases(self) -> tuple[str, ...]:
+        """A line for each machine that the process knows to run another release."""
+        return (
+            () if self.status is None or isinstance(self.status, OracleStatus) else self.status.other_releases
+        )
 
 
 def device_parties(datadir: DataDir, roles: Collection[Role] = ()) -> list[DataDir]:

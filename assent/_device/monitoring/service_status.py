@@ -65,6 +65,7 @@ class ServiceStatus(Struct, frozen=True):
         stopped: why each part that service.yaml asks for is not running.
         is_held: programs or payments wait for `assent service resume`.
         store: None without a state store.
+        other_releases: a line for each machine of another release, as its connection has shown.
     """
 
     wallets: dict[str, FollowedWallet]
@@ -73,3 +74,4 @@ class ServiceStatus(Struct, frozen=True):
     stopped: dict[StoppedPart, str] = {}
     is_held: bool = False
     store: StoreContact | None = None
+    other_releases: tuple[str, ...] = ()

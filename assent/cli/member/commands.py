@@ -33,7 +33,7 @@ from assent.cli.member.repeats import confirm_if_repeated
 from assent.cli.member.replace import replace
 from assent.cli.member.screens import (
     members_text,
-    warn_of_older_releases,
+    warn_of_other_releases,
 )
 from assent.cli.member.theft import answer_theft
 from assent.cli.member.voting import as_voter, propose
@@ -93,7 +93,7 @@ def list_members(call: Call, *, no_sync: bool) -> None:
 
         for name, address in later_coordinators(datadir).items():
             call.output.talk(f"a device that does not know {name} yet runs `assent member connect {address}`")
-    warn_of_older_releases(call.output, shown)
+    warn_of_other_releases(call.output, shown)
     if shown.changes and (words := own_fingerprint(known_board(datadir))):
         call.output.talk(
             f"\nWhoever approves the change that adds this device needs these words:\n\n{words_table(words)}"
@@ -278,7 +278,7 @@ def suspend(call: Call, *, names: tuple[str, ...]) -> None:
     call.output.talk("the other nodes go on as before until their owners run this command too")
     for warning in warnings:
         call.output.talk(f"warning: {one_line(warning)}", Level.WARNING)
-    warn_of_older_releases(call.output, shown)
+    warn_of_other_releases(call.output, shown)
 
 
 @member.command()

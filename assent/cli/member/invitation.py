@@ -11,7 +11,7 @@ from pathlib import Path
 from assent._device.members.carried_exchange import AdmissionExchange
 from assent._device.members.inviting import Inviting
 from assent._device.members.phone_move import PERSON_MOVES
-from assent._device.members.receivers import check_proposer, receiver_warnings
+from assent._device.members.receivers import receiver_warnings
 from assent._device.members.reviewing import review
 from assent._device.members.voters import DELIVERY_S
 from assent._device.phone.link import code_of
@@ -135,7 +135,6 @@ def invite(
         gateway = _gateway(call, vacancy, options) if options.is_phone else None
         edits = vacancy.trial_edits()
         voter.check(edits)
-        check_proposer(voter, board, edits)
         reviewed = review(voter, edits)
         if not sys.stdin.isatty():
             raise UsageError("this command needs a terminal, for the confirmation code", code="no-terminal")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from assent._client.members.news import older_releases, rival_news, unacknowledged_names
+from assent._client.members.news import release_news, rival_news, unacknowledged_names
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.end_words import end_lines
@@ -24,7 +24,7 @@ __all__ = [
     "resharing_text",
     "show_review",
     "warn_if_recovered",
-    "warn_of_older_releases",
+    "warn_of_other_releases",
 ]
 
 
@@ -170,7 +170,7 @@ def warn_if_recovered(output: Output, shown: MembersShown, change_id: str) -> No
         output.talk(f"warning: this change cannot finish as it is: {advice}", Level.WARNING)
 
 
-def warn_of_older_releases(output: Output, shown: MembersShown) -> None:
-    """Name the nodes and coordinators that run an older release."""
-    for news in older_releases(shown):
+def warn_of_other_releases(output: Output, shown: MembersShown) -> None:
+    """Name the machines that run another release."""
+    for news in release_news(shown.other_releases):
         output.talk(f"warning: {news}", Level.WARNING)

@@ -27,7 +27,7 @@ from assent.cli.member.screens import (
     resharing_text,
     show_review,
     warn_if_recovered,
-    warn_of_older_releases,
+    warn_of_other_releases,
 )
 from assent.cli.owner import confirm, unlock_node
 from assent.cli.unreviewed import acknowledge
@@ -174,7 +174,7 @@ def report_outcome(call: Call, voter: Voter, change_id: str, answer: str) -> Non
         call.output.talk("warning: no coordinator has this yet; the node keeps trying", Level.WARNING)
     if answer == "proposed" and not dealt:
         warn_if_recovered(call.output, shown, change_id)
-    warn_of_older_releases(call.output, shown)
+    warn_of_other_releases(call.output, shown)
 
 
 def _is_dealt(shown: MembersShown, change_id: str) -> bool:

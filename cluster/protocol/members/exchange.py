@@ -49,8 +49,6 @@ MAX_SENT_BYTES = 200 * 1024
 
 _COUNTDOWN_SLOT = b"countdn:"
 
-READS_COUNTDOWNS = Held(_COUNTDOWN_SLOT + bytes(8), 0, bytes(16))
-"""In an inventory that is sent without a `Hello`, this says that the sender reads countdowns."""
 
 Store = Callable[[Body], None]
 """Stores a record and applies it to the board at once."""
@@ -83,7 +81,7 @@ def catalogue(board: Board, *, with_statements: bool, with_countdowns: bool = Fa
         if with_statements or board.linked(key):
             countdowns = (said for said in board.countdowns(key).values() if board.roster.node(said.author))
             items |= {held_statement(said): said.statement for said in countdowns}
-    return dict(list(items.items())[: MAX_INVENTORY - 1])  # leaves room for READS_COUNTDOWNS
+    return dict(list(items.items())[:MAX_INVENTORY])
 
 
 def without_countdowns(inventory: Iterable[Held]) -> frozenset[Held]:

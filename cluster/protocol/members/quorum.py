@@ -68,7 +68,7 @@ def quorum_with(charter: Charter, parent: Epoch, edits: Edits) -> int | None:
     raise the quorum for the others.
     """
     if is_channel_wallet(charter):
-        return None  # release 9 could not verify the link
+        return None  # stored links were judged by this rule
     if any(member.receives_for for member in edits.added):
         return None  # the proof would show the wallet to the receiver
     members = {member.identity for member in charter.members}

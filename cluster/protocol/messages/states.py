@@ -1,7 +1,6 @@
 """The names of states that machines report to each other and to their owners.
 
-Messages and replies carry them as plain strings, so that a state added in a later release does not break
-decoding.
+Messages and replies carry them as plain strings.
 """
 
 from __future__ import annotations

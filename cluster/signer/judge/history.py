@@ -82,7 +82,7 @@ def history_of(
     events: list[Event] = []
     for past in requests:
         if (request_id := past.message.header.request_id) in outcomes:
-            # accepted by an earlier release, but now rejected before any policy sees it
+            # a stored request may now be rejected before any policy sees it
             with suppress(BadRequest):
                 event = _event(past, wallet, judge, outcomes[request_id], signed=request_id in signed)
                 events.append(replace(event, has_failed=request_id in failed))

@@ -1,8 +1,6 @@
 """Lets a phone ask its online peers how long they have known of a change, since it hardly runs itself.
 
 The query is a `ClockAsk`, and the signed answer a `ClockReply`, with the change's id as the header's request id.
-So a coordinator of any release relays them. A node of an older release answers with its date and without that id,
-which is ignored: no clock query has the attempt number 0.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ import { holdings, isKnown, leafWarnings, sums } from "../views/balance.mjs";
 import { channelBanners, channelsCard, channelWallets } from "../views/channels.mjs";
 import { deviceTroubles } from "../views/devices.mjs";
 import { waitingBanner } from "../views/home.mjs";
-import { changeBanner } from "../views/members.mjs";
+import { changeBanner, releaseNotice } from "../views/members.mjs";
 import { openProposals } from "../views/proposal.mjs";
 import { frozenBanner } from "../views/safety.mjs";
 import { STEP } from "../views/waiting.mjs";
@@ -124,6 +124,7 @@ export async function overview(app) {
     body: [
       el("div", { class: "banners" },
         alarms.map((one) => alarmBanner(app, one)),
+        releaseNotice(app, members),
         faults(app, held),
         frozen(app, status),
         leafWarnings(held),

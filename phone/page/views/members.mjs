@@ -12,12 +12,12 @@ export function changeBanner(app, change) {
     t(`members.banner.${state}`), () => app.go("membership", { id: change.id }));
 }
 
-// What the home view says about the members.
 // Each line names two devices with their releases, and the one to upgrade.
-const releaseNotice = (app, { other_releases: lines }) => lines?.length > 0 && notice("bad",
+export const releaseNotice = (app, { other_releases: lines }) => lines?.length > 0 && notice("bad",
   el("b", {}, t("members.releases")), lines.map((line) => el("p", {}, line)), el("p", {}, t("members.releases.text")),
   app.state.role !== "viewer" && button(t("safety.title"), () => app.go("safety"), "no"));
 
+// What the home view says about the members.
 export function memberNews(app, shown) {
   const coordinators = shown.members.filter((one) => one.kind === "coordinator").map((one) => one.name);
   const dealing = unfinished(shown).flatMap((one) => one.changes);

@@ -18,7 +18,7 @@ from cluster.admin.member_verbs import members_at
 from cluster.admin.member_views import members_shown
 from cluster.admin.policies import changes_shown
 from cluster.protocol.members.carrying import members_for
-from cluster.protocol.members.exchange import READS_COUNTDOWNS, Offer, accept, is_countdown
+from cluster.protocol.members.exchange import Offer, accept, is_countdown
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Answer, Countdown, Timing
 from cluster.protocol.messages.device_notes import Device
@@ -202,14 +202,11 @@ def test_a_false_countdown_shortens_no_delay_and_only_nodes_give_one() -> None:
     assert not board.linked(change_id)
 
 
-def test_a_new_coordinator_exchanges_countdowns_only_if_both_ends_read_them() -> None:
+def test_a_new_coordinator_exchanges_countdowns() -> None:
     world = started()
     replacing_eva(world)
     board = world.board("node0")
-    assert members_for(board, None, is_caller=True).inventory[-1] == READS_COUNTDOWNS
-    assert not any(map(is_countdown, members_for(board, (), is_caller=True).statements))
-    assert READS_COUNTDOWNS not in members_for(board, ()).inventory
-    assert sum(map(is_countdown, members_for(board, (READS_COUNTDOWNS,)).statements)) == 3
+    assert sum(map(is_countdown, members_for(board, ()).statements)) == 3
 
 
 def own_changes(world: NodeWorld) -> list:

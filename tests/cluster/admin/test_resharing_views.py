@@ -172,7 +172,7 @@ def test_a_node_of_another_release_is_named(world):
     carry_out(world, refreshment(cluster_at(world)), "node1")
     assert newest(world).not_certified == ("node2",) and "upgrade" not in advice(world)
     world.node("node0").members.sync.reported[world.key("coord")] = (OtherRelease(world.key("node2"), 1),)
-    assert "the release on node2" in advice(world)
+    assert "another release runs on node2" in advice(world)
 
 
 def test_a_successor_is_told_from_the_node_whose_name_it_has(world):

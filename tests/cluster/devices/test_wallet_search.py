@@ -12,13 +12,11 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.coordinator.queries import QueryHandler
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets, full_name
 from cluster.devices.taking import find_by_name, import_records, lacks, unambiguous
 from cluster.devices.wallet_search import MAX_FETCHED, WalletSearch
-from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import Message, decode, encode, open_message
+from cluster.protocol.messages.codec import decode, encode, open_message
 from cluster.protocol.messages.kinds import Kind, Status, WalletShown
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.backup import Backup, BackupError
@@ -332,24 +330,6 @@ def test_wallets_that_leaves_name_come_with_those_that_name_them() -> None:
     kept = {name: one.stage for name, one in world.other.book.wallets.items()}
     assert kept == {"spare": "complete", "main": "complete"}
     assert len(import_records([(backup, found)], world.other.book, 0, lambda one: (0, 0))) == 0
-
-
-def test_a_coordinator_of_the_first_release_does_not_know_the_question(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """It treats the query as one about a request, and ignores an empty query to a node."""
-
-    def query(queries: QueryHandler, message: Message, turn: Turn) -> None:
-        if not queries._keygen.query(message, turn):
-            queries._signing.query(message, turn)
-
-    world = Clients()
-    world.make_wallet()
-    monkeypatch.setattr(QueryHandler, "_client_query", query)
-    search = world.looks()
-    assert search.behind == set(search.coordinators)
-    assert not search.listed
-    assert not codes(world), "nobody is blamed"
 
 
 def test_more_wallets_than_are_asked_for_at_once(monkeypatch: pytest.MonkeyPatch) -> None:

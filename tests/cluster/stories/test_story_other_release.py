@@ -11,7 +11,10 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from assent._client.members.news import member_news
-from assent._device.monitoring.checks import _node_faults
+from assent._client.signing.errors import outcome_error
+from assent._client.signing.verdicts import Verdicts
+from assent._device.monitoring import checks
+from assent._device.monitoring.readings import Reading, Role
 from cluster.admin.member_views import members_shown
 from cluster.admin.node_handler import NodeHandler
 from cluster.protocol.messages.kinds import Kind
@@ -65,7 +68,7 @@ def test_a_node_of_another_release_signs_nothing_until_it_is_upgraded(world, rel
     assert view.nodes[world.node("node2").me].reach == "version-mismatch"
     line = mismatch_text("node2", release, "coord")
     assert named_at(world, "coord") == news_at(world, "node0") == [line]
-    assert list(world.client.members.mismatches().values()) == [line]
+    assert line in str(outcome_error(view, Verdicts(world.roster), "", heard=True))
 
     upgrade(world, "node2")
     assert is_signed(world, view) and not news_at(world, "node0") and not complaints(world)
@@ -149,16 +152,23 @@ def test_nobody_obeys_a_coordinator_of_another_release(world):
     assert is_signed(world, view) and not news_at(world, "node0") and world.node("node0").routers
 
 
-def test_a_node_whose_only_coordinator_runs_another_release_is_unhealthy(world):
-    def faults():
+@pytest.mark.parametrize(("other", "faults"), [("coord", ["coordinator-unreachable"]), ("node2", [])])
+def test_health_names_a_refused_machine_and_fails_only_without_a_coordinator(
+    world, monkeypatch, other, faults
+):
+    def read_parties(*_, **__):
         node = world.node("node0")
         status, _ = NodeHandler(node, b"", node.judge).handle({"do": "status"}, world.now, b"")
-        return list(_node_faults(status))
+        return [Reading(None, Role.NODE, "node0", status=status)]
 
-    restart_as(world, "coord")
-    assert faults() == ["coordinator-unreachable"]
-    upgrade(world, "coord")
-    assert faults() == []
+    monkeypatch.setattr(checks, "read_parties", read_parties)
+    restart_as(world, other)
+    health = checks.health([], with_names=True)
+    assert [reason.code for reason in health.reasons] == faults
+    assert list(health.other_releases) == news_at(world, "node0") != []
+    assert not checks.health([]).other_releases
+    upgrade(world, other)
+    assert checks.health([], with_names=True) == checks.Health(True, ())
 
 
 @pytest.mark.parametrize(

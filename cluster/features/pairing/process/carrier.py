@@ -75,9 +75,7 @@ class Carrier:
         if self._endpoint.connected() and self._polling.take_turn(
             self._endpoint.handshakes, time.monotonic()
         ):
-            self._endpoint.send(
-                encode(Carried(members_for(self._board, self.inventory, is_caller=True))), UNSIGNED
-            )
+            self._endpoint.send(encode(Carried(members_for(self._board, self.inventory))), UNSIGNED)
         return offers
 
     def exchange(self, store: Store) -> None:

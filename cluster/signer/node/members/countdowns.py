@@ -43,7 +43,7 @@ class Outlook:
             return None
         if said is not None:
             return said.body.age_at(self.wall_ms) if said.body.is_running(self.wall_ms) else None
-        since_ms = self.wall_ms - vote.stored_ms[-1]  # a node before release 14 sends only votes
+        since_ms = self.wall_ms - vote.stored_ms[-1]  # its countdown has not arrived
         return vote.body.age_ms + since_ms if since_ms <= REPORT_EVERY_MS + TOLERANCE_MS else None
 
 

@@ -58,7 +58,7 @@ class PeerChange:
     reopened_at_ms: int = 0
     """When a new announcement last revived this change after it seemed replaced and could not be cancelled."""
     since: Moment | None = None
-    """When it arrived or was revived, on the policy clock. Phones and older releases do not store this."""
+    """When it arrived or was revived, on the policy clock. It is not always stored, as on a phone."""
 
     @property
     def state(self) -> str:

@@ -159,7 +159,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             return True
         if any(True for spend_id in spend_ids for _ in self.chain.find(spend_mark(spend_id))):
             return True
-        signed = (  # an index written by an earlier release has no spend marks
+        signed = (  # a stored index may have no spend marks
             read(record)
             for coin in coins
             for record in self.chain.find(coin_mark(wallet_id, coin.txid, coin.vout))
@@ -177,7 +177,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             )
         ):
             return True
-        archived = (  # an index written by an earlier release has no transfer marks
+        archived = (  # a stored index may have no transfer marks
             read(record)
             for coin in coins
             for signed in map(read, self.chain.find(coin_mark(wallet_id, coin.txid, coin.vout)))
@@ -538,7 +538,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     def settle(self, newest_ms: int) -> None:
         """Finish start-up by replacing ended requests with summaries. `newest_ms` is the last record's time.
 
-        A request from an earlier release that no longer parses also ends. If it was signed, it stays charged to
+        A stored request that no longer parses also ends. If it was signed, it stays charged to
         the budget.
         """
         for ticket in list(self.whole.values()):

@@ -374,7 +374,7 @@ def _holder(
     signed = {approval.signed for approval in approvals} - {NO_ID}
     if signed and signed == {subject.session_id(signers)}:
         return reserved_for(coordinator)
-    # A release 1 coordinator relays nonces that name any session. They are treated as ordinary nonces.
+    # Nonces that name any other session are treated as ordinary nonces.
     if any(approval.verdict.expires_at_ms < wall_ms for approval in approvals):
         raise BadMessage("approval-expired", "a signer's approval has expired")
     return coordinator

@@ -142,7 +142,6 @@ export default {
   "change.drops-client": "This removes {name} without its history, keys and tokens, unless its writer has asked for a new key. To keep them, give the client a new key first.",
   "change.ended": "The change was made or withdrawn.",
   "change.see": "See the members",
-  "error.version-mismatch": "A device may still run an older version of Assent. Upgrade and start every device, and try again.",
   "error.no-way-to-pay": "This cannot be approved: afterwards a wallet could no longer pay a new payee.",
   "error.no-way-to-change": "This cannot be approved: afterwards a wallet's rules could never be loosened again.",
 
@@ -197,7 +196,7 @@ export default {
   "shares.do": "What to do",
   "shares.do.liar": "{name} cheated, as its own signature proves. Treat it as stolen.",
   "shares.do.declined": "{name} cannot accept its key share. It must be replaced or removed.",
-  "shares.do.update": "Update Assent on {names}.",
+  "shares.do.update": "Another version of Assent runs on {names}. Install the same version on all devices.",
   "shares.do.failed": "This needs a new change, started on a computer.",
   "shares.do.keep": "Destroy no old seed phrase or backup yet.",
   "shares.do.deal": "Approve the change on {names}, and keep the wallet unfrozen.",

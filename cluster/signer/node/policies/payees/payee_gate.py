@@ -38,7 +38,7 @@ class PayeeGate(Part):
         """The last policy of each wallet id that the owner set at once. It ends older proposals of amounts."""
         self._previous: Body | None = None
         self._carriers: dict[bytes, bytes] = {}
-        """The boot id of each coordinator that has greeted as a release which carries proposals."""
+        """The boot id of each coordinator that has greeted."""
         self._has_warned = False
 
     def opened(self) -> PayeeHandler:
