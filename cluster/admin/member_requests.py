@@ -70,5 +70,5 @@ class OpenInvitation(Request[InvitationSent], frozen=True, tag="open-invitation"
     coordinator: Id
     secret: Hex
     inviter_key: Id
-    is_further: bool = False
+    is_further: Flag = False
     """True in a change of nodes, to leave this node's other invitations open."""
