@@ -15,7 +15,7 @@ from cluster.io.settings import strict_yaml
 from cluster.io.settings.files import profile_of_texts
 from cluster.process import ownership, party
 from cluster.protocol.messages import codec
-from curve import Point, Scalar, bip32_tweak, schnorr_verify
+from curve import Point, Scalar, SecretBytes, SecretScalar, bip32_tweak, schnorr_verify
 from taproot import Leaf, WalletKey, WalletPath, descriptors
 from taproot.wallet import Child, _Derived
 
@@ -75,7 +75,13 @@ def signatures(patch: pytest.MonkeyPatch) -> None:
     for module in (
         "cluster.protocol.wallets.wallet",
         "frost.certeq",
+        "frost.nested",
+        "frost.reshare.signatures",
         "frost.session",
+        "lightning.claims",
+        "lightning.htlc_duties",
+        "lightning.log.commitments",
+        "lightning.publishing",
         "musig2.session",
         "taproot.final",
     ):
@@ -92,15 +98,23 @@ def commands(patch: pytest.MonkeyPatch) -> None:
     """Cache Argon2 results and the scan of installed packages for in-process commands."""
     for module in ("cluster.protocol.roster.roster", "cluster.protocol.keys.sealed"):
         patch.setattr(f"{module}.argon2id", SimpleNamespace(kdf=lru_cache(256)(argon2id.kdf)))
-    look = ownership._claimed_by_another
-    by_path = cache(lambda _: look())
-    patch.setattr(ownership, "_claimed_by_another", lambda: by_path(tuple(sys.path)))
+    look = cache(lambda scan, _, *given: scan(*given))
+    claimed, installed = ownership._claimed_by_another, ownership._not_installed_here
+    patch.setattr(ownership, "_claimed_by_another", lambda: look(claimed, tuple(sys.path)))
+    patch.setattr(ownership, "_not_installed_here", lambda home: look(installed, tuple(sys.path), home))
 
 
 def primitives(patch: pytest.MonkeyPatch) -> None:
-    """Cache public points and YAML trees, and seal all seeds with one salt, so that `commands` can cache their keys."""
+    """Cache points, ECDH and YAML trees, and seal all seeds with one salt, so that `commands` can cache their keys."""
     parse, multiply, seal = Point.from_bytes, Point.__rmul__, party.seal
     parsed, multiplied = lru_cache(16_384)(parse), lru_cache(16_384)(multiply)
+
+    ecdh = SecretScalar.ecdh
+
+    @lru_cache(16_384)
+    def agreed(secret: bytes, point: Point) -> bytes:
+        shared_secret = ecdh(SecretScalar.from_bytes(secret), point)
+        return bytes(shared_secret._live())
 
     def parsing(data: bytes) -> Point:
         return parsed(data) if isinstance(data, bytes) else parse(data)
@@ -110,5 +124,6 @@ def primitives(patch: pytest.MonkeyPatch) -> None:
 
     patch.setattr(Point, "from_bytes", staticmethod(parsing))
     patch.setattr(Point, "__rmul__", multiplying)
+    patch.setattr(SecretScalar, "ecdh", lambda secret, point: SecretBytes(agreed(secret.expose(), point)))
     patch.setattr(strict_yaml, "tree_of", lru_cache(256)(strict_yaml.tree_of))
     patch.setattr(party, "seal", lambda *given, salt, **more: seal(*given, salt=bytes(len(salt)), **more))
