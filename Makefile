@@ -1,6 +1,6 @@
 # `make demo` and `make test` need nothing but Python 3.14 or 3.13 (or uv), make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test collect test-fast tiers releases guards coverage sample test-chain test-pyodide test-pyodide-fast peers peers-ci browser check vectors conformance simulate simulate-channels bench lock docs site env env-lean install phone wheel shell android android-check clean distclean
+.PHONY: help demo test collect test-fast test-3.13 releases guards coverage sample test-chain test-pyodide test-pyodide-fast peers peers-ci browser check vectors conformance simulate simulate-channels bench lock docs site env env-lean install phone wheel shell android android-check clean distclean
 
 # The environment is rebuilt when a lock changes, or the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements*.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
@@ -29,15 +29,15 @@ CERT :=
 APK :=
 HASH :=
 SERVER :=
-TEST_OPTIONS = $(if $(WORKERS),-n $(WORKERS)) $(if $(PART),--part $(PART)) $(PYTEST_ARGS)
+TEST_OPTIONS = $(if $(WORKERS),-n $(WORKERS)) $(if $(PART),--part $(PART)) $(if $(NO_QUICK),--no-quick) $(PYTEST_ARGS)
 
 help:
 	@echo "make install      install or upgrade Assent for this user; INTO=DIR, CAMERA=1, WHEEL=FILE (docs/guides/install.md)"
 	@echo "make demo         three nodes, one coordinator and a regtest chain on this machine: keygen, spend, refusal"
 	@echo "make test         the quick tests of every package; TIER=ci, all or soak runs more (CONTRIBUTING.md)"
-	@echo "make tiers        measure every test, sort the tests into tiers, and check the lines that TIER=ci reaches"
+	@echo "make test-3.13    the vectors and the quick tests on Python 3.13, in an environment of their own"
 	@echo "make guards       switch off each of the signer's refusals, and check that a test fails; ONLY=PATH for some"
-	@echo "make releases     install the earlier releases that TIER=soak upgrades from"
+	@echo "make releases     install the last release, which TIER=soak upgrades from"
 	@echo "make coverage     the whole test suite with coverage, as a table and in build/coverage/index.html"
 	@echo "make test-chain   wallet tests on a real Bitcoin node, which is built with Go (make peers)"
 	@echo "make test-pyodide vectors and cryptography in the phone's Python   (make test-pyodide-fast: for CI)"
@@ -45,7 +45,7 @@ help:
 	@echo "make check        ruff, mypy --strict, import contracts, the lock"
 	@echo "make vectors      fetch the official test vectors into build/vectors, and check their hashes"
 	@echo "make conformance  our test vectors, and the official ones if present; VECTORS=DIR runs any directory"
-	@echo "make sample       store this version's data, commands, names and formats in tests/stored/releases"
+	@echo "make sample       store this version's data in tests/stored"
 	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and malicious members, each audited; SEEDS=7 replays one"
 	@echo "make simulate-channels SEEDS=1-1000  channels against a hostile host, peers and members; SEEDS=7 tells one story"
 	@echo "make bench        CPU against the raw C calls, latency against its lower bound, memory, start"
@@ -83,32 +83,38 @@ demo: $(LEAN)
 	@.venv/bin/assent demo
 
 test: $(READY)
-	@PYTHONPATH=tests $(PY) -m tiers "$(TIER)" $(if $(MEASURE),--measure) $(TEST_OPTIONS)
+	@PYTHONPATH=tests $(PY) -m tiers "$(TIER)" $(TEST_OPTIONS)
 
 test-fast: test
+
+PY_313 := build/python3.13/bin/python
+
+# uv finds that Python, or downloads it. pyenv's shims run only the version that PYENV_VERSION names.
+build/python3.13/ready-$(ENV_ID): | $(READY)
+	@PYENV_VERSION=3.13 .venv/bin/uv venv --quiet --no-project --clear --python 3.13 $(@D)
+	@$(PY_313) -m ensurepip > /dev/null
+	@.venv/bin/uv pip install --quiet --python $(PY_313) --only-binary :all: --require-hashes -r requirements-dev.lock
+	@.venv/bin/uv pip install --quiet --python $(PY_313) --no-deps --no-build-isolation -e .
+	@touch $@
+
+test-3.13: build/python3.13/ready-$(ENV_ID)
+	@$(MAKE) --no-print-directory conformance test TIER=quick PY=$(PY_313)
 
 collect: $(READY)
 	@$(PY) -m pytest --collect-only > /dev/null || true
 
-tiers: guards
-	@PYTHONPATH=tests $(PY) -m tiers all --measure
-	@PYTHONPATH=tests $(PY) -m tiers.sorting
-	@PYTHONPATH=tests $(PY) -m tiers ci --measure
-	@PYTHONPATH=tests $(PY) -m tiers.comparing
-
 guards: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m guards "$(ONLY)" $(TEST_OPTIONS)
 
-COMMIT_2 := 875a154b989b1f2f9dab095d3f649d05492292be
-COMMIT_13 := 8465590173cdd5332d0337943a61bf9609c93f45
-COMMIT_14 := 23eea9fad152da16245791fec5c761dd429a0972
+# The last release, 0.15.0, for the test of an upgrade.
+COMMIT_15 := a375d659b95cbb969babcec1193a81a66cf0de7a
 
-releases: $(foreach number,13 14 2,build/releases/$(number)/ready)
+releases: build/releases/15/ready
 
 build/releases/%/ready: | $(READY)
 	@rm -rf $(@D) && mkdir -p $(@D) && git archive $(COMMIT_$*) | tar -x -C $(@D)
 	@$(OLDER_VENV) $(@D)/python
-	@PYTHON=$$(realpath $(@D)/python/bin/python) $(MAKE) --no-print-directory -C $(@D) $(if $(filter 2,$*),phone,env)
+	@PYTHON=$$(realpath $(@D)/python/bin/python) $(MAKE) --no-print-directory -C $(@D) env
 	@touch $@
 
 # The report is written also when a test fails; the exit code is that of the tests.
@@ -129,7 +135,7 @@ $(PEERS)/btcd:
 	@command -v go > /dev/null || { echo "the Bitcoin node of the tests is built with Go: install it first" >&2; exit 1; }
 	@GOBIN="$(PEERS)" go install github.com/btcsuite/btcd@v0.26.2
 
-# Some peers, and our earlier releases, do not run on Assent's Python. uv finds an older one, or downloads it.
+# Some peers, and our last release, do not run on Assent's Python. uv finds an older one, or downloads it.
 OLDER_VENV := .venv/bin/uv venv --quiet --no-project --clear --python '>=3.11,<3.13'
 
 # An Electrum server over btcd, in an environment of its own.

@@ -80,7 +80,7 @@ def _cache_pure_work(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pyt
         shared.folder.mkdir(exist_ok=True)
         for share in (once.addresses, once.signatures, once.texts, once.commands):
             share(patch)
-        if pytestconfig.option.tier == "quick":  # the other tiers run the same tests without this
+        if pytestconfig.option.tier in {"quick", "ci"}:  # the later tiers run the same tests without this
             once.primitives(patch)
         patch.setattr(Person, "is_warm", True)
         yield

@@ -1,3 +1,4 @@
+# tier: quick
 """The contract of every scheme's signer and coordinator sessions: step order, single use and exact blame."""
 
 from __future__ import annotations

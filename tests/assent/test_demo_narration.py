@@ -1,3 +1,4 @@
+# tier: quick
 """A demo is never silent for long."""
 
 from pathlib import Path

@@ -1,3 +1,4 @@
+# tier: ci
 """The block reader agrees with btclib on valid blocks, and refuses any other bytes under the same hash."""
 
 from __future__ import annotations

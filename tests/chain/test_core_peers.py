@@ -1,3 +1,4 @@
+# tier: ci
 """`chain.nodes` against peers that behave like Bitcoin Core."""
 
 from __future__ import annotations

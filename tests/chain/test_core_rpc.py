@@ -1,3 +1,4 @@
+# tier: all
 """`chain.core` against an RPC server with mainnet-sized filters."""
 
 from __future__ import annotations

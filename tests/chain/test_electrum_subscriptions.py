@@ -1,3 +1,4 @@
+# tier: all
 """A wallet with the default gap at a real ElectrumX with its shipped limits.
 
 ElectrumX charges for each request, slows a connection down above a cost of 1,000 and closes it at 10,000.

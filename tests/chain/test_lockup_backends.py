@@ -1,3 +1,4 @@
+# tier: all
 """Each kind of chain backend finds a loop out's lockup, broadcasts its claim and sees that mined."""
 
 import os

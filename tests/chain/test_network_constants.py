@@ -1,3 +1,4 @@
+# tier: ci
 """The constants of each network, against btcd on that network. It has no peers, and listens on loopback."""
 
 from contextlib import closing

@@ -1,3 +1,4 @@
+# tier: ci
 """How the wallet handles each kind of false reply from a P2P peer, using a fake peer on loopback."""
 
 from __future__ import annotations

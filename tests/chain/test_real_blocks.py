@@ -1,3 +1,4 @@
+# tier: ci
 """The block reader, filters and branches on real data: a full mainnet block, and the test vectors of BIP 158."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """Real headers, filters and a real block, through the program's own readers."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """An Electrum server and Bitcoin Core's RPC as chain backends, over a real node."""
 
 from __future__ import annotations

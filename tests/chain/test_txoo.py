@@ -1,3 +1,4 @@
+# tier: all
 """The crate txoo makes the same filters and filter headers as we do, and accepts our attestations."""
 
 from __future__ import annotations

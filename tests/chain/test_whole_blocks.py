@@ -1,3 +1,4 @@
+# tier: all
 """Each backend that serves whole blocks gives the bytes that btcd has, with their witnesses."""
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from worlds.repeats import ALL
+from worlds.repeats import ALL, FEW
 from worlds.world import World
 
 SCHEMES = ("frost", "musig2")
@@ -44,16 +44,27 @@ ABOVE_THE_SCHEME = {
 }
 """These test policy decisions, which do not depend on the scheme. They run for both only with `ASSENT_STORIES=all`."""
 
+OF_THE_SCHEME = {
+    "test_story_evil_node",
+    "test_story_guards",
+    "test_story_honest",
+    "test_story_leaves",
+    "test_story_second_locks",
+}
+"""These are about the signing itself, so they run for both schemes even with `ASSENT_STORIES=few`."""
+
 if ALL:
     EVERY_SCHEME |= ABOVE_THE_SCHEME
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Parametrise the scenario tests by scheme."""
-    if metafunc.module.__name__.rpartition(".")[2] in EVERY_SCHEME:
+    module = metafunc.module.__name__.rpartition(".")[2]
+    if module in EVERY_SCHEME:
         marks = {mark.name for mark in metafunc.definition.iter_markers()}
         frost_only = "frost_only" in marks or ("one_scheme" in marks and not ALL)
-        metafunc.parametrize("scheme", SCHEMES[:1] if frost_only else SCHEMES, indirect=True, scope="module")
+        is_once = frost_only or (FEW and module not in OF_THE_SCHEME)
+        metafunc.parametrize("scheme", SCHEMES[:1] if is_once else SCHEMES, indirect=True, scope="module")
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -1,3 +1,4 @@
+# tier: all
 """Fuzzing: every parser of external input rejects malformed bytes quickly, and only with its documented errors.
 
 Hypothesis mutates valid input. `ASSENT_FUZZ_ROUNDS` sets the rounds of 100 inputs for each parser (default 5),

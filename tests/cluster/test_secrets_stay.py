@@ -1,3 +1,4 @@
+# tier: all
 """No secret appears in a repr, or in a traceback that shows local variables.
 
 A key generation, a spend, a resharing and a recovery run under a tracer that records the repr of all locals at

@@ -8,8 +8,7 @@ import sys
 from pathlib import Path
 
 import yaml
-from guards import finding
-from tiers import probes
+from guards import finding, probes
 
 ROOT = Path(__file__).parents[2]
 RULE = """
@@ -47,7 +46,7 @@ def test_only_a_test_that_passes_with_the_guard_and_fails_without_it_counts(tmp_
     (tmp_path / "signer/rule.py").write_text(RULE)
     (tmp_path / "test_rule.py").write_text(TESTS)
     monkeypatch.setattr(sys, "pycache_prefix", str(tmp_path / "cache"))
-    names = probes.compile_guarded(tmp_path, ["signer"], finding.with_switches)
+    names = probes.compile_guarded(tmp_path, ["signer"])
     conditions = ["sender != 'home'", "amount_sats > 10", "amount_sats < 0"]
     assert names == [f"signer/rule.py check: {condition}" for condition in conditions]
 

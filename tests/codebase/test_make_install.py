@@ -1,3 +1,4 @@
+# tier: quick
 """`make install` replaces only an installation, and only by a finished one. `.ci/check-wheel` runs it with pip."""
 
 from __future__ import annotations

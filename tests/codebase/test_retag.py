@@ -1,3 +1,4 @@
+# tier: quick
 """A retagged wheel has the same machine code under a name that later Pythons load."""
 
 import csv

@@ -1,3 +1,4 @@
+# tier: ci
 """ECDSA signatures verify in another library and have a low S, and invalid input is refused."""
 
 import pytest

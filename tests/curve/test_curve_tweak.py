@@ -1,3 +1,4 @@
+# tier: ci
 """Tweaks keep track of the secret key; BIP 32 derivation agrees with an independent library."""
 
 import pytest

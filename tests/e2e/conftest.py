@@ -16,7 +16,6 @@ from e2e.crash_cluster import CrashCluster, profiles
 from e2e.installing import PIP, install
 from e2e.joined import Devices, SyncedWallet
 from e2e.tour import REPOSITORY
-from tiers import probes
 
 from assent.demo.regtest import RegtestChain
 
@@ -76,7 +75,5 @@ def _install_wheel(folder: Path) -> None:
     subprocess.run([sys.executable, *PIP, *build], check=True, capture_output=True)
     [wheel] = folder.glob("*.whl")
     packages = install(str(wheel), folder / "env")
-    if probes.variables():
-        probes.compile_guarded(packages)
     shutil.copy(stretched.__file__, packages)
     (packages / "stretched.pth").write_text(f"import stretched; stretched.share({str(folder)!r})\n")

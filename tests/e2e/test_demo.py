@@ -1,3 +1,4 @@
+# tier: quick
 """Run `assent demo --json` once from an installed wheel, and verify its claims independently."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """Kill processes at random while one client requests hundreds of signatures.
 
 Every 0.7 s (on a slow machine, 0.7 times the last restart) one of the four processes is killed and restarted,

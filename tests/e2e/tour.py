@@ -16,7 +16,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tiers import probes
 from worlds.ports import free_port
 from worlds.waiting import eventually
 
@@ -103,7 +102,6 @@ class Tour:
             "PATH": os.pathsep.join([str(self.binaries), os.environ.get("PATH", os.defpath)]),
             "HOME": str(self.home),
             "LANG": "C.UTF-8",
-            **probes.variables(),
         }
 
     def pids(self) -> list[int]:

@@ -1,3 +1,4 @@
+# tier: quick
 """A deposit that one Electrum server hid is found once the owner names an honest server."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: ci
 """ChillDKG: the outputs of an honest session, and who is blamed for each kind of cheating."""
 
 import copy

@@ -1,3 +1,4 @@
+# tier: ci
 """Resharing among honest members: what it keeps, what it gives, and what it cannot take away."""
 
 from dataclasses import replace

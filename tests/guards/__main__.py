@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 from collections import defaultdict
@@ -10,24 +11,25 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import yaml
-from guards.finding import PLACES, with_switches
-from tiers.__main__ import CORES, PYTEST, memory_folder, prepare_measuring
-from tiers.measured import FOLDER, Run
+from guards import probes
+from guards.finding import PLACES
+from tiers.__main__ import CORES, PYTEST, ROOT, memory_folder
 
 NEARBY = ("tests/cluster", "tests/policy", "tests/taproot", "tests/lightning", "--ignore-glob=*_with_l*")
-TRIALS = FOLDER / "guards"
+TRIALS = ROOT / "build" / "guards"
 MAX_TESTS = 200
 MAX_COST_S = 30
 """A guard is tried on the cheapest tests in which it was true, up to these limits."""
 
 
-def tests_of_guards(run):
-    fixtures = {fixture.name: fixture for fixture in run.of_kind("fixture")}
+def tests_of_guards():
+    lines = (line for file in TRIALS.glob("*.jsonl") for line in file.read_text().splitlines())
+    records = {record["name"]: record for record in map(json.loads, lines)}
     costs = defaultdict(list)
-    for test in (test for test in run.of_kind("test") if test.outcome == "passed"):
-        works = [test, *(fixtures[name] for name in test.fixtures if not name.startswith("::"))]
-        for guard in set().union(*(work.reached for work in works)):
-            costs[guard].append((sum(work.cost_s for work in works), test.name))
+    for test in (record for record in records.values() if record.get("has_passed")):
+        works = [test, *(records[name] for name in test["fixtures"] if not name.startswith("::"))]
+        for guard in set().union(*(work["reached"] for work in works)):
+            costs[guard].append((sum(work["cost_s"] for work in works), test["name"]))
     for guard, tests in costs.items():
         spent_s = accumulate((cost_s for cost_s, _ in sorted(tests)[: MAX_TESTS - 1]), initial=0)
         pairs = zip(sorted(tests), spent_s, strict=False)
@@ -55,15 +57,17 @@ def try_guards(trials, env):
 
 
 def main(only, *words):
-    env = os.environ | prepare_measuring(TRIALS, PLACES, with_switches)
+    shutil.rmtree(TRIALS, ignore_errors=True)
+    sys.pycache_prefix = str(TRIALS / "pycache")
+    guards = probes.compile_guarded(ROOT, PLACES)
+    env = os.environ | {probes.FOLDER: str(TRIALS), "PYTHONPYCACHEPREFIX": sys.pycache_prefix}
     words = words if any(word.startswith("tests/") for word in words) else (*NEARBY, *words)
-    if subprocess.call([sys.executable, "-m", "tiers", "ci", "-p", "tiers.recorder", *words], env=env):
+    if subprocess.call([sys.executable, "-m", "tiers", "all", "-p", "guards.recorder", *words], env=env):
         sys.exit("the tests must pass with every guard on")
-    run = Run.of("guards")
-    names = {guard: name for guard, name in enumerate(run.lines) if name.startswith(tuple(only.split(",")))}
+    names = {guard: name for guard, name in enumerate(guards) if name.startswith(tuple(only.split(",")))}
     if not names:
         sys.exit(f"there is no guard under {only}")
-    trials = sorted(trial for trial in tests_of_guards(run) if trial[0] in names)
+    trials = sorted(trial for trial in tests_of_guards() if trial[0] in names)
     print(f"switching off {len(trials)} guards; S marks one that fails no test", flush=True)
     with TemporaryDirectory(dir=memory_folder(), ignore_cleanup_errors=True) as scratch:
         failures = try_guards(trials, env | {"TMPDIR": scratch, "PYTHONPATH": ""})

@@ -18,7 +18,7 @@ PLACES = (
     "lightning/log",
 )
 OFF = 2
-"""A guard's byte among the probes becomes 1 when its condition is true. With this value it counts as false."""
+"""A guard's byte becomes 1 when its condition is true. With this value it counts as false."""
 
 _REFUSES = re.compile(
     r"raise\b"

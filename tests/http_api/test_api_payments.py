@@ -1,3 +1,4 @@
+# tier: quick
 """Payments, addresses and events over HTTP, with the service's worker and simulated nodes."""
 
 from __future__ import annotations

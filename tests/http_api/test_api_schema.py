@@ -1,3 +1,4 @@
+# tier: all
 """The OpenAPI document describes everything, and Schemathesis finds no reply outside it.
 
 `ASSENT_API_EXAMPLES` sets the number of generated requests for each route.

@@ -1,3 +1,4 @@
+# tier: all
 """Paying offers and Lightning addresses through the real HTTP server, a worker, and a cluster in memory."""
 
 import threading

@@ -1,3 +1,4 @@
+# tier: all
 """An app at the real relay and methods, while its client is restarted, restored or recovered."""
 
 import shutil

@@ -1,3 +1,4 @@
+# tier: quick
 """Which price a path has, and which passes admit to it."""
 
 import hmac

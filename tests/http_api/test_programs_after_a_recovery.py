@@ -1,3 +1,4 @@
+# tier: all
 """A recovered client gives programs no address and takes no payment until its owner has let them go on."""
 
 from __future__ import annotations

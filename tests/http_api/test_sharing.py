@@ -1,3 +1,4 @@
+# tier: quick
 """Requests share a computation while it runs, and for as long afterwards as it may be reused."""
 
 from __future__ import annotations

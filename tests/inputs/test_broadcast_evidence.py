@@ -1,3 +1,4 @@
+# tier: all
 """`assent pay` on btcd behind Bitcoin Core's rules says "broadcast" only for a payment that the node has."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """What keypads and pasting give in the page's amount field is read as meant, or refused at that field."""
 
 import pytest

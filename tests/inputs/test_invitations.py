@@ -1,3 +1,4 @@
+# tier: quick
 """An invitation is read as chats and people pass it on."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """`assent invoice show` decodes offers and blinded invoices, and says what they prove."""
 
 import json

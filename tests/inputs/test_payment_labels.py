@@ -1,3 +1,4 @@
+# tier: all
 """A label belongs to a payment, whichever of its transactions stands."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: quick
 """Payment links (BIP 21 and BIP 321) and amounts mean the same on the command line, in an intent and on a phone."""
 
 import time

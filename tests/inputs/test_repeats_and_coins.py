@@ -1,3 +1,4 @@
+# tier: all
 """Repeated commands, chains of change, reorganised deposits and frozen coins."""
 
 import time

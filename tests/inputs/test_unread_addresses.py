@@ -1,3 +1,4 @@
+# tier: quick
 """No valid address in a file is dropped in silence, and one that was copied with spaces or marks is read."""
 
 import base64

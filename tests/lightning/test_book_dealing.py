@@ -1,3 +1,4 @@
+# tier: ci
 """A dealt book opens to a shachain and to independent exit secrets, and a damaged or foreign file is refused."""
 
 import hashlib

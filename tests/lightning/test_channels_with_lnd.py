@@ -1,3 +1,4 @@
+# tier: ci
 """Channels between stock lnd and a cluster of real processes, until the coins are back in the wallet."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: ci
 """Nobody is locked out: each thing that the manual calls survivable is lost, and the coins reach their owner.
 
 `ASSENT_LOSSES=all` loses everything for every kind of wallet; without it each loss and each kind has its turn.
@@ -20,6 +21,7 @@ from losses.clusters import at_rest, enroll, make
 from losses.kinds import KINDS, Kind
 from losses.losses import LOSSES, Loss
 from losses.operator import Operator
+from worlds.repeats import FEW
 
 Cell = tuple[Kind, Loss]
 
@@ -36,6 +38,8 @@ def in_turn(cells: list[Cell]) -> Iterator[Cell]:
 CELLS = [(kind, loss) for loss in LOSSES for kind in KINDS if loss.survives(kind)]
 if os.environ.get("ASSENT_LOSSES") != "all":
     CELLS = list(in_turn(CELLS))
+if FEW:
+    CELLS = [(kind, loss) for kind, loss in CELLS if f"{kind}-{loss}" == "any-two-disk home"]
 
 
 @pytest.fixture(scope="session")

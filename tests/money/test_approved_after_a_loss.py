@@ -1,3 +1,4 @@
+# tier: all
 """A payment that gets its last approval after its client has died is listed, and goes on only on command."""
 
 from functools import partial

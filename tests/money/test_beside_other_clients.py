@@ -1,3 +1,4 @@
+# tier: all
 """Other clients' payments are shown everywhere, delay nothing urgent, and are not finished unawares."""
 
 from __future__ import annotations

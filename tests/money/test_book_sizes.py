@@ -1,3 +1,4 @@
+# tier: all
 """Books as a client meets them: the members' cap, the disks, and which one a channel takes."""
 
 import re

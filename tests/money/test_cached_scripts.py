@@ -1,3 +1,4 @@
+# tier: all
 """`assent pay` looks its scripts up in the wallet database, and is not misled if that is damaged."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """A cancelled invoice takes no payment, and a cancellation never hides one."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """A client names a new host and repairs it, and other clients and the wallet service follow."""
 
 import pytest

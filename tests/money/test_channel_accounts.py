@@ -1,3 +1,4 @@
+# tier: all
 """The export, the history and the balance of a channel wallet agree with the chain and with the peer."""
 
 import asyncio

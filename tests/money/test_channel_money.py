@@ -1,3 +1,4 @@
+# tier: all
 """Paying and being paid through channels, from the commands to real members, with a host that may lie."""
 
 import csv

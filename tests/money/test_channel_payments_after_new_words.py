@@ -1,3 +1,4 @@
+# tier: all
 """A client that takes a new key finishes its payments through channels, and pays none twice."""
 
 from types import SimpleNamespace

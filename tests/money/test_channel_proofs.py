@@ -1,3 +1,4 @@
+# tier: quick
 """What counts as the result of a payment through channels, with the signatures of real members."""
 
 from hashlib import sha256

@@ -1,3 +1,4 @@
+# tier: all
 """Channels in the Python API, the HTTP API, the wallet service and the acts of the phone and the dashboard."""
 
 import json

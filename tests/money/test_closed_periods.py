@@ -1,3 +1,4 @@
+# tier: all
 """Rows are dated when the money moved, and a closed period exports the same rows each time."""
 
 import re

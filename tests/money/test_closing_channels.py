@@ -1,3 +1,4 @@
+# tier: all
 """`assent channel close` exits with 0 only for a close that nodes relay, and otherwise says what helps."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """At a terminal, the summary comes first and the passphrase confirms it. No script meets a new prompt."""
 
 import sys

@@ -1,3 +1,4 @@
+# tier: all
 """A form chooses how long its payment waits for approvals, and a policy's delay still extends that."""
 
 import base64

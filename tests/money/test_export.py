@@ -1,3 +1,4 @@
+# tier: all
 """The books name every output, add up to the wallet's coins, and are written whole or not at all."""
 
 from __future__ import annotations

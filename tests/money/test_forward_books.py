@@ -1,3 +1,4 @@
+# tier: all
 """A wallet that forwards prints its hint, and its books, events and metrics agree with its peers and the chain."""
 
 import json

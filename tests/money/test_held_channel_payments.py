@@ -1,3 +1,4 @@
+# tier: all
 """A hold that begins in any wallet also stops the queue of payments through channels."""
 
 # ruff: noqa: F811

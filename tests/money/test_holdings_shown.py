@@ -1,3 +1,4 @@
+# tier: all
 """The details that `assent coins` and `assent history` show beside the amounts."""
 
 from worlds.btcd import MINER

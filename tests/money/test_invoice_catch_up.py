@@ -1,3 +1,4 @@
+# tier: all
 """A program that follows "Catch up" in docs/reference/events.md credits each invoice once, after a lost database."""
 
 import re

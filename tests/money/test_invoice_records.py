@@ -1,3 +1,4 @@
+# tier: all
 """An invoice is a payment like any other, except that only its preimage makes it paid."""
 
 from pathlib import Path

@@ -1,3 +1,4 @@
+# tier: all
 """`assent pay INVOICE` on an in-memory chain, with a swap provider that fails or cheats in each way."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: all
 """No front end invites a payment to a channel wallet of which a stolen node has a share."""
 
 from types import SimpleNamespace

@@ -1,3 +1,4 @@
+# tier: all
 """A computer that has only a node pays an invoice by a swap, and trusts neither the draft nor the receipt."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Paying and creating invoices in the HTTP API, the Python API, the dashboard and on the phone, up to the host."""
 
 import asyncio

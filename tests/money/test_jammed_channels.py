@@ -1,3 +1,4 @@
+# tier: all
 """The wallet service's payments that can only use a jammed channel hold up none through another."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Commands and the wallet service read a state that comes in pieces."""
 
 from money.test_channel_money import cluster, made, purse  # noqa: F401

@@ -1,3 +1,4 @@
+# tier: all
 """Every view of a wallet says when its recovery leaves open, and warns from 30 days before."""
 
 from __future__ import annotations

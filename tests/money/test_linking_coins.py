@@ -1,3 +1,4 @@
+# tier: all
 """A small coin at an address that was spent from is used only if the other coins do not suffice."""
 
 import pytest

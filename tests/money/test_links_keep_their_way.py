@@ -1,3 +1,4 @@
+# tier: all
 """A bill that was refused, or that may be paid, takes no other way unless the user chooses it."""
 
 # ruff: noqa: F811

@@ -1,3 +1,4 @@
+# tier: all
 """The work of a command does not grow with the number of earlier payments, and only linearly with the open ones.
 
 Work is counted in instructions of SQLite's virtual machine, so a query that scans a table fails these tests.

@@ -1,3 +1,4 @@
+# tier: all
 """What the commands around a loop out tell its owner."""
 
 from worlds.homely import PASS

@@ -1,3 +1,4 @@
+# tier: quick
 """A loop out's bid follows the market, stays within what Bitcoin Core broadcasts, and reaches its cap in time."""
 
 from itertools import pairwise

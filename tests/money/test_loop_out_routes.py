@@ -1,3 +1,4 @@
+# tier: all
 """A loop out to a provider that two channels can reach, each for a routing fee."""
 
 import re

@@ -1,3 +1,4 @@
+# tier: all
 """A loop out finishes by itself, whenever its client is killed and whatever the chain and the host do."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: all
 """A loop out's coins can be claimed under a new key, wherever the theft has cut the log."""
 
 from types import SimpleNamespace

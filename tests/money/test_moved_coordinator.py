@@ -1,3 +1,4 @@
+# tier: quick
 """A coordinator that runs out of sight of its old control socket: on another machine, or in another container."""
 
 import socket

@@ -1,3 +1,4 @@
+# tier: all
 """A computer that has only a node pays an added payee by name, and never at an address that the name has left."""
 
 from functools import partial

@@ -1,3 +1,4 @@
+# tier: all
 """What the owner is told while a channel opens: a peer that lags, and one that uses up a book and never funds."""
 
 import pytest

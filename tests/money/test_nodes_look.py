@@ -1,3 +1,4 @@
+# tier: all
 """Signing nodes with their own chain backend enforce chain-based rules, also after a restart."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """A key, an invoice or a link is paid once, whether on chain, by a swap or through a channel."""
 
 from contextlib import contextmanager

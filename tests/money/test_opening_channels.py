@@ -1,3 +1,4 @@
+# tier: all
 """`assent channel open` funds only a channel that it has verified, and only once; `close` gives coins back."""
 
 from pathlib import Path

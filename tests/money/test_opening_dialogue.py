@@ -1,3 +1,4 @@
+# tier: all
 """What the commands that open and close a channel ask and advise, and how long they wait."""
 
 import re

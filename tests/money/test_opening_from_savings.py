@@ -1,3 +1,4 @@
+# tier: all
 """`assent channel open` gets its book and its coins, finds refusals first, and can give up an unmined funding."""
 
 import re

@@ -1,3 +1,4 @@
+# tier: all
 """Whoever can pay a stored invoice can pay an unstored one, also without sending its metadata."""
 
 import pytest

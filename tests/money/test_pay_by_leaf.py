@@ -1,3 +1,4 @@
+# tier: all
 """A payment through a recovery leaf waits for its timelock, and uses the same leaf when bumped or cancelled."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """What an LNURL's server sends is stored before its invoice is paid through a channel, and delivered afterwards."""
 
 # ruff: noqa: F811

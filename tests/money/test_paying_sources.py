@@ -1,3 +1,4 @@
+# tier: all
 """An offer or a Lightning address is paid once through a channel, although each of its invoices has a new hash."""
 
 # ruff: noqa: F811

@@ -1,3 +1,4 @@
+# tier: all
 """Paying, bumping and cancelling under policies that demand an intent, as `configs/enterprise/base.yaml` does."""
 
 import re

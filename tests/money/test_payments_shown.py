@@ -1,3 +1,4 @@
+# tier: all
 """What a batch, the history, the export and a dry run tell their reader."""
 
 import csv

@@ -1,3 +1,4 @@
+# tier: all
 """The page's acts for paying, against the real wallet service and against a compromised or older one."""
 
 import asyncio

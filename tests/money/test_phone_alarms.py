@@ -1,3 +1,4 @@
+# tier: all
 """A device raises an alarm if a payment that it refused is signed all the same, and a treasurer can freeze."""
 
 import pytest

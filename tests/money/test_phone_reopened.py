@@ -1,3 +1,4 @@
+# tier: all
 """A payment that was entered on a phone finishes however often the app is closed, and never asks for its number."""
 
 import pytest

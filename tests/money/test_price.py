@@ -1,3 +1,4 @@
+# tier: quick
 """The price source, with a price server on loopback."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: all
 """A proof in a client's log is no payment for any reader, and a channel wallet makes none."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """The books of a paywall are right at any moment, with or without the wallet service."""
 
 from unittest.mock import Mock

@@ -1,3 +1,4 @@
+# tier: all
 """A receiver takes payments under the ready policy. With altered software it gets nothing else."""
 
 from types import SimpleNamespace

@@ -1,3 +1,4 @@
+# tier: all
 """What a program can do with the data directory of a receiver."""
 
 import io

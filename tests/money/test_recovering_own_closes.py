@@ -1,3 +1,4 @@
+# tier: all
 """After a total loss, `assent channel recover` sweeps our own commitment with its book, or says what is left."""
 
 import pytest

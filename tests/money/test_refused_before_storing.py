@@ -1,3 +1,4 @@
+# tier: all
 """A forbidden row, or a name that has moved, stores no payment, whichever front end it comes from."""
 
 import base64

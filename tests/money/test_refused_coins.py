@@ -1,3 +1,4 @@
+# tier: all
 """The policies freeze one coin, as `configs/enterprise/base.yaml` does. One refusal must not spoil later payments."""
 
 from pathlib import Path

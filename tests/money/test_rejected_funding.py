@@ -1,3 +1,4 @@
+# tier: all
 """Members keep the coins of a signed funding for 2,016 blocks, so the client must keep the funding too."""
 
 import time

@@ -1,3 +1,4 @@
+# tier: all
 """`assent channel renew` against a real host and members."""
 
 import re

@@ -1,3 +1,4 @@
+# tier: all
 """A channel under `channels.forward` stays until its successor is listed, and its loss is reported."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Members see which program or device has started a payment, as the client's claim."""
 
 # ruff: noqa: F811

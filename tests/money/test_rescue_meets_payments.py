@@ -1,3 +1,4 @@
+# tier: all
 """A rescue works whatever was paid or cancelled just before it, and says what it leaves behind."""
 
 import time

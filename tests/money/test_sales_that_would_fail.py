@@ -1,3 +1,4 @@
+# tier: all
 """Nobody is handed an invoice whose payment would fail without a warning, and the owner learns of lost sales."""
 
 import dataclasses

@@ -1,3 +1,4 @@
+# tier: all
 """A client lists what was signed elsewhere, avoids its coins, and neither repeats nor sends it by itself."""
 
 from __future__ import annotations

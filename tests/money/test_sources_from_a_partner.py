@@ -1,3 +1,4 @@
+# tier: all
 """A channel member without a client pays a source once, and trusts neither the invoice nor the receipt."""
 
 # ruff: noqa: F811

@@ -1,3 +1,4 @@
+# tier: all
 """A phone and the dashboard pay an offer or a Lightning address once, and check what the first device fetches."""
 
 # ruff: noqa: F811

@@ -1,3 +1,4 @@
+# tier: all
 """What the client of a web server can do under the ready policy, with the rules that release 14 advised for it."""
 
 import json

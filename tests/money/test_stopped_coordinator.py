@@ -1,3 +1,4 @@
+# tier: quick
 """A client whose own device hosts a stopped coordinator."""
 
 import socket

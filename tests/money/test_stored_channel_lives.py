@@ -1,3 +1,4 @@
+# tier: all
 """Opening and renewing a channel wait for the state store and survive a takeover. Closing never waits."""
 
 # ruff: noqa: F811

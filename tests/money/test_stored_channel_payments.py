@@ -1,3 +1,4 @@
+# tier: all
 """With a state store, a payment through channels and an invoice survive the loss of the machine that made them."""
 
 # ruff: noqa: F811

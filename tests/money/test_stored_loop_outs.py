@@ -1,3 +1,4 @@
+# tier: all
 """A loop out's first claim waits for the state store, and its later ones never do."""
 
 # ruff: noqa: F811

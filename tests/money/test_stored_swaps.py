@@ -1,3 +1,4 @@
+# tier: all
 """A swap's lockup waits for the state store, a new writer finishes the swap, and a refund never waits."""
 
 # ruff: noqa: F811

@@ -1,3 +1,4 @@
+# tier: all
 """Every command, screen and alert says the same about what a channel can do."""
 
 from types import SimpleNamespace

@@ -1,3 +1,4 @@
+# tier: all
 """A swap's refund is a payment, whether a command or the wallet service starts it."""
 
 from pathlib import Path

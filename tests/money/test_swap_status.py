@@ -1,3 +1,4 @@
+# tier: all
 """A provider's status is shown wherever a swap is, and decides nothing."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: all
 """No txid covers a witness, so a backend can change one. A swap's reported state must not depend on that."""
 
 import sqlite3

@@ -1,3 +1,4 @@
+# tier: all
 """A Lightning address is paid once by a swap."""
 
 # ruff: noqa: F811

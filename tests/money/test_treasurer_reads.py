@@ -1,3 +1,4 @@
+# tier: all
 """A treasurer's commands read the wallet at the real wallet service, and the policies at simulated nodes."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: quick
 """How `assent pay` splits its arguments into payees and amounts."""
 
 from types import SimpleNamespace

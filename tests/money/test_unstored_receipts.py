@@ -1,3 +1,4 @@
+# tier: all
 """Each paid unstored invoice is booked once, whatever stops or is lost."""
 
 import asyncio

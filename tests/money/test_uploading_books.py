@@ -1,3 +1,4 @@
+# tier: all
 """What the upload of a book costs, against a real host with real files."""
 
 import time

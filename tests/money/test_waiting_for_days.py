@@ -1,3 +1,4 @@
+# tier: all
 """A payment that waits over a weekend, and one that is queued behind it."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """`assent watch` as a shop's program runs it: started, stopped, and started again with the last cursor."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """What the payment commands print, and when."""
 
 import sys

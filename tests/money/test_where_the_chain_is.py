@@ -1,3 +1,4 @@
+# tier: quick
 """The `chain` key of config.yaml accepts every documented form, and gives a clear error for others."""
 
 from __future__ import annotations

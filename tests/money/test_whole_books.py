@@ -1,3 +1,4 @@
+# tier: all
 """Each client's books have what all members have received and paid, once, whatever stops or is lost."""
 
 import shutil

@@ -1,3 +1,4 @@
+# tier: all
 """No file, label or unusual block can change a payment's payee or fee by itself."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """BIP 327 twice: byte equality with `ecc.ecc.musig2` from PyPI, on random sessions.
 
 It is installed as a part of the PSBT library (btclib-wallet); only these tests show it a secret key.

@@ -1,3 +1,4 @@
+# tier: quick
 """The pages that users rely on name every kind of record and every exit code."""
 
 import re

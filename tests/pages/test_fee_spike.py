@@ -1,3 +1,4 @@
+# tier: quick
 """In a fee spike the ready policies ask, and the client lets the owner go on. Only a gross mistake is refused."""
 
 from __future__ import annotations

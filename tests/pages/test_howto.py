@@ -1,3 +1,4 @@
+# tier: quick
 """Every command in docs/guides/ exists with its options, and every profile or excerpt of one loads."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """Every link of every page leads to a file, and to a heading where it names one."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """The policy in docs/guides/approve-as-a-person.md loads, and its commands parse."""
 
 from __future__ import annotations

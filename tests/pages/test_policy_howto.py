@@ -1,3 +1,4 @@
+# tier: quick
 """The pages on trying a policy and on a receive-only shop: their profiles load, and their cases pass."""
 
 from __future__ import annotations

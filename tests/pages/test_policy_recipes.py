@@ -1,3 +1,4 @@
+# tier: quick
 """Each recipe of docs/guides/write-a-policy.md does what the page says, once it is put into a ready policy."""
 
 import re

@@ -1,3 +1,4 @@
+# tier: quick
 """Every page of the manual can be found, and describes today's product."""
 
 import re

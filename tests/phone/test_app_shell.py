@@ -1,3 +1,4 @@
+# tier: quick
 """The build of the Android app's copy of the page."""
 
 from __future__ import annotations

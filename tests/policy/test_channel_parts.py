@@ -1,3 +1,4 @@
+# tier: ci
 """Every tool states the daily sum that a member of a channel wallet really allows."""
 
 from types import SimpleNamespace

@@ -1,3 +1,4 @@
+# tier: ci
 """Copying a node's rules again gives a channel wallet what a new one would get, also with lists and bases."""
 
 from functools import cache

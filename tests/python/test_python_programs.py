@@ -1,3 +1,4 @@
+# tier: all
 """The guide's snippets, concurrent callers and the examples, on one cluster of real processes and btcd."""
 
 import os

@@ -1,3 +1,4 @@
+# tier: quick
 """`assent.Wallet` on an in-memory chain: keys, results, errors and wrong arguments."""
 
 import base64

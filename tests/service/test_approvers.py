@@ -1,3 +1,4 @@
+# tier: all
 """A payment names every approver who answered it, also the one whose reply completed or ended it."""
 
 import csv

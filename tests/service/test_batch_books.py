@@ -1,3 +1,4 @@
+# tier: all
 """The members of a batch have their own rows in the books, and their own events in a new epoch."""
 
 import pytest

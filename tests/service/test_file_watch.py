@@ -1,3 +1,4 @@
+# tier: quick
 """A sleeping thread of the wallet service is woken by every change that matters to it, and by no look."""
 
 import math

@@ -1,3 +1,4 @@
+# tier: all
 """One forbidden payee fails only its own payment of a batch, and is named by its row in a file."""
 
 import pytest

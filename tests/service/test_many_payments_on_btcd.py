@@ -1,3 +1,4 @@
+# tier: all
 """Real processes on btcd: a client makes more payments than it has change addresses, while the spare is off."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Many payments wait for approval under the ready policy `solo`, with real processes and btcd.
 
 `ASSENT_WAITING` sets their number. From 256 on, the freeze uses up the client's quota of failed requests.

@@ -1,3 +1,4 @@
+# tier: all
 """A real Prometheus watches real processes, which log JSON, through a payment, an approval, a refusal and outages."""
 
 from __future__ import annotations

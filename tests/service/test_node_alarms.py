@@ -1,3 +1,4 @@
+# tier: quick
 """The alarms of the first device's node reach `notify`."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """People are told once of each request that needs their reply, and of no other. The cluster is simulated."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """Real processes on btcd: two nodes are oracles, a third believes them, and the owners' commands show it."""
 
 from __future__ import annotations

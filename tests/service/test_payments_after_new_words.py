@@ -1,3 +1,4 @@
+# tier: all
 """Open payments go on after the client has changed its key. Another party's key stands in for the old one."""
 
 import os

@@ -1,3 +1,4 @@
+# tier: quick
 """The section `public` of service.yaml, and the settings of its guide."""
 
 import re

@@ -1,3 +1,4 @@
+# tier: all
 """Programs' payments are accepted without the network, and the service pays each key once."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """A token, busy or stolen, cannot keep the owner from the wallet, and a program is never told a wrong result."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """A client that runs from an old copy of its folder is held, and pays nothing twice. Everybody here is honest."""
 
 import io

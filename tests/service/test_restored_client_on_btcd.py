@@ -1,3 +1,4 @@
+# tier: all
 """Real processes on btcd: a client's folder is restored after its queue was mined, and a second client pays."""
 
 import shutil

@@ -1,3 +1,4 @@
+# tier: all
 """A round of the service broadcasts together, loads few coins, and does little for payments that only wait."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """The service's scan waits for late notifications, and a command waits only for a scan that makes progress."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: all
 """Loop outs that tokens or the service start, and what the books and the events say of them."""
 
 import re

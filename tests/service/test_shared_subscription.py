@@ -1,3 +1,4 @@
+# tier: all
 """Commands use the running service's subscription at a real ElectrumX, and show every deposit that it has mined."""
 
 import os

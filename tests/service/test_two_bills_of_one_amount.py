@@ -1,3 +1,4 @@
+# tier: all
 """Two bills with their own keys have the same payee and amount. Paying the first does not pay the second."""
 
 import pytest

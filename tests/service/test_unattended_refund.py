@@ -1,3 +1,4 @@
+# tier: all
 """The wallet service takes back the coins of a swap that its provider never claims."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """The service's threads start at once on input, and slow down when input brings no work."""
 
 import math

@@ -1,3 +1,4 @@
+# tier: all
 """Each withdrawal is paid exactly once, although callers repeat their requests and real processes are killed.
 
 `ASSENT_WITHDRAWALS` sets the number of withdrawals; from 1,000 on, each process is killed twice.

@@ -1,3 +1,4 @@
+# tier: all
 """Each withdrawal is mined exactly once, although the writer's machine and then PostgreSQL's primary are lost.
 
 The writer shares its machine with the node `home`, and the standby with the node `phone`. The first coordinator is

@@ -1,3 +1,4 @@
+# tier: all
 """The wallet service finishes payments despite failing coordinators, long delays and a silent chain backend."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """The devices of each release take today's ready policies, the air-gapped signer by bundles."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """The fast address parser is used only where it agrees exactly with the strict one."""
 
 from __future__ import annotations

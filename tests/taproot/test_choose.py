@@ -1,3 +1,4 @@
+# tier: ci
 """Coin selection over many random wallets: the fee rate is met for any signers, and no satoshi is lost."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """Coin selection joins the fewest labels, and is within a tenth of the lowest fee that a brute force finds."""
 
 import math

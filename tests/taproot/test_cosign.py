@@ -1,3 +1,4 @@
+# tier: ci
 """PSBTs exchanged with external cosigners: writing and reading their fields, and refusing corrupt ones."""
 
 from __future__ import annotations

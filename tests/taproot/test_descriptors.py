@@ -1,3 +1,4 @@
+# tier: ci
 """Descriptors from other software: which are refused, and which addresses the rest derive."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """Script leaves, the trees of them, and lock times: any wallet expands as the library does."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """BIP 322: the official vectors, and what a proof's signature can and cannot be used for."""
 
 import json

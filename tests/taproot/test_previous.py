@@ -1,3 +1,4 @@
+# tier: ci
 """Previous transactions in a PSBT are checked against the inputs and then stripped. Mismatches are refused."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """Invoices, the proof of a swap, and both ways out of it under Bitcoin Core's rules."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: ci
 """Bitcoin Core's validation code accepts what we finish, in a block, and refuses what was tampered with."""
 
 from __future__ import annotations

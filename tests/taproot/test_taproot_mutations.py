@@ -1,3 +1,4 @@
+# tier: ci
 """Any corrupt or dishonest PSBT is refused quickly, with a typed error."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """Valid PSBTs of either version are read correctly, with and without hints."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """The wallet's addresses, descriptor and search, against two libraries' own derivation from the descriptor."""
 
 from __future__ import annotations

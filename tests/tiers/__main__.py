@@ -9,9 +9,9 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tiers import probes, soak
+from tiers import soak
 from tiers.compiling import compile_once
-from tiers.costly import Tier
+from tiers.rules import Tier
 
 ROOT = Path(__file__).parents[2]
 PYTEST = (sys.executable, "-m", "pytest")
@@ -32,15 +32,6 @@ def memory_folder():
     return folder if fits else None
 
 
-def prepare_measuring(folder, *probing):
-    """Compile the probes into an emptied folder, and return the variables that make every process use them."""
-    shutil.rmtree(folder, ignore_errors=True)
-    sys.pycache_prefix = str(folder / "pycache")
-    lines = probes.compile_guarded(ROOT, *probing)
-    (folder / "probes.txt").write_text("\n".join(lines))
-    return {probes.FOLDER: str(folder), "PYTHONPYCACHEPREFIX": sys.pycache_prefix}
-
-
 def run_to_end(command, env):
     """Run pytest and outlive it, so that the temporary files are removed also after an interruption."""
     with subprocess.Popen(command, env=env) as process:
@@ -53,9 +44,6 @@ def run_to_end(command, env):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("tier")
-    parser.add_argument(
-        "--measure", action="store_true", help="record times and lines in build/measured/TIER"
-    )
     given, words = parser.parse_known_args()
     if given.tier not in Tier.__members__:
         parser.exit(2, f"there is no TIER={given.tier}; choose one of {', '.join(Tier.__members__)}\n")
@@ -72,19 +60,18 @@ def main():
     ]
     env = dict(os.environ)
     env.pop("PYTHONPATH", None)  # it would shadow the installed wheel in the processes that tests start
+    if tier <= Tier.ci:
+        env.setdefault("ASSENT_STORIES", "few")
     if tier is Tier.all:  # its largest test computes for minutes, with a fraction of a core
         options += ["-o", "faulthandler_timeout=1800"]
     if tier is Tier.soak:
         env = soak.settings() | env
         options += ["-o", f"faulthandler_timeout={4 * 3600}"]
         print("to repeat this run, set", *(f"{name}={env[name]}" for name in soak.seeds()), flush=True)
-    if given.measure:
-        env |= prepare_measuring(ROOT / "build" / "measured" / tier.name)
-        options += ["-p", "tiers.recorder"]
     with TemporaryDirectory(dir=memory_folder(), ignore_cleanup_errors=True) as scratch:
         env["TMPDIR"] = env.get("TMPDIR") or scratch
         if tier is Tier.quick:
-            env["XDG_CACHE_HOME"] = scratch  # hides the peers from a test that is not measured yet
+            env["XDG_CACHE_HOME"] = scratch  # hides the peers from the tests
         if not any(word.startswith("tests/") for word in words):
             compile_once(tier, min(CORES, MAX_WORKERS))
         return run_to_end([*PYTEST, *options, *words], env)

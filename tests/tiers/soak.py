@@ -6,8 +6,8 @@ Each is sized so that a sixteenth of the soak takes under 20 minutes on two core
 from datetime import date
 from pathlib import Path
 
-RELEASES = Path(__file__).parents[2] / "build" / "releases"
-"""Where `make releases` installs earlier releases."""
+LAST_RELEASE = Path(__file__).parents[2] / "build" / "releases" / "15"
+"""Where `make releases` installs it."""
 
 LONG = {
     "ASSENT_API_EXAMPLES": "500",  # Schemathesis' requests to each HTTP route
@@ -52,10 +52,6 @@ def seeds():
 
 
 def settings():
-    """Return the long settings, and ASSENT_RELEASE_N for each earlier release that is installed."""
-    installed = (marker.parent for marker in RELEASES.glob("*/ready"))
-    return (
-        LONG
-        | seeds()
-        | {f"ASSENT_RELEASE_{folder.name}": str(folder / ".venv/bin/assent") for folder in installed}
-    )
+    """Return the long settings, and ASSENT_LAST_RELEASE if that is installed."""
+    release = {"ASSENT_LAST_RELEASE": str(LAST_RELEASE / ".venv/bin/assent")}
+    return LONG | seeds() | (release if (LAST_RELEASE / "ready").exists() else {})

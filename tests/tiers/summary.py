@@ -12,8 +12,7 @@ from tiers.soak import LONG
 INPUTS = {
     "official vectors": r"official vectors",
     "real chain data": r"real chain data",
-    "earlier releases": r"ASSENT_RELEASE_",
-    "git's history": r"needs git's history",
+    "the last release": r"ASSENT_LAST_RELEASE",
     "LibreOffice": r"ASSENT_SOFFICE",
     "BOLT 11 examples": r"ASSENT_BOLT11",
     "btcd or ElectrumX": r"needs (btcd|ElectrumX)",

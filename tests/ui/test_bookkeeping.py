@@ -1,3 +1,4 @@
+# tier: all
 """The ready company keeps payees, pays a batch and lists its coins in Chromium. The tests are one story, in order."""
 
 import os

@@ -1,3 +1,4 @@
+# tier: all
 """A company uses the dashboard in Chromium, with real processes on btcd. The tests are one story, in order."""
 
 import os

@@ -1,3 +1,4 @@
+# tier: all
 """Treasurers under `configs/enterprise`, set up as its page says, in Chromium and in the terminal."""
 
 import time

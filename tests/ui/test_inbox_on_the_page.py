@@ -1,3 +1,4 @@
+# tier: all
 """The ready company answers all that waits in Chromium, as treasurers and as owners. One story, in order."""
 
 from base64 import b64encode

@@ -1,3 +1,4 @@
+# tier: all
 """The page never signs an intent. Under a policy that demands one, it says so and names the way that works."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: quick
 """Rows that are replaced group by group give what one reading of all gives, with the same sums and chart."""
 
 from types import SimpleNamespace

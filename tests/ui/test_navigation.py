@@ -1,3 +1,4 @@
+# tier: all
 """The dashboard stays with the view and the wallet that its user chose."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: all
 """A treasurer's views of the enterprise's policies in Chromium, with fixed replies in place of a cluster."""
 
 from profiles.shipped import texts

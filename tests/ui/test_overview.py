@@ -1,3 +1,4 @@
+# tier: all
 """The dashboard's page in Chromium, with fixed replies in place of a cluster."""
 
 import os

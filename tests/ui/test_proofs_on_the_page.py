@@ -1,3 +1,4 @@
+# tier: all
 """The ready company approves proofs in Chromium and in its treasurers' terminals."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """A refusal and a repeated bill, as the ready company sees them in terminals and in Chromium. One story, in order."""
 
 import re

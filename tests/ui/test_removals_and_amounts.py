@@ -1,3 +1,4 @@
+# tier: all
 """The ready company removes a payee and proposes amounts in Chromium. One story, in order."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Ctrl-C ends `assent ui` whatever its other threads do, and says what it waits for."""
 
 import signal

@@ -1,3 +1,4 @@
+# tier: quick
 """Advice suits the device that it is about: a phone has no terminal, and an air-gapped signer no network."""
 
 from types import SimpleNamespace

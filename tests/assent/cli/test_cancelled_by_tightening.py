@@ -1,3 +1,4 @@
+# tier: all
 """`assent policy set` names the waiting proposals that a tightening cancels."""
 
 from pathlib import Path

@@ -1,3 +1,4 @@
+# tier: quick
 """What commands and pages tell the owner of a channel wallet to do next."""
 
 from assent._client.channels.setup import _ADVICE

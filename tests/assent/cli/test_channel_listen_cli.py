@@ -1,3 +1,4 @@
+# tier: quick
 """`assent channel listen` edits a node's config.yaml, and refuses what nobody could connect to."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: quick
 """What `assent channel list` and `show` say about the coins of a channel that ends."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """A change of the rescue reaches the channel wallet, and each command that `doctor` advises for its copies works."""
 
 import json

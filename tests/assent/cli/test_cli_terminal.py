@@ -1,3 +1,4 @@
+# tier: all
 """Commands on a terminal: they prompt without echo, allow a passphrase to be retyped, and can be interrupted."""
 
 from __future__ import annotations

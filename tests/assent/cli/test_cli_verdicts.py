@@ -1,3 +1,4 @@
+# tier: quick
 """The exit code and error message of a request that was not signed."""
 
 from __future__ import annotations

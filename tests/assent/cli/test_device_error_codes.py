@@ -1,3 +1,4 @@
+# tier: quick
 """`assent init` and `assent recover` reject bad options with a stable code, before they ask for any secret."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """On a full disk a command prints one error line, exits with 3, and leaves nothing that blocks a retry."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """`assent --help`, `assent help`, and suggestions for a mistyped command."""
 
 import re

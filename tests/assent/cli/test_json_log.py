@@ -1,3 +1,4 @@
+# tier: quick
 """With the JSON log format, every line on stderr is one JSON object."""
 
 from __future__ import annotations

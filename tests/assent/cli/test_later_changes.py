@@ -1,3 +1,4 @@
+# tier: all
 """What the commands say when a change of nodes follows an earlier one."""
 
 from contextlib import nullcontext

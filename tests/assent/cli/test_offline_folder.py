@@ -1,3 +1,4 @@
+# tier: quick
 """Waiting for bundles in a folder on a drive that comes and goes."""
 
 import os

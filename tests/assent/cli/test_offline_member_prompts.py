@@ -1,3 +1,4 @@
+# tier: all
 """What an air-gapped signer shows and asks before it deals its share."""
 
 from types import SimpleNamespace

@@ -1,3 +1,4 @@
+# tier: quick
 """`assent oracle key` on a machine that has no oracle yet."""
 
 from __future__ import annotations

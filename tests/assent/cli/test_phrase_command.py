@@ -1,3 +1,4 @@
+# tier: quick
 """A seed phrase on the command line is refused, and never quoted."""
 
 from itertools import pairwise

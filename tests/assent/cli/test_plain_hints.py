@@ -1,3 +1,4 @@
+# tier: quick
 """Hints name the right node, wallet and URL, and ask only what applies."""
 
 from types import SimpleNamespace

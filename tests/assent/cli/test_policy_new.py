@@ -1,3 +1,4 @@
+# tier: quick
 """A built-in policy adapted to another network and the user's addresses loads and passes its own test cases."""
 
 from __future__ import annotations

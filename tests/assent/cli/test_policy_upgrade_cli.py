@@ -1,3 +1,4 @@
+# tier: all
 """`assent policy upgrade` proposes today's ready policy as an ordinary change."""
 
 from __future__ import annotations

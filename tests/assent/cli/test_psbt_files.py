@@ -1,3 +1,4 @@
+# tier: quick
 """A PSBT is read in every common encoding, and results are written in the same encoding."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """What `assent recover` tells the owner of a node that was rebuilt from a backup."""
 
 from assent._device.recover.events import RestoredFromBackups

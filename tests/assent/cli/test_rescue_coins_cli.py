@@ -1,3 +1,4 @@
+# tier: all
 """`assent rescue` with a list of coins: which are swept, which are left out and why, and that a repeat is one
 request.
 """

@@ -1,3 +1,4 @@
+# tier: all
 """A coin can be rescued from an address that `assent address` handed out after 900 payments."""
 
 from __future__ import annotations

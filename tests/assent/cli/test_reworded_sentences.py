@@ -1,3 +1,4 @@
+# tier: quick
 """What a command shows and advises does not depend on how our own sentences are worded."""
 
 from types import SimpleNamespace

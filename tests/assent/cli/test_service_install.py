@@ -1,3 +1,4 @@
+# tier: all
 """`assent service install` writes files that systemd accepts, and whose commands start and stop.
 
 systemd only reads the files here, offline. No test installs a unit, and no launchd is involved.

@@ -1,3 +1,4 @@
+# tier: quick
 """The colour of a line of `assent status` comes from its facts, whatever it says."""
 
 import pytest

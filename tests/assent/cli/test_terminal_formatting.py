@@ -1,3 +1,4 @@
+# tier: quick
 """Amounts in BTC and colour appear on a terminal, and nowhere else."""
 
 import io

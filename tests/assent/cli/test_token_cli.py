@@ -1,3 +1,4 @@
+# tier: all
 """`assent token`, and the other commands on a client that has tokens."""
 
 from __future__ import annotations

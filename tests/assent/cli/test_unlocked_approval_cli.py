@@ -1,3 +1,4 @@
+# tier: all
 """`assent unlock` followed by `assent approve` in the same shell: which approvals still need the passphrase."""
 
 from __future__ import annotations

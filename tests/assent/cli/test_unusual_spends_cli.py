@@ -1,3 +1,4 @@
+# tier: all
 """Every approval prompt points out a spend that replaces an earlier one or has a lock time."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A policy that needs a role which nobody holds is reported when it is set, and by `assent doctor`."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A seed phrase is read from a file in any common encoding and layout, and from standard input."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """How long a command waits for the list of the other clients' payments."""
 
 from types import SimpleNamespace

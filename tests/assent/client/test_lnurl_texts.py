@@ -1,3 +1,4 @@
+# tier: quick
 """An LNURL server's description and delivery become plain, bounded text, or the payment is refused."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: quick
 """On a computer without a client, `assent pay` asks only about the transaction that it has checked."""
 
 from __future__ import annotations

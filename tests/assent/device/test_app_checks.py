@@ -1,3 +1,4 @@
+# tier: all
 """What `assent phone test` finds out about the app's listener, and about a page that this machine lacks."""
 
 import hashlib

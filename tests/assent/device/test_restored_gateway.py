@@ -1,3 +1,4 @@
+# tier: quick
 """Which listeners of the gateway a recovery restores on a machine with other addresses and files."""
 
 from dataclasses import replace

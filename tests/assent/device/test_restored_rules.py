@@ -1,3 +1,4 @@
+# tier: all
 """A restored node is offered the policy that its own seed sealed or signed, and no other."""
 
 from __future__ import annotations

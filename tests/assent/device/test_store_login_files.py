@@ -1,3 +1,4 @@
+# tier: quick
 """A service can read the files of its login to PostgreSQL, and the coordinator beside it cannot."""
 
 from __future__ import annotations

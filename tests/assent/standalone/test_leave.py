@@ -1,3 +1,4 @@
+# tier: all
 """`leave.py` gives the keys of every shape of wallet that today's nodes make, from any text that holds its backup."""
 
 import ast

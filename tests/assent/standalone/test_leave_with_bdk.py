@@ -1,3 +1,4 @@
+# tier: all
 """BDK sweeps every shape of wallet by the guide's program, from a printed and scanned sheet and seed phrases alone."""
 
 import re

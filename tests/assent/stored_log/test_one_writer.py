@@ -1,3 +1,4 @@
+# tier: ci
 """Only one copy of a client gets its records confirmed, and no confirmed record is lost."""
 
 import os

@@ -1,3 +1,4 @@
+# tier: quick
 """The addresses that the Send form offers."""
 
 import pytest

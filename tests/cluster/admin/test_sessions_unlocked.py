@@ -1,3 +1,4 @@
+# tier: quick
 """What an unlocked terminal may do and for how long, and which actions always need the passphrase."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A node's owner reaches the wallet service through the node and the coordinator, and neither waits for it."""
 
 import select

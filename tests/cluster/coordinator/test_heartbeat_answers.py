@@ -1,3 +1,4 @@
+# tier: quick
 """When a coordinator delays its answer to a heartbeat."""
 
 from types import SimpleNamespace as Fields

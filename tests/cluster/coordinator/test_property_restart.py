@@ -1,3 +1,4 @@
+# tier: all
 """After any history, a coordinator restarted from its records has the same state as the running one."""
 
 from __future__ import annotations

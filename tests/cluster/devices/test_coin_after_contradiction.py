@@ -1,3 +1,4 @@
+# tier: quick
 """A request ends if the second library rejects its PSBT, and another request can still spend its coin."""
 
 from __future__ import annotations

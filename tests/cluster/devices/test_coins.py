@@ -1,3 +1,4 @@
+# tier: quick
 """The UTXO list for a rescue: parsing, validation and the resulting sweep."""
 
 from __future__ import annotations

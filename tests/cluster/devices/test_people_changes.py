@@ -1,3 +1,4 @@
+# tier: quick
 """Approvers and policy changes: what their devices receive and send, and how either can be attacked."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A rescue must sweep a heavily used wallet, such as a shop's after 1,500 payments."""
 
 from __future__ import annotations

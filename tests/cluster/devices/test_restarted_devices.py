@@ -1,3 +1,4 @@
+# tier: all
 """After any history, a restarted device has the same persistent state as the running one."""
 
 from __future__ import annotations

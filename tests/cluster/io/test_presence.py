@@ -1,3 +1,4 @@
+# tier: quick
 """A file that cannot be examined is an error, never a missing file."""
 
 import errno

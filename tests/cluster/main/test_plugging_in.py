@@ -1,3 +1,4 @@
+# tier: quick
 """A feature plugs into a node or a coordinator without an edit to the core."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """At start-up, a node blinds its curve arithmetic and checks the files that it will write."""
 
 from __future__ import annotations

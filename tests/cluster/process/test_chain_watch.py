@@ -1,3 +1,4 @@
+# tier: quick
 """The chain watcher keeps reporting a spend by others until the node has counted it."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A late import that fails, or would load another release's file, fails one command and nothing else."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """A process loads only the code that it uses, which saves memory and leaves less for an auditor to read."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A running node takes up only the settings that its owner signed, and only those that it can use."""
 
 import errno

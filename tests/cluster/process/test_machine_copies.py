@@ -1,3 +1,4 @@
+# tier: quick
 """When the system reports that a virtual machine was cloned, nonces are dropped. Other events are ignored."""
 
 from __future__ import annotations

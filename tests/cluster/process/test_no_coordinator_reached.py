@@ -1,3 +1,4 @@
+# tier: quick
 """A client that reaches no coordinator names them all, since the one that it prefers may be lost for good."""
 
 from types import SimpleNamespace

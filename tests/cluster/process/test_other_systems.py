@@ -1,3 +1,4 @@
+# tier: quick
 """Calls that macOS lacks or refuses have a substitute, or cause only a warning. Its answers are imitated."""
 
 import errno

@@ -1,3 +1,4 @@
+# tier: all
 """Each peer in turn sends many false messages. Nothing unapproved is signed, nothing crashes, and memory is
 bounded.
 

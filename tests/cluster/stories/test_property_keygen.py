@@ -1,3 +1,4 @@
+# tier: all
 """With malicious members or coordinators, key generation names a culprit, stays undecided or finishes. It never
 raises.
 """

@@ -1,3 +1,4 @@
+# tier: all
 """Whatever a malicious client does to a PSBT, real nodes refuse it or sign only what their policy allows.
 
 Every message is authentic: the client signs the broken or false PSBT. What a node signs is parsed again with

@@ -1,3 +1,4 @@
+# tier: all
 """Properties: whatever happens in whatever order, the invariants hold (`watch` checks each step)."""
 
 from __future__ import annotations

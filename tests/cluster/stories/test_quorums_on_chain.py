@@ -1,3 +1,4 @@
+# tier: all
 """Bitcoin Core's consensus code accepts every quorum's signature in a block, and t-1 nodes never produce one."""
 
 from __future__ import annotations

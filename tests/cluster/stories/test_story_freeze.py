@@ -1,3 +1,4 @@
+# tier: quick
 """Freezes by other parties: who may freeze, for how long and how often, and that nobody can shorten one."""
 
 from __future__ import annotations

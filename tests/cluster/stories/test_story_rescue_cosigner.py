@@ -1,3 +1,4 @@
+# tier: quick
 """Nodes rescue a wallet that always needs an external co-signer, which commits first and signs last."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """Key generation and resharing where every link has a round trip of 2 s and carries 50 kB/s, in simulated time."""
 
 from __future__ import annotations

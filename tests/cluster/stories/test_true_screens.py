@@ -1,3 +1,4 @@
+# tier: all
 """Whoever a draft or an approval screen names as needed is needed, and they suffice.
 
 Each seed lives through losses, payments and days in a ready set-up, and then follows one payment. Every claim of

@@ -1,3 +1,4 @@
+# tier: quick
 """The server of a Lightning address returns another amount, or leads the client into its own network."""
 
 import pytest

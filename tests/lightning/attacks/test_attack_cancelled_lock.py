@@ -1,3 +1,4 @@
+# tier: quick
 """Attack 6: cancel the exit lock's point A by a member's or the peer's nonce, to get our commitment fully signed.
 
 Member 0 of a 2-of-3 is honest. Member 1, the host and the peer act together, and nobody opens the lock.

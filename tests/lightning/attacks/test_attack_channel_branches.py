@@ -1,3 +1,4 @@
+# tier: quick
 """Attack 9: sign with a channel's key, on branches 4 to 8, through a PSBT.
 
 The PSBT spends a coin of that key and names its derivation. The members are real nodes, and every owner approves.

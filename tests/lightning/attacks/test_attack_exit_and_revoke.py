@@ -1,3 +1,4 @@
+# tier: quick
 """Attacks 2 and 3: the host, the peer and member 0 want both the secret and the signature of one commitment.
 
 Each attack returns True if it gets them. It runs against the product, and with one rule removed.

@@ -1,3 +1,4 @@
+# tier: quick
 """Attack 10: fund us with a wrong script or amount, or with a coin that is missing or 5 deep.
 
 The peer wants the members to state that the channel is funded, and then to accept payments that no coin backs.

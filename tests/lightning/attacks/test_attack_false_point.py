@@ -1,3 +1,4 @@
+# tier: quick
 """The peer names our delayed key for one point as its payment key, so that its anchor looks like ours.
 
 It knows our base points and our first point before it chooses. The host or the search after a total loss then shows

@@ -1,3 +1,4 @@
+# tier: quick
 """Attacks 21 and 22: a fee rate above the cap, and a close with a live HTLC, to another script or at an old state."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """Attack 25: make the members burn money on fees, by withholding a claim's signature or by misusing a fee coin.
 
 The test leads the claims, and a miner that shares the fee is on its side. `test_attack_exit_coins.py` has the rest.

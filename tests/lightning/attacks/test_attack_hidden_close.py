@@ -1,3 +1,4 @@
+# tier: all
 """Have a payment end as failed although the peer takes its HTLC on chain.
 
 The peer fails the HTLC, gets every signature for that, and keeps back only its revocation. It publishes the commitment

@@ -1,3 +1,4 @@
+# tier: quick
 """Publish a commitment of ours that fewer than t honest members know, so that they cannot sweep it.
 
 The host shows an entry with its `take` to one honest member, whose opening and a hostile member's complete it. Then it

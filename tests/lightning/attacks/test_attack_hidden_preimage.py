@@ -1,3 +1,4 @@
+# tier: quick
 """Claim two HTLCs of one hash on chain in one transaction, with an annex, or past a backend that strips witnesses."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Many peers pay with HTLCs that expire together, take the preimages and fall silent, while fees are high.
 
 A coin pays for one transaction in a block, and each channel needs two before the expiry.

@@ -1,3 +1,4 @@
+# tier: quick
 """Attack 5: ask one nonce for two messages, two nonces of the peer, or two signer sets.
 
 Member 0 of a 2-of-3 is honest. Each attack fails, and succeeds once its rule is removed.

@@ -1,3 +1,4 @@
+# tier: quick
 """Attack 7: pass off a lock under another purpose, book or number.
 
 The members of a 2-of-3 are willing to open the secret of revoked commitment 3. The host wants another secret.

@@ -1,3 +1,4 @@
+# tier: quick
 """Attacks 20 and 21: pay more than was approved, or twice, or report a live payment as failed; exceed the dust cap."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """Attacks 13 to 15, 17, 18 and 21: get the preimage of our invoice, and do not pay it."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """Attack 8: a book, key index, funding coin or verdict serves a second channel."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """Use what costs the host nothing to take the only coin from a claim, or to make members disagree about it."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """For each rule that rests on a member's own view of the chain, a hostile host that only this rule stops."""
 
 from functools import cache

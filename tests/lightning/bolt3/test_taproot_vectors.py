@@ -1,3 +1,4 @@
+# tier: ci
 """The vectors of `bolt-simple-taproot.md`, as lnd's Go module has them."""
 
 import json

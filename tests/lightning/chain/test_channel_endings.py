@@ -1,3 +1,4 @@
+# tier: ci
 """Every way in which a channel ends, from the members' view of the chain to the coins in the wallet."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """A node's thread follows a forced close through each kind of chain backend, and a real mempool takes its claims."""
 
 from contextlib import closing

@@ -1,3 +1,4 @@
+# tier: ci
 """Real nodes and coordinators close a channel because of an HTLC, without a person, and get its money."""
 
 import pytest

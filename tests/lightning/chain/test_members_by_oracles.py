@@ -1,3 +1,4 @@
+# tier: all
 """A member without a chain backend does all that a member does, by attested blocks from whoever serves them."""
 
 import os

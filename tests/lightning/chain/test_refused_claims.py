@@ -1,3 +1,4 @@
+# tier: ci
 """An anchor child or a second level that Bitcoin nodes refuse is rebuilt from other coins."""
 
 from types import SimpleNamespace

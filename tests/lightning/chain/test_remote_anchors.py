@@ -1,3 +1,4 @@
+# tier: ci
 """If a commitment of the peer keeps ours out of the mempool, members pay for it as they would for ours."""
 
 from types import SimpleNamespace

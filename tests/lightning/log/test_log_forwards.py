@@ -1,3 +1,4 @@
+# tier: ci
 """The life of a forward in the log, its limits, and the host's questions about it."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: ci
 """A hostile host with both peers tries every step about forwards in any order, and gets every verdict.
 
 The peers' own lists of updates show that whatever the next peer can take is covered by an incoming HTLC.

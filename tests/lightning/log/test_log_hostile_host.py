@@ -1,3 +1,4 @@
+# tier: ci
 """A hostile host with the peer and f members shows each honest member whatever it likes, in any order.
 
 No commitment is ever both revoked and exited with, the log never forks, and any t honest members can exit.

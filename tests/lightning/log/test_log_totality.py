@@ -1,3 +1,4 @@
+# tier: ci
 """Any well-typed entry gives a refusal, or a state that decodes again and fits a message."""
 
 from random import Random

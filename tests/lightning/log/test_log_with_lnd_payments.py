@@ -1,3 +1,4 @@
+# tier: ci
 """The validator accepts the payments that a stock lnd made and took, and builds the commitments that both signed.
 
 As in `test_log_with_lnd_transcript`, the peer's partial signature is verified against our recorded nonce.

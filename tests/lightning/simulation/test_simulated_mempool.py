@@ -1,3 +1,4 @@
+# tier: quick
 """The simulated mempool has Bitcoin Core's rules on fees."""
 
 import pytest

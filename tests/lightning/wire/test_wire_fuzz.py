@@ -1,3 +1,4 @@
+# tier: ci
 """Fuzzing of what a Lightning peer can send: it is accepted or raises WireError, and nothing else.
 
 `ASSENT_FUZZ_ROUNDS` sets the rounds of inputs for each target (default 5), and `ASSENT_FUZZ_SEED` the seed.

@@ -1,3 +1,4 @@
+# tier: ci
 """A standby finishes, bumps or cancels every payment, and no other copy of the client pays or calls one unpaid."""
 
 from contextlib import closing, contextmanager

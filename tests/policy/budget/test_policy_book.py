@@ -1,3 +1,4 @@
+# tier: ci
 """The budget book never undercounts, never restores a used budget, and counts a replacement once."""
 
 from __future__ import annotations

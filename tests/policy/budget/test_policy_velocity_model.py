@@ -1,3 +1,4 @@
+# tier: all
 """The book and the velocity rules against a naive model, over histories with conflicts, clock jumps and restarts."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """Denial of service through profile comparison. A malicious node can announce any two profiles."""
 
 from __future__ import annotations

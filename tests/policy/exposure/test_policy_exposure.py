@@ -1,3 +1,4 @@
+# tier: ci
 """The survey of who can sign what: bands, quorums, lost nodes and the rescue path."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """Against the real judge and books, a thief who rotates quorums reaches the computed worst loss and never
 exceeds it.
 """

@@ -1,3 +1,4 @@
+# tier: ci
 """What `who-can` says of a stolen token, beside what a greedy thief gets from the real judge with real fees."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """Properties of all profiles and facts: judging is total, and stricter rules or fewer facts never approve more."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """Which transactions complete the last two steps of the mainnet checklist, and how a set-up ends."""
 
 from __future__ import annotations

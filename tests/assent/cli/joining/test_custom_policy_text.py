@@ -1,3 +1,4 @@
+# tier: quick
 """A terminal shows a custom policy in words, with every address, and asks nobody to read YAML."""
 
 from __future__ import annotations

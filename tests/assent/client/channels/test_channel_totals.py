@@ -1,3 +1,4 @@
+# tier: quick
 """What several channels can receive, when the wallet's coins cover only some of them."""
 
 from types import SimpleNamespace

@@ -1,3 +1,4 @@
+# tier: all
 """An air-gapped signer pairs in three round trips, opens for one plan, and loses nothing to a wrong bundle."""
 
 import dataclasses

@@ -1,3 +1,4 @@
+# tier: quick
 """The owner of an air-gapped signer can type an amount back in any form that a terminal or an invoice shows."""
 
 from types import SimpleNamespace

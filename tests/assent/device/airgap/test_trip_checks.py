@@ -1,3 +1,4 @@
+# tier: quick
 """An export names what the device's own node knows against a round trip."""
 
 from types import SimpleNamespace

@@ -1,3 +1,4 @@
+# tier: all
 """A phone's successor gets that phone's policy, or its owner and the old phone are told that it does not."""
 
 from types import SimpleNamespace

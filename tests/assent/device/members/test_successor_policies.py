@@ -1,3 +1,4 @@
+# tier: all
 """A new node's policies, when the cluster also has channel wallets."""
 
 from types import SimpleNamespace

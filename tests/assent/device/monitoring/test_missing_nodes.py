@@ -1,3 +1,4 @@
+# tier: all
 """A computer that was heard and stays silent is missing. A phone and a spare are not."""
 
 from __future__ import annotations

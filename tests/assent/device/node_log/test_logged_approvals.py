@@ -1,3 +1,4 @@
+# tier: all
 """A node's log calls only those approvals counted that its verdict rested on."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """A node's log has the changes of its policies, payees, limits and members, and shows where it has a gap."""
 
 from __future__ import annotations

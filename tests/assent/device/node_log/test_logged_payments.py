@@ -1,3 +1,4 @@
+# tier: all
 """A node's log calls each request what it is, and says which of its facts only the requester claims."""
 
 from __future__ import annotations

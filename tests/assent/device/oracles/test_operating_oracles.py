@@ -1,3 +1,4 @@
+# tier: all
 """Status, doctor, metrics, notifications and evidence, read from nodes that ask real oracles."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """A recovery from one wallet's backup names the node's other wallets."""
 
 from worlds.nodes import OPEN

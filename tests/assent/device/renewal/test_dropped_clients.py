@@ -1,3 +1,4 @@
+# tier: all
 """A change of nodes keeps a client that has a standby, or else the owners who have a copy of it are warned."""
 
 from types import SimpleNamespace

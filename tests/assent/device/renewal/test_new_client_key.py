@@ -1,3 +1,4 @@
+# tier: all
 """A client with a state store takes a new key, alone or with its node, also after the theft of a standby."""
 
 import json

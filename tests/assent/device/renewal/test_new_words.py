@@ -1,3 +1,4 @@
+# tier: all
 """A device that takes a new seed phrase keeps its grants, tokens and settings, also after a crash at any step."""
 
 from __future__ import annotations

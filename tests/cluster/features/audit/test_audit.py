@@ -1,3 +1,4 @@
+# tier: ci
 """`assent audit` passes an honest run and fails altered databases, even if their hashes were recomputed."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """The audit replays a channel log from the records of real members and a real host, clean and altered."""
 
 from copy import copy

@@ -1,3 +1,4 @@
+# tier: quick
 """No channel keeps another out of a report, an entry or a backup, and the longest lists still fit their messages."""
 
 import json

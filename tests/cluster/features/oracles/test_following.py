@@ -1,3 +1,4 @@
+# tier: all
 """A node follows its wallet by block proofs through deposits, spends, reorganisations and restarts."""
 
 from contextlib import closing

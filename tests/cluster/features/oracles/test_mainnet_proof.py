@@ -1,3 +1,4 @@
+# tier: all
 """The proof of a full mainnet block is small, and shows which coins the block spends."""
 
 import lzma

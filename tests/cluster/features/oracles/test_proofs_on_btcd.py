@@ -1,3 +1,4 @@
+# tier: all
 """On btcd, a node with only oracles has the same view as one with its own backend."""
 
 import time

@@ -1,3 +1,4 @@
+# tier: all
 """Real processes on btcd: a node without a chain backend pays by the attestations of two other nodes."""
 
 import shutil

@@ -1,3 +1,4 @@
+# tier: quick
 """A node refuses a new policy whose oracles share a chain backend, and goes on with an active one."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """The ages at which a view stops being fresh, with mainnet's constants, and what an attestation proves."""
 
 from dataclasses import replace

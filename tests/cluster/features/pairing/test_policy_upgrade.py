@@ -1,3 +1,4 @@
+# tier: ci
 """An upgrade gives a node today's ready policy, and keeps what its owner added or says that it cannot."""
 
 from __future__ import annotations

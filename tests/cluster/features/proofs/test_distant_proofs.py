@@ -1,3 +1,4 @@
+# tier: quick
 """Any address of the two branches can be proven, and a proof moves no range that a machine watches."""
 
 import pytest

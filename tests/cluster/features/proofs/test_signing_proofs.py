@@ -1,3 +1,4 @@
+# tier: all
 """A cluster signs a text once its people have approved it, and nothing else changes."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: ci
 """One change of amounts for all nodes: what it may hold, what screens show of it, and what it does to a text."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """A real PostgreSQL that crashes, freezes, is restored, turns on TLS, or loses its synchronous replica."""
 
 from __future__ import annotations

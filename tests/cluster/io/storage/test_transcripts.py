@@ -1,3 +1,4 @@
+# tier: quick
 """A transcript stores each message before it takes effect, and can be appended to after a torn write."""
 
 from __future__ import annotations

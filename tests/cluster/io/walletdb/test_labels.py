@@ -1,3 +1,4 @@
+# tier: quick
 """Imported labels cannot redirect a payment, unfreeze a coin or crash a command."""
 
 from __future__ import annotations

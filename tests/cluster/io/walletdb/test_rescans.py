@@ -1,3 +1,4 @@
+# tier: quick
 """A sync scans what is missing and nothing else, a rescan loses nothing, and only a reorg reverts a deposit."""
 
 from contextlib import closing

@@ -1,3 +1,4 @@
+# tier: quick
 """Anybody can pay to a swap's address. Only a real lockup changes the swap's state."""
 
 from contextlib import closing

@@ -1,3 +1,4 @@
+# tier: all
 """Evidence about signing works in every share epoch, and judges no message by another epoch."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: all
 """A node accuses a coordinator of an order's members only if no share epoch can explain them."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """A backlog is sent no faster than it is answered, and nothing urgent waits behind it. Time is simulated."""
 
 from itertools import pairwise

@@ -1,3 +1,4 @@
+# tier: quick
 """Handlers run when a timer expires or an event affects them, and not on other messages."""
 
 from types import SimpleNamespace

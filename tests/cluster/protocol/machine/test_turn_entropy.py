@@ -1,3 +1,4 @@
+# tier: quick
 """A state machine derives its random values from exactly 32 bytes."""
 
 import pytest

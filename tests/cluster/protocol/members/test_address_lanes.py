@@ -1,3 +1,4 @@
+# tier: quick
 """No two parties hand out the same address, whatever they know of the changes of members."""
 
 import dataclasses

@@ -1,3 +1,4 @@
+# tier: all
 """Attacks on changes of nodes, each of which must fail."""
 
 from types import SimpleNamespace

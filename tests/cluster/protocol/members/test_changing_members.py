@@ -1,3 +1,4 @@
+# tier: all
 """Changes of the roster from proposal to final epoch, with the real policies' delays."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Changes of nodes from proposal to final share epoch, and payments before, between and after."""
 
 import pytest

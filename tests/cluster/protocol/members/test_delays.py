@@ -1,3 +1,4 @@
+# tier: quick
 """Which changes get no delay, and whose approvals earn the short one."""
 
 import pytest

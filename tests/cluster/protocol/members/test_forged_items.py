@@ -1,3 +1,4 @@
+# tier: quick
 """A coordinator carries every proposal, vote and link, and can forge none of them."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Backups of rival or unfinished changes, seed phrases of different epochs, and paper that lacks codes."""
 
 import json

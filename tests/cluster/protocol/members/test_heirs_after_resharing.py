@@ -1,3 +1,4 @@
+# tier: all
 """Recovery leaves after a change of nodes, once every disk is gone."""
 
 import json

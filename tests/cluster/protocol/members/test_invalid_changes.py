@@ -1,3 +1,4 @@
+# tier: quick
 """Edits and links that break a rule of the roster are refused, whoever signed them."""
 
 import pytest

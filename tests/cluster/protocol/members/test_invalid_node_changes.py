@@ -1,3 +1,4 @@
+# tier: quick
 """Changes of nodes that no device accepts, each with its reason."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Who counts in a wallet that is made after nodes were replaced, as by `assent wallet move`."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """A removed node that must still deal catches up like any other, before it signs a later change."""
 
 import pytest

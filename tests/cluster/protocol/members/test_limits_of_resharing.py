@@ -1,3 +1,4 @@
+# tier: all
 """What a dealer, a proposer or a small quorum must not gain from a change of nodes, and what owners must keep."""
 
 from functools import cache

@@ -1,3 +1,4 @@
+# tier: all
 """Machines that disagree about the nodes, removed nodes, and wallets that a change does not reshare."""
 
 import pytest

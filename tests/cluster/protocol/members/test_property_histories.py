@@ -1,3 +1,4 @@
+# tier: all
 """Random histories of node changes among honest members, with a crash at any step."""
 
 from hypothesis import settings

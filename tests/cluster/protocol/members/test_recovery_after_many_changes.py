@@ -1,3 +1,4 @@
+# tier: all
 """A seed phrase and the newest backup give that member's current share, after 1 and after 20 changes.
 
 The wallet comes from a simulated key generation, and the links are made directly with the members' keys. The

@@ -1,3 +1,4 @@
+# tier: all
 """Recovery of nodes, clients and coordinators after changes of nodes, and rescues and drills."""
 
 import dataclasses

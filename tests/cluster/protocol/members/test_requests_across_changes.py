@@ -1,3 +1,4 @@
+# tier: all
 """Requests that are open, half signed or ended when the shares of their wallet change."""
 
 import pytest

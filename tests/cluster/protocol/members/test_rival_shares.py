@@ -1,3 +1,4 @@
+# tier: all
 """Which of two finished resharings counts, when one is final, and what a node may still sign."""
 
 import pytest

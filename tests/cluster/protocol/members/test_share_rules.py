@@ -1,3 +1,4 @@
+# tier: quick
 """The rules of a share chain and of a node's book, one by one, on epochs whose links are not verified."""
 
 import dataclasses

@@ -1,3 +1,4 @@
+# tier: all
 """A new node gets the real wallet, and no other that would use the same host key."""
 
 import dataclasses

@@ -1,3 +1,4 @@
+# tier: ci
 """Properties: no input makes a machine raise, sign, or do unbounded work."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """The release number, and the sentence that refuses another."""
 
 import tomllib

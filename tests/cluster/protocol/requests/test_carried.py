@@ -1,3 +1,4 @@
+# tier: quick
 """A relayed message is accepted only if a handler expects its kind and it comes from a peer in this cluster."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A device accepts a draft only if it pays what was entered, returns the rest as change, and keeps to the fee."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """An instruction proves one digest of one client for one wallet, and no machine accepts it as a message."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A proposal to all nodes is signed only within its limits, and asks for consents only while it can take effect."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """A request's note carries a text, payees' names and an origin, and none can pose as another."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """A device takes only the kind of result that it asked the wallet service for, and raises any other as an error."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """Partial signatures that do not fit a request with a co-signer are refused, and so is an oversized request."""
 
 import pytest

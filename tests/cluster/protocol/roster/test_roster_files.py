@@ -1,3 +1,4 @@
+# tier: quick
 """A roster is built only from public parts that this release can read, and each member checks its own entry."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: quick
 """Charters of every kind: validation, the syntax that users write, and what owners see before they approve."""
 
 from __future__ import annotations

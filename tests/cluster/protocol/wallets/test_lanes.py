@@ -1,3 +1,4 @@
+# tier: quick
 """Each client has address indexes of its own."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """A recovery leaf's timelock is compared with the present, by the chain or else by the clock."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """A leaf without nodes: the heir signs a PSBT alone, and `assent psbt import` finalises it."""
 
 from __future__ import annotations

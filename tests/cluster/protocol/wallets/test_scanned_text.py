@@ -1,3 +1,4 @@
+# tier: quick
 """A backup's codes are found in whatever text a scanner, an editor or a mail program leaves."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: quick
 """The judge of a real node: restoring state, keeping time and budgets, and failing closed."""
 
 from __future__ import annotations

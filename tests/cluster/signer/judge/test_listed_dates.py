@@ -1,3 +1,4 @@
+# tier: quick
 """The packed dates of a payee list give each payee its own date, and no other script any."""
 
 from cluster.protocol.records.journal import PolicyListsRecord

@@ -1,3 +1,4 @@
+# tier: quick
 """Each faulty step of key generation is refused with its own code, and leaves the node without a wallet."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """A node's date of a wallet, from which scans start, is never later than the wallet's coins."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """The order of a peer's boots is proven by echoes and heights, never by order of arrival."""
 
 from __future__ import annotations

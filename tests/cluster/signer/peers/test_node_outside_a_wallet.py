@@ -1,3 +1,4 @@
+# tier: all
 """A later node never accepts the votes that only a channel wallet still needs, and must not wait for them."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Altered, old, mixed and swapped bundles are rejected with an error before the owner is asked."""
 
 from contextlib import suppress

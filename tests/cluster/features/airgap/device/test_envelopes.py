@@ -1,3 +1,4 @@
+# tier: quick
 """Data that has crossed the air gap is told apart as foreign, damaged, altered or of another release."""
 
 from hashlib import sha256

@@ -1,3 +1,4 @@
+# tier: all
 """With an honest coordinator, one malicious node or client cannot waste a round trip or exhaust a resource."""
 
 import dataclasses

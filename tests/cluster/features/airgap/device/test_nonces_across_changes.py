@@ -1,3 +1,4 @@
+# tier: all
 """No nonce made for old shares signs with new ones, and a bundle or answer from before a change blames nobody."""
 
 import pytest

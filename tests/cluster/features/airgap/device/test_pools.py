@@ -1,3 +1,4 @@
+# tier: all
 """With two air-gapped signers in a quorum, each pooled nonce is used once, whatever happens to the disk."""
 
 from contextlib import nullcontext

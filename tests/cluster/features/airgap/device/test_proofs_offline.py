@@ -1,3 +1,4 @@
+# tier: all
 """An air-gapped signer shows a proof that it has read itself, and signs it only after its owner's checks."""
 
 from types import SimpleNamespace

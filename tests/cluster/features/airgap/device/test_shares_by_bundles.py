@@ -1,3 +1,4 @@
+# tier: all
 """An air-gapped signer deals, receives and acknowledges shares by bundles and members files, days later."""
 
 import pytest

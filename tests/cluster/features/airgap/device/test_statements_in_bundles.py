@@ -1,3 +1,4 @@
+# tier: all
 """An air-gapped signer judges by the coin statements in its bundle, if enough of its oracles agree."""
 
 import re

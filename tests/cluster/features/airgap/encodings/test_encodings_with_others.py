@@ -1,3 +1,4 @@
+# tier: all
 """Interoperability: zbar, Chromium and npm libraries decode our frames, and we decode those of the libraries."""
 
 import json

@@ -1,3 +1,4 @@
+# tier: all
 """Status, doctor, the metrics and notifications tell a member's owner and a client what channels need."""
 
 import json

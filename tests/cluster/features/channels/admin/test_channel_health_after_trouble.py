@@ -1,3 +1,4 @@
+# tier: all
 """After lost records, a missed deadline or a change of members, monitoring says what is true and guards the coins."""
 
 import dataclasses

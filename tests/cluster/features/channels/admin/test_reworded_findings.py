@@ -1,3 +1,4 @@
+# tier: quick
 """Which part of a line about channels is our advice."""
 
 import pytest

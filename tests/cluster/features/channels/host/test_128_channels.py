@@ -1,3 +1,4 @@
+# tier: all
 """A wallet of 7 members with all the channels that it can have, whose peers fill them."""
 
 from worlds.bolt_peer import BoltPeer

@@ -1,3 +1,4 @@
+# tier: all
 """Every disk is lost. The seed phrases and a backup make the peer close, and the members sweep our output."""
 
 import json

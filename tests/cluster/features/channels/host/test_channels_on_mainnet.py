@@ -1,3 +1,4 @@
+# tier: all
 """With the constants of mainnet and the ready policy: what is refused, and a channel's life under a cap."""
 
 from types import SimpleNamespace

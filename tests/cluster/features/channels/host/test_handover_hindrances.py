@@ -1,3 +1,4 @@
+# tier: all
 """A change of members meets a slow member, a sleeper, a revoked commitment, and a change of the host."""
 
 import pytest

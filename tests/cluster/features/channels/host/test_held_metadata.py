@@ -1,3 +1,4 @@
+# tier: all
 """The host holds metadata within its bounds, and evicts none before it expires."""
 
 import tracemalloc

@@ -1,3 +1,4 @@
+# tier: all
 """A channel pays while its fee rate rises and falls, whichever side funds it."""
 
 from hashlib import sha256

@@ -1,3 +1,4 @@
+# tier: all
 """The host tells an owner why nothing is forwarded, and on which member to act."""
 
 import pytest

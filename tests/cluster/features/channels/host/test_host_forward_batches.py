@@ -1,3 +1,4 @@
+# tier: all
 """Waiting for a full batch costs a forward neither its place nor its time, and every wait ends by itself."""
 
 import pytest

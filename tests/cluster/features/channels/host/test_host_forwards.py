@@ -1,3 +1,4 @@
+# tier: all
 """The host forwards what members allow, and fails the rest as BOLT 4 says, without an entry where it can."""
 
 from hashlib import sha256

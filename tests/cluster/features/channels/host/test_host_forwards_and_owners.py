@@ -1,3 +1,4 @@
+# tier: all
 """An open forward ends rightly although the owners freeze the wallet, rescue it or change its members."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Nothing that a payer, a peer or a member does during a forward harms the other channel or stops the log."""
 
 from itertools import count

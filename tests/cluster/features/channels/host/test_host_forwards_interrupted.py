@@ -1,3 +1,4 @@
+# tier: all
 """A forward ends rightly across restarts, reconnections, a new host, new members and a forced close."""
 
 from itertools import count

@@ -1,3 +1,4 @@
+# tier: all
 """A member is replaced under an open channel, with real nodes, resharing and host. `new` replaces the last node."""
 
 import pytest

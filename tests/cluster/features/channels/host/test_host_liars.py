@@ -1,3 +1,4 @@
+# tier: all
 """One lying or silent member of a 3-of-4 stops nothing, and no figure comes from it."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """A channel that cannot go on closes with nobody at a keyboard: after a warning, with the peer, or else by force."""
 
 import re

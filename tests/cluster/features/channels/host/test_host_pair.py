@@ -1,3 +1,4 @@
+# tier: all
 """Two clusters hold a channel with each other, so that both funding keys are threshold keys."""
 
 from types import SimpleNamespace

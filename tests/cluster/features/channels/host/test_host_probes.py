@@ -1,3 +1,4 @@
+# tier: all
 """Commitments that pay nothing use a book slowly, and hold up no payment."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """Restarts, lost records and broken connections lose nothing, and cost no exit lock unless a signature needs one."""
 
 import os

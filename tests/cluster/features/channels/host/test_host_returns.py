@@ -1,3 +1,4 @@
+# tier: all
 """The host brings a restored member back by itself, and upgrades the log for that only if every member allows it."""
 
 from msgspec.structs import replace

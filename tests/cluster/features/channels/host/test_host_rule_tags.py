@@ -1,3 +1,4 @@
+# tier: all
 """A client is told by which rule a channel of another type, or with another coin, does not open."""
 
 from worlds import bolt_peer

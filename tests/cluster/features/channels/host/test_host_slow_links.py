@@ -1,3 +1,4 @@
+# tier: all
 """Slow links cause no needless entries or repeats, and no backlog delays a duty. All times are simulated."""
 
 from collections import Counter

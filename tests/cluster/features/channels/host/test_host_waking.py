@@ -1,3 +1,4 @@
+# tier: all
 """The host works on a member's reply only if a round can end, and then at once."""
 
 import pytest

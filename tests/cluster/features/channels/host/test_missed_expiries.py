@@ -1,3 +1,4 @@
+# tier: all
 """A payment of ours that expired while the machines were off forces no exit, since they may be an old copy."""
 
 import pytest

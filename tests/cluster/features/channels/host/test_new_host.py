@@ -1,3 +1,4 @@
+# tier: all
 """Another coordinator becomes the host on the approval of t owners, and nobody else gets the node key."""
 
 from types import SimpleNamespace

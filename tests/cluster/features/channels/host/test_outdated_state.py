@@ -1,3 +1,4 @@
+# tier: all
 """Machines go back to one copy together with their anchors, so that only the peer knows that their state is old."""
 
 import pytest

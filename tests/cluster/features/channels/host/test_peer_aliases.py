@@ -1,3 +1,4 @@
+# tier: all
 """Eclair's `channel_update` names the real id, but it forwards into an unannounced channel only by its alias."""
 
 import pytest

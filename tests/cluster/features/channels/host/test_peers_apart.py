@@ -1,3 +1,4 @@
+# tier: all
 """Peers that are busy or silent hold up neither other peers' payments nor a change of members."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """The quickest members sign, and a hostile one gains little by being quick. All times are simulated."""
 
 from dataclasses import replace

@@ -1,3 +1,4 @@
+# tier: all
 """A member or the host is recovered from its keys and the backups, while a channel is open."""
 
 from types import SimpleNamespace

@@ -1,3 +1,4 @@
+# tier: all
 """A change of a channel wallet's members meets a restored member, an old state, or a host without its books."""
 
 import pytest

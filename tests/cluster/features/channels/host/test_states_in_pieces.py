@@ -1,3 +1,4 @@
+# tier: all
 """Members, coordinators and clients pass on states in pieces, and peers share no limit."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """A payment's last revocation waits for the next payment's entry, and nothing else waits for that."""
 
 import pytest

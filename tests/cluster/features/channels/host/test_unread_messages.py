@@ -1,3 +1,4 @@
+# tier: quick
 """What a peer sends takes little memory and time while it waits to be read."""
 
 import pytest

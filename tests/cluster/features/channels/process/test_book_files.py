@@ -1,3 +1,4 @@
+# tier: quick
 """The host's book files: verified while they arrive and whenever they are read, bounded, and safe in a crash."""
 
 import os

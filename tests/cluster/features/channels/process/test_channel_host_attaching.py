@@ -1,3 +1,4 @@
+# tier: quick
 """A coordinator gives its host sockets only once a wallet names it, and survives an address that is in use."""
 
 import socket

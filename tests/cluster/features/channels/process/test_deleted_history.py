@@ -1,3 +1,4 @@
+# tier: all
 """Members and the host delete their history with a clock that is years ahead, and keep all that is still needed."""
 
 import pytest

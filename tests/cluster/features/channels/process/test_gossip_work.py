@@ -1,3 +1,4 @@
+# tier: quick
 """Gossip stays out of the host's turns, takes little of each, and survives a restart."""
 
 import sqlite3

@@ -1,3 +1,4 @@
+# tier: quick
 """A node without a chain backend joins a channel wallet only if its oracles and its fellows can make up for that."""
 
 import pytest

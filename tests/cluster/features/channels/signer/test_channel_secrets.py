@@ -1,3 +1,4 @@
+# tier: quick
 """Members' nonces and parts for channels, and the public side that combines them."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """Only a spend that looks like the fee of a commitment may wait before it is charged to the budgets."""
 
 import pytest

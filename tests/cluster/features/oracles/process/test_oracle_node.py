@@ -1,3 +1,4 @@
+# tier: quick
 """A node as an oracle: its settings, the tags of its backends, and when it may trust its chain watcher."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A standalone oracle's socket and a coordinator's links to it, each also against a peer that misbehaves."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: quick
 """A coordinator's prover finds a chain backend, says why it cannot answer, and queues a bounded number of queries."""
 
 from contextlib import closing

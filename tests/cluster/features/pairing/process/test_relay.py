@@ -1,3 +1,4 @@
+# tier: ci
 """A coordinator relays an invitation for as long as its inviter's command runs, and lets it do nothing else."""
 
 from __future__ import annotations

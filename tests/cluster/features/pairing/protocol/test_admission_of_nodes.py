@@ -1,3 +1,4 @@
+# tier: ci
 """New nodes agree with an inviter on their keys, policies and threshold, and nobody between them can swap one."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """The approval table of every built-in set-up never claims more protection than the nodes' policies enforce."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: ci
 """The state machine that follows key generation after a pairing."""
 
 from __future__ import annotations

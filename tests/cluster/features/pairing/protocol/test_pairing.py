@@ -1,3 +1,4 @@
+# tier: ci
 """Pairing: what each screen shows, which devices are admitted, and the effect of an interruption."""
 
 import pytest

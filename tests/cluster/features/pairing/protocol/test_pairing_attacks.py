@@ -1,3 +1,4 @@
+# tier: ci
 """Every attack on a pairing changes the confirmation codes, or fails before anything is written."""
 
 import os

@@ -1,3 +1,4 @@
+# tier: ci
 """The analysis of single losses agrees with a running cluster, for the ready policies of today and of release 0.2."""
 
 import pytest

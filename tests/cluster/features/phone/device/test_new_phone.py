@@ -1,3 +1,4 @@
+# tier: all
 """A new phone takes a lost node's place, and is recovered from its words and its parcel afterwards."""
 
 import asyncio

@@ -1,3 +1,4 @@
+# tier: quick
 """The TLS key of the app's listener, and its pin."""
 
 import hashlib

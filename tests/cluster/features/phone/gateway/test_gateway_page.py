@@ -1,3 +1,4 @@
+# tier: quick
 """The phone app as the gateway serves it over HTTP and HTTPS, and as it is exported for a web host."""
 
 from __future__ import annotations

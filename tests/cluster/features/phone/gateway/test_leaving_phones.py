@@ -1,3 +1,4 @@
+# tier: all
 """The gateway after a change of nodes: a retiring phone may still connect, and a lost one may not."""
 
 from types import SimpleNamespace

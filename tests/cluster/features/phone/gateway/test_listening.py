@@ -1,3 +1,4 @@
+# tier: quick
 """The address that the gateway listens on with `assent start --phone`."""
 
 import socket

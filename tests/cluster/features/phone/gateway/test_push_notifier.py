@@ -1,3 +1,4 @@
+# tier: quick
 """Web Push and the `tell` command: who is notified, how often, and what is never revealed."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# tier: all
 """Every payment reaches a proven end: under load, too late, after a restart, and from a hostile client."""
 
 import os

@@ -1,3 +1,4 @@
+# tier: all
 """An honest host adds no HTLC to a payment that was stopped, whatever verdicts it has."""
 
 import pytest

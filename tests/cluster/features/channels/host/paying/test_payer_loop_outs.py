@@ -1,3 +1,4 @@
+# tier: all
 """The host pays a loop out through the named channel, and carries its proof to members of every kind."""
 
 from msgspec.structs import replace

@@ -1,3 +1,4 @@
+# tier: all
 """The host has no member book a payment before it has the rejections that it missed."""
 
 from worlds.channel_members import Nodes, made

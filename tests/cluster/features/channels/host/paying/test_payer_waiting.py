@@ -1,3 +1,4 @@
+# tier: all
 """A payment that people must approve is an ordinary job of the coordinator, which never signs."""
 
 from itertools import pairwise
