@@ -28,11 +28,14 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-          # A test looks up each release's commit in the history, and the soak installs some of them.
+          # The soak installs the last release from the history.
           fetch-depth: 0
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          python-version: "3.14"
+          # The last one is the default. The quick tier and the vectors run on 3.13.
+          python-version: |
+            3.13
+            3.14
       # Go builds btcd and lnd. Node builds the phone's page and drives the browser.
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:

@@ -86,7 +86,7 @@ def test_uv_downloads_a_python_only_if_it_has_none(tmp_path: Path, has_one: bool
         ),
         ({"apt": ""}, "sudo apt install pipx && pipx install uv"),
         ({"apt": "", "pipx": ""}, "pipx install uv"),
-        ({"dnf": ""}, "sudo dnf install python3.14"),
+        ({"dnf": ""}, "sudo dnf install python3.13"),
         ({"brew": ""}, "brew install python@3.14"),
         ({"pacman": ""}, "sudo pacman -S uv"),
         ({"uv": "exit 2"}, "uv python install 3.14"),
