@@ -341,8 +341,7 @@ def canonical(profile: Profile) -> bytes:
             profile.freeze_ms.value if profile.base is not None else profile.others_freeze_ms,
             profile.drills.value if profile.base is not None else profile.drills_a_day,
             None if profile.base is None else canonical(profile.base),
-            # Appended only if present, so that profiles without them keep the digest that older releases
-            # compute.
+            # Appended only if present, so that profiles without them keep the digest that is stored with them.
             *((tuple(sorted(files)),) if files else ()),
             *(() if profile.swaps is None else (profile.swaps.plain(),)),
             *(() if profile.chain is None else (profile.chain.plain(),)),

@@ -92,4 +92,4 @@ def test_a_new_token_leaves_addresses_for_others_and_one_of_an_earlier_release_k
                 raise AssertionError("never refused")
 
             assert until_refused(new, "new") == (750, "too-many-unpaid")
-            assert until_refused(structs.replace(new, ext=()), "old") == (150, "index-beyond-gap")
+            assert until_refused(structs.replace(new, max_unpaid=None), "old") == (150, "index-beyond-gap")

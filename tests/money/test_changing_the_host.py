@@ -82,7 +82,7 @@ def test_the_service_follows_the_owners_and_not_a_coordinators_word(purse):
 
 def test_the_locks_in_the_file_of_release_14_are_recorded_once(purse, monkeypatch):
     record = invoicing._record
-    monkeypatch.setattr(invoicing, "_record", lambda *given: replace(record(*given), ext=()))
+    monkeypatch.setattr(invoicing, "_record", lambda *given: replace(record(*given), lock=None))
     payment_hash = bytes.fromhex(purse("invoice", "create", "5000sat")["payment_hash"])
     with purse.opened() as (_, wallet):
         file = purse.datadir.path / f"invoice-locks-{wallet.ledger.wallet_id.hex()[:16]}"

@@ -150,7 +150,7 @@ def test_two_quotes_give_one_payment_whose_instruction_covers_its_source(purse, 
         payment = wallet.ledger.index.load(bytes.fromhex(first.payment.id))
         authority, order = Authority.of(client, wallet.ledger.wallet_id), payment.channel.order
         assert authority.has_signed(payment.record, order)
-        assert not authority.has_signed(structs.replace(payment.record, ext=()), order)
+        assert not authority.has_signed(structs.replace(payment.record, source=None), order)
 
 
 def test_a_used_hash_is_no_success(purse, payee, shop, server):

@@ -8,7 +8,7 @@ import sqlite3
 import pytest
 from stored.old_payments import DAY_S, OldClient
 
-from assent._client.payment_state.migration.rows import OLD_TABLES, parse_intention
+from assent_migrations.payments.rows import OLD_TABLES, parse_intention
 from cluster.admin.dates import local_date
 from cluster.process.party import opened
 from cluster.protocol.records.payments import PaymentKind

@@ -16,13 +16,13 @@ from stored.old_payments import OldClient
 from worlds.homely import PASS
 
 from assent._client.books.holdings import balance
-from assent._client.payment_state.migration import steps
-from assent._client.payment_state.migration.rows import OLD_TABLES
-from assent._client.payment_state.upgrade import restore_old_requests
 from assent._client.syncing.state import open_wallet
 from assent.cli.commands import run
 from assent.cli.known_wallet import known_wallet
 from assent.events import ignore
+from assent_migrations.payments import steps
+from assent_migrations.payments.noticing import restore_old_requests
+from assent_migrations.payments.rows import OLD_TABLES
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.io.walletdb.sqlite_file import SqliteFile

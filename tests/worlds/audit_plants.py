@@ -87,7 +87,7 @@ def signs_without_treasurers(world: AuditedCompany) -> None:
     """Its log shows no treasurer's approval, and it does not claim one."""
     with (
         storing(world, ApproverReplyRecord),
-        storing(world, SignedRecord, lambda body: replace(body, ext=())),
+        storing(world, SignedRecord, lambda body: replace(body, asked=False)),
     ):
         assert world.pay(*QUORUM)
 

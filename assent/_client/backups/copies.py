@@ -77,8 +77,11 @@ def has_complete_copy_outside(datadir: DataDir, wallet_id: str) -> bool:
 
 def has_shares_outside(datadir: DataDir, wallet_id: str, holders: Holders) -> bool:
     """Return True if such a copy is known to restore the shares of this epoch."""
-    of_release_7 = f"shares-{holders.number}"
-    return any(exists(_marker(datadir, wallet_id, kind)) for kind in (_shares_kind(holders), of_release_7))
+    if exists(_marker(datadir, wallet_id, _shares_kind(holders))):
+        return True
+    from assent_migrations.backup_markers import shares_kind
+
+    return exists(_marker(datadir, wallet_id, shares_kind(holders.number)))
 
 
 def has_policies_outside(datadir: DataDir, wallet_id: str, notes: Sequence[SignedNote]) -> bool:

@@ -147,7 +147,7 @@ class Changes:
 
 def start_log(book: WalletDb) -> None:
     """Create the log unless it exists. Call this after `index_signers`, and outside `reading` and `writing`."""
-    # A log from release 14 lacks the movements that were booked before this call.
+    # Without this trigger, movements were booked unseen.
     is_whole = book.rows("SELECT 1 FROM sqlite_schema WHERE name = 'books_movement_insert'")
     book.lay_out(_LOG)
     if not is_whole or not book.rows("SELECT 1 FROM books_change LIMIT 1"):

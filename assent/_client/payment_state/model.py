@@ -357,7 +357,7 @@ class Payment:
     def has_rate(self, attempt: Attempt, rate_kvb: int | None) -> bool:
         """Return True if an attempt was drafted at this fee rate, or if no rate is given.
 
-        Earlier releases did not store the rate, so for their attempts any rate counts that gives the same fee.
+        An attempt without an instruction may not know its rate, so any rate counts that gives the same fee.
         """
         record = attempt.record
         if rate_kvb is None or record.instruction is not None:

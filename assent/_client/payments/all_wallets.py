@@ -71,7 +71,7 @@ class AllWallets:
         return [name for name in self._names[1:] if self._entries[name].charter.wallet_id in ids]
 
     def with_key(self, key: str) -> Iterator[tuple[str, bytes]]:
-        """Yield the wallet and the id of the payment with this key. Up to release 13, each wallet could have one."""
+        """Yield the wallet and the id of the payment with this key, in each wallet that has one."""
         for name, ledger in self if key.isprintable() else ():
             if (payment_id := ledger.index.with_key(key)) is not None:
                 yield name, payment_id

@@ -1,6 +1,6 @@
 """The price source: `price.yaml`, beside the client's config.yaml.
 
-It is a file of its own because earlier releases refuse unknown keys in the others. The URL may hold an API key, so no
+The URL may hold an API key, so no
 message repeats more than its host.
 """
 

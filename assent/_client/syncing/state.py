@@ -17,10 +17,10 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import restore_swaps
-from assent._client.payment_state.upgrade import record_missing, restore_old_requests
 from assent._client.payment_state.upkeep import refresh
 from assent._client.swap_proofs import with_swap_proofs
 from assent.events import Progress, ignore
+from assent_migrations.payments.noticing import record_old_payments, restore_old_requests
 from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.devices.activity import ListedRequest
 from cluster.devices.client_wallets import Proposed
@@ -273,7 +273,9 @@ def open_wallet(
         wallet = stack.enter_context(_opened_database(progress, datadir, known, party))
         ledger = wallet.ledger
         with ledger.locked():  # this also indexes the records
-            record_missing(ledger, known.wallet, progress)
+            record_old_payments(ledger, known.wallet, progress)
+            ledger.labels.record_missing()
+            ledger.record_facts()
         if ledger.labels.were_lost():
             progress(LabelsLost(str(ledger.labels.marker)))
         yield wallet

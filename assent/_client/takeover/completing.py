@@ -5,9 +5,9 @@ from __future__ import annotations
 from assent._client.datadir.records import wallets_of_client
 from assent._client.deliveries.recorded import settle_webhooks
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.upgrade import record_missing
 from assent._client.tokens.tokens import read_tokens
 from assent.events import Progress, ignore
+from assent_migrations.payments.noticing import record_old_payments
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
@@ -29,6 +29,7 @@ def complete_log(party: Party, keys: ConnectionKeys, progress: Progress = ignore
         with WalletDb.opened(party.datadir, wallet) as book:
             ledger = Ledger(book, wallet_id, party, progress)
             with ledger.locked(keep=True):
-                record_missing(ledger, wallet, progress)
+                record_old_payments(ledger, wallet, progress)
+                ledger.labels.record_missing()
                 ledger.record_facts(all_of_them=True)
     settle_webhooks(progress, party, keys, even_none=True)

@@ -64,7 +64,7 @@ class Retirement:
     unfinished: tuple[str, ...]
     undealt: tuple[str, ...]
     old_keys: tuple[str, ...] = ()
-    """The members on this device that keep keys from the old seed phrase, as after a change made by release 7."""
+    """The members on this device that keep keys from the old seed phrase."""
     uncopied: tuple[str, ...] = ()
     """The wallets of which this device has verified no copy of the new backup on another disk."""
 

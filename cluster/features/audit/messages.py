@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.protocol.messages.codec import BadMessage, Message, encode, header_of, open_message
+from cluster.protocol.messages.codec import BadMessage, Message, encode, header_of, open_inner
 from cluster.protocol.messages.kinds import (
     Beats,
     Heartbeat,
@@ -103,7 +103,7 @@ class Messages:
                 return
             if header.cluster_id != self.roster.cluster_id or not self.roster.role_of(header.sender):
                 raise BadMessage("letter-stranger", "the sender or cluster id is not in this roster")
-            message = open_message(signed.letter, signed.signature, header.sender)
+            message = open_inner(signed, header.kind)
         except BadMessage:
             self.worthless += 1
             return

@@ -218,10 +218,13 @@ def _spend(run: Run, record: SignedRecord) -> Spend | str:
     if isinstance(subject, str):
         return f"the signed spend's request is missing or invalid: {subject}"
     judged, initiator = run.as_judged(subject, record), _name_of(run, subject.client)
-    for reads_proofs in (True, False):  # release 1 recorded a swap under its address
-        spend = _from_request(judged, record.budget_ms, initiator, reads_proofs=reads_proofs)
-        if spend == _from_record(record):
-            return spend
+    spend = _from_request(judged, record.budget_ms, initiator)
+    if spend == _from_record(record):
+        return spend
+    from assent_migrations.signed_spends import payments_by_address
+
+    if (stored := replace(spend, payments=payments_by_address(judged.spend))) == _from_record(record):
+        return stored
     return "the recorded amounts, coins or recipients differ from the client's signed request"
 
 
@@ -231,17 +234,14 @@ def _name_of(run: Run, client: bytes) -> str:
     return run.roster.name_of(client) if node is None else node.name
 
 
-def _from_request(subject: Subject, at_ms: int, initiator: str, *, reads_proofs: bool) -> Spend:
+def _from_request(subject: Subject, at_ms: int, initiator: str) -> Spend:
     return Spend(
         subject.spend_id,
         at_ms,
         subject.spend.sent_sats + subject.spend.fee_sats,
         subject.spend.fee_sats,
         tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in subject.spend.inputs),
-        tuple(
-            (out.payee if reads_proofs else out.script_pubkey, out.amount_sats)
-            for out in subject.spend.outputs_to_others
-        ),
+        tuple((out.payee, out.amount_sats) for out in subject.spend.outputs_to_others),
         initiator,
     )
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from cluster.errors import StorageFault
 from cluster.io.storage.copying import remove_with_logs
 from cluster.io.storage.files import create_private
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.log import Head
 
 __all__ = ["Index"]
@@ -22,7 +23,7 @@ CREATE TABLE IF NOT EXISTS upto (one INTEGER PRIMARY KEY CHECK (one = 1), height
 class Index:
     """An index that finds the numbers of the records that mention a given request, coin or payee.
 
-    It is only a cache: if it is damaged or belongs to another database, it is discarded and rebuilt.
+    It is only a cache: if it is damaged or belongs to another database or release, it is discarded and rebuilt.
     """
 
     def __init__(self, database: Path) -> None:
@@ -43,6 +44,10 @@ class Index:
             connection.execute("PRAGMA synchronous = NORMAL")  # entries lost in a power failure are rebuilt
             connection.executescript(_TABLES)
             row = connection.execute("SELECT height, hash FROM upto").fetchone()
+            if connection.execute("PRAGMA user_version").fetchone()[0] != RELEASE:
+                if row is not None:
+                    raise ValueError("each release has look-up keys of its own")
+                connection.execute(f"PRAGMA user_version = {RELEASE}")
             self._upto = Head() if row is None else Head(int(row[0]), bytes(row[1]))
         except BaseException:
             connection.close()

@@ -211,7 +211,7 @@ class Labels:
         """Return True if there are no labels, although the user has not removed them."""
         if not self._has_any():
             return exists(self.marker)
-        self._mark()  # earlier releases wrote no marker
+        self._mark()  # the marker may be missing, as after a failed write
         return False
 
     def _has_any(self) -> bool:

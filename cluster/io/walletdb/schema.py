@@ -1,4 +1,4 @@
-"""The tables and views that hold a wallet's chain data, and the upgrade from earlier versions."""
+"""The tables and views that hold a wallet's chain data."""
 
 from __future__ import annotations
 
@@ -7,46 +7,31 @@ from contextlib import closing
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.io.presence import exists
-from cluster.io.storage.files import write_private
 from cluster.io.walletdb.sqlite_file import SqliteFile
-from taproot import OWN_INDEXES
 
 VERSION = 3
 
-_VERSION_1 = """
-CREATE TABLE IF NOT EXISTS script (script BLOB PRIMARY KEY, branch INTEGER, place INTEGER) STRICT, WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS block (height INTEGER PRIMARY KEY, hash BLOB) STRICT;
-CREATE TABLE IF NOT EXISTS tx
-    (txid BLOB PRIMARY KEY, raw BLOB, height INTEGER, at_s INTEGER, minted INTEGER, fee INTEGER) STRICT, WITHOUT ROWID;
-CREATE INDEX IF NOT EXISTS tx_height ON tx (height);
-CREATE TABLE IF NOT EXISTS coin
-    (txid BLOB, vout INTEGER, branch INTEGER, place INTEGER, sats INTEGER, PRIMARY KEY (txid, vout))
-    STRICT, WITHOUT ROWID;
-CREATE INDEX IF NOT EXISTS coin_place ON coin (branch, place);
-CREATE TABLE IF NOT EXISTS spend
-    (txid BLOB, vout INTEGER, by BLOB, PRIMARY KEY (txid, vout, by)) STRICT, WITHOUT ROWID;
-CREATE INDEX IF NOT EXISTS spend_by ON spend (by);
-"""
-
-MARK_SPENT = """
-UPDATE coin SET spent = EXISTS (SELECT 1 FROM spend s CROSS JOIN tx t ON t.txid = s.by
-    WHERE s.txid = coin.txid AND s.vout = coin.vout AND t.height IS NOT NULL)
-"""
-
-_VERSION_2 = f"""
--- The hash of the block that was shown to hold the transaction.
-ALTER TABLE tx ADD COLUMN block BLOB;
--- The height of the chain when a reorg removed the transaction, and whether we gave it up since.
-ALTER TABLE tx ADD COLUMN removed_at INTEGER;
-ALTER TABLE tx ADD COLUMN reverted INTEGER NOT NULL DEFAULT 0;
--- Whether a confirmed transaction spends the coin, and whether a UTXO scan failed to list it.
-ALTER TABLE coin ADD COLUMN spent INTEGER NOT NULL DEFAULT 0;
-ALTER TABLE coin ADD COLUMN unlisted INTEGER NOT NULL DEFAULT 0;
-{MARK_SPENT};
-CREATE INDEX tx_block ON tx (height, block) WHERE block IS NOT NULL;
-CREATE INDEX coin_unspent ON coin (txid, vout) WHERE NOT spent AND NOT unlisted;
+_TABLES = """
+CREATE TABLE script (script BLOB PRIMARY KEY, branch INTEGER, place INTEGER) STRICT, WITHOUT ROWID;
 CREATE INDEX script_place ON script (branch, place);
+CREATE TABLE block (height INTEGER PRIMARY KEY, hash BLOB) STRICT;
+
+-- `block` is the hash of the block that was shown to hold the transaction. `removed_at` is the height of the chain
+-- when a reorg removed it, and `reverted` whether we gave it up since.
+CREATE TABLE tx (txid BLOB PRIMARY KEY, raw BLOB, height INTEGER, at_s INTEGER, minted INTEGER, fee INTEGER,
+    block BLOB, removed_at INTEGER, reverted INTEGER NOT NULL DEFAULT 0) STRICT, WITHOUT ROWID;
+CREATE INDEX tx_height ON tx (height);
+CREATE INDEX tx_block ON tx (height, block) WHERE block IS NOT NULL;
+
+-- `spent` says whether a confirmed transaction spends the coin, and `unlisted` whether a UTXO scan failed to list it.
+CREATE TABLE coin (txid BLOB, vout INTEGER, branch INTEGER, place INTEGER, sats INTEGER,
+    spent INTEGER NOT NULL DEFAULT 0, unlisted INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (txid, vout))
+    STRICT, WITHOUT ROWID;
+CREATE INDEX coin_place ON coin (branch, place);
+CREATE INDEX coin_unspent ON coin (txid, vout) WHERE NOT spent AND NOT unlisted;
+CREATE INDEX change_unspent ON coin (place) WHERE branch = 1 AND NOT spent AND NOT unlisted;
+CREATE TABLE spend (txid BLOB, vout INTEGER, by BLOB, PRIMARY KEY (txid, vout, by)) STRICT, WITHOUT ROWID;
+CREATE INDEX spend_by ON spend (by);
 
 -- `cluster.io.walletdb.scans` explains the next three tables.
 CREATE TABLE scan
@@ -54,11 +39,24 @@ CREATE TABLE scan
 CREATE TABLE scan_branch (branch INTEGER PRIMARY KEY, covered INTEGER, partial_from INTEGER) STRICT;
 CREATE TABLE scan_start
     (branch INTEGER, place INTEGER, height INTEGER, PRIMARY KEY (branch, place)) STRICT, WITHOUT ROWID;
-INSERT INTO scan SELECT '', coalesce(max(height), -1), coalesce(max(height), -1), -1, 0, NULL FROM block;
-INSERT INTO scan_branch SELECT column1, (SELECT count(*) FROM script WHERE branch = column1), 0 FROM (VALUES (0), (1));
-INSERT INTO scan_start SELECT branch, 0, 0 FROM scan_branch WHERE covered;
-UPDATE tx SET removed_at = (SELECT reached FROM scan) WHERE height IS NULL AND fee IS NULL;
-"""  # noqa: S608
+INSERT INTO scan VALUES ('', -1, -1, -1, 0, NULL);
+INSERT INTO scan_branch VALUES (0, 0, 0), (1, 0, 0);
+
+-- The own change addresses that were ever paid, in the order in which they were last paid or spent from.
+CREATE TABLE change_use (turn INTEGER PRIMARY KEY, place INTEGER UNIQUE) STRICT;
+-- The coin whose label a change coin inherits: the deposit, or labelled change, behind each largest input.
+CREATE TABLE coin_source
+    (txid BLOB, vout INTEGER, source_txid BLOB, source_vout INTEGER, PRIMARY KEY (txid, vout)) STRICT, WITHOUT ROWID;
+-- It has a row from the labelling of spent change until `coin_source` is filled again.
+CREATE TABLE stale_sources (is_stale INTEGER PRIMARY KEY) STRICT;
+CREATE TABLE label
+    (kind TEXT, ref TEXT, label TEXT, spendable INTEGER, PRIMARY KEY (kind, ref)) STRICT, WITHOUT ROWID;
+"""
+
+MARK_SPENT = """
+UPDATE coin SET spent = EXISTS (SELECT 1 FROM spend s CROSS JOIN tx t ON t.txid = s.by
+    WHERE s.txid = coin.txid AND s.vout = coin.vout AND t.height IS NOT NULL)
+"""
 
 _COIN_REF = "".join(f"lower(hex(substr(c.txid, {at}, 1))) || " for at in range(32, 0, -1)) + "':' || c.vout"
 """SQL for the `TXID:INDEX` by which a label names the coin `c`."""
@@ -83,27 +81,6 @@ INSERT INTO coin_source SELECT * FROM found;
 DROP TABLE heir;
 """  # noqa: S608
 """Fills `coin_source` from the whole history."""
-
-_VERSION_3 = f"""
--- The own change addresses that were ever paid, in the order in which they were last paid or spent from.
-CREATE TABLE change_use (turn INTEGER PRIMARY KEY, place INTEGER UNIQUE) STRICT;
-INSERT INTO change_use (place) SELECT c.place FROM coin c LEFT JOIN spend s USING (txid, vout)
-    JOIN tx t ON t.txid = coalesce(s.by, c.txid) WHERE c.branch = 1 AND c.place < {OWN_INDEXES}
-    GROUP BY c.place ORDER BY max(t.height IS NULL), max(t.height), c.place;
-CREATE INDEX change_unspent ON coin (place) WHERE branch = 1 AND NOT spent AND NOT unlisted;
-
--- The coin whose label a change coin inherits: the deposit, or labelled change, behind each largest input.
-CREATE TABLE coin_source
-    (txid BLOB, vout INTEGER, source_txid BLOB, source_vout INTEGER, PRIMARY KEY (txid, vout)) STRICT, WITHOUT ROWID;
--- It has a row from the labelling of spent change until `coin_source` is filled again.
-CREATE TABLE stale_sources (is_stale INTEGER PRIMARY KEY) STRICT;
-CREATE TABLE IF NOT EXISTS label
-    (kind TEXT, ref TEXT, label TEXT, spendable INTEGER, PRIMARY KEY (kind, ref)) STRICT, WITHOUT ROWID;
-{TRACE_SOURCES}
-"""  # noqa: S608
-
-_STEPS = (_VERSION_1, _VERSION_2, _VERSION_3)
-"""The step at position N upgrades a database of version N."""
 
 
 def _view(name: str, roots: str) -> str:
@@ -166,11 +143,11 @@ def _upgrade(database: SqliteFile) -> None:
                 f"{database.file} was written by a newer version of Assent; use that version",
                 code="newer-version",
             )
-        if version == VERSION:
-            return
-        copy = database.file.with_name(f"{database.file.name}.schema-1")
-        if version == 1 and not exists(copy):
-            write_private(copy, db.serialize(), replace=False)
-        for statement in "".join(_STEPS[version:]).split(";"):  # `executescript` would commit first
-            db.execute(statement)
+        if version == 0:
+            for statement in _TABLES.split(";"):  # `executescript` would commit first
+                db.execute(statement)
+        elif version < VERSION:
+            from assent_migrations.wallet_database import upgrade_tables
+
+            upgrade_tables(database.file, db, version)
         db.execute(f"PRAGMA user_version = {VERSION}")

@@ -34,7 +34,7 @@ def without_signing_fields(psbt: bytes) -> bytes:
     """Return a PSBT without its co-signers' nonces and signatures, and anything else unchanged."""
     try:
         frame = read_frame(psbt)
-    except PsbtRefused:  # stored by an earlier release that accepted it; it will never be signed
+    except PsbtRefused:  # a stored request that no longer parses; it will never be signed
         return psbt
     inputs = (
         {key: value for key, value in fields.items() if key[:1] not in _SIGNING_FIELDS}

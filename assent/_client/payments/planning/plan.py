@@ -266,9 +266,9 @@ def withdrawing(plan: Plan, state: PaymentState, displaced: Collection[Payment],
 
 
 def uninstructed(attempt: Attempt, rate_kvb: int | None) -> AttemptRecord | None:
-    """Return the record of an earlier release's unsigned attempt, or None for any other attempt.
+    """Return the record of an unsigned attempt that has no instruction, or None for any other attempt.
 
-    Such an attempt has no instruction. Repeating its command gives it one, and tells the fee rate that was typed.
+    Repeating its command gives it one, and tells the fee rate that was typed.
     """
     record = attempt.record
     if attempt.raw or record.instruction is not None:

@@ -74,6 +74,6 @@ def _unsigned(ledger: Ledger, query: str, since_ms: int) -> Iterator[tuple[bytes
     assert ledger.party is not None  # only a client has payments
     own = ledger.party.datadir.coins_file(ledger.wallet_id).absolute()
     for file in set(paths_in(own.parent, "coins-*.sqlite3")) - {own}:
-        # A database that is damaged, or that an older release wrote, has no queue that is being driven.
+        # A database that is damaged, or that needs an upgrade, has no queue that is being driven.
         with suppress(sqlite3.Error), closing(sqlite3.connect(f"{file.as_uri()}?mode=rw", uri=True)) as db:
             yield from db.execute(query, (since_ms,)).fetchall()

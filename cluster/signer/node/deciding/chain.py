@@ -207,13 +207,12 @@ class ChainHandler:
 
     def _was_requested(self, wallet_id: bytes, spent: Spent) -> bool:
         """Return True if this node received a request for the spend, whatever its verdict."""
-        coins = [point for point, *_ in spent.coins]
         if spent.has_unproven_coins:
             try:
-                return self._tickets.knows_transfer(transfer_id(spent.unsigned_tx), wallet_id, coins)
+                return self._tickets.knows_transfer(transfer_id(spent.unsigned_tx), wallet_id)
             except PsbtRefused:  # an input has a scriptSig
                 return False
-        return self._tickets.knows_spend(self._spend_ids(wallet_id, spent), wallet_id, coins)
+        return self._tickets.knows_spend(self._spend_ids(wallet_id, spent))
 
     def _spend_ids(self, wallet_id: bytes, spent: Spent) -> set[bytes]:
         return {

@@ -46,15 +46,12 @@ from cluster.protocol.records.journal import (
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import (
     RecordLog,
-    coin_mark,
-    request_mark,
     spend_mark,
     transfer_mark,
     transfer_of,
 )
 from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
-from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.precedents import EarlierRefusal
 from cluster.protocol.requests.proof_requests import carries_proof, text_id_in
@@ -71,7 +68,6 @@ from cluster.signer.node.requests.ticket import State, Ticket, TicketTrace, trac
 from cluster.signer.node.requests.waits import Waits
 from policy.judging.rescuing import is_rescue
 from policy.judging.tags import HOURS, awaits_chain
-from taproot import OutPoint
 
 if TYPE_CHECKING:
     from cluster.signer.node.requests.booked import BookedPayments
@@ -152,40 +148,22 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         later = (item for item in self.ended.values() if item.made_at_ms >= ticket.made_at_ms)
         return is_delayed and any(item.final and item.spend_id == spend_id for item in later)
 
-    def knows_spend(self, spend_ids: Collection[bytes], wallet_id: bytes, coins: Iterable[OutPoint]) -> bool:
+    def knows_spend(self, spend_ids: Collection[bytes]) -> bool:
         """Return True if this node received a request with one of these spend ids, whatever its verdict."""
         judged = (item.judged.spend_id for item in self.whole.values() if item.judged is not None)
         if any(i in spend_ids for i in (*judged, *(item.spend_id for item in self.ended.values()))):
             return True
-        if any(True for spend_id in spend_ids for _ in self.chain.find(spend_mark(spend_id))):
-            return True
-        signed = (  # a stored index may have no spend marks
-            read(record)
-            for coin in coins
-            for record in self.chain.find(coin_mark(wallet_id, coin.txid, coin.vout))
-        )
-        return any(isinstance(item, SignedRecord) and item.spend_id in spend_ids for item in signed)
+        return any(True for spend_id in spend_ids for _ in self.chain.find(spend_mark(spend_id)))
 
-    def knows_transfer(self, transfer_id: bytes, wallet_id: bytes, coins: Iterable[OutPoint]) -> bool:
+    def knows_transfer(self, transfer_id: bytes, wallet_id: bytes) -> bool:
         """Like `knows_spend`, for a transaction whose spend id is unknown because some of its coins are."""
         wanted = wallet_id, transfer_id
-        if (
+        return (
             any((item.wallet_id, item.transfer_id) == wanted for item in self.ended.values())
             or any(True for _ in self.chain.find(transfer_mark(*wanted)))
             or any(
                 (item.wallet.wallet_id, transfer_of(item.request)) == wanted for item in self.whole.values()
             )
-        ):
-            return True
-        archived = (  # a stored index may have no transfer marks
-            read(record)
-            for coin in coins
-            for signed in map(read, self.chain.find(coin_mark(wallet_id, coin.txid, coin.vout)))
-            if isinstance(signed, SignedRecord)
-            for record in self.chain.find(request_mark(signed.request_id))
-        )
-        return any(
-            isinstance(item, RequestRecord) and transfer_of(item.request) == transfer_id for item in archived
         )
 
     def _another(self) -> Tickets:

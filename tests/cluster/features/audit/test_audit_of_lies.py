@@ -320,7 +320,10 @@ def pay_unjudged(world: AuditedCompany, fee_sats: int = 500, **terms) -> None:
 
 
 def test_a_fee_above_the_tier_needs_the_treasurers(world: AuditedCompany) -> None:
-    with storing(world, ApproverReplyRecord), storing(world, SignedRecord, lambda it: replace(it, ext=())):
+    with (
+        storing(world, ApproverReplyRecord),
+        storing(world, SignedRecord, lambda it: replace(it, asked=False)),
+    ):
         pay_unjudged(world, 100_000, to=SUPPLIER)
     assert blamed(world.audited()) == {("N6", CULPRIT)}
 

@@ -85,17 +85,15 @@ def proofs_asked(world):
 
 @pytest.mark.parametrize(
     ("verdict", "kept"),
-    [*product(["signed", "refused"], ["in memory", "restarted", "archived"]), ("signed", "old index")],
+    [*product(["signed", "refused"], ["in memory", "restarted", "archived"])],
 )
-def test_a_requested_spend_of_proven_and_unproven_coins_is_recognised(world, monkeypatch, verdict, kept):
-    if kept == "old index":
-        monkeypatch.setattr("cluster.protocol.records.past.transfer_mark", lambda *about: b"")
+def test_a_requested_spend_of_proven_and_unproven_coins_is_recognised(world, verdict, kept):
     if verdict == "signed":
         world.adopt(ASKER, ANY_COIN.format(chain=chain_section("abc", 2, "filters")))
     view = request(world, old_and_new_coin(world), 20_000, psbt_version=2 * (kept == "restarted"))
     assert (view.final is not None) == (verdict == "signed")
     request_id, tickets = view.subject.request_id, world.node(ASKER).signing.tickets
-    if kept in {"archived", "old index"}:
+    if kept == "archived":
         world.run(ms=2_000)
         world.advance(9 * 86_400_000)
         request(world, [(bytes([7]) * 32, 0)], 1_000)

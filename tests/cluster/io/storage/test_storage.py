@@ -7,6 +7,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ from worlds.codes import has_code
 
 from cluster.errors import StateError, StorageFault
 from cluster.io.storage import database
+from cluster.io.storage.index import Index
 from cluster.io.storage.schema import MAX_BODY_BYTES
 from cluster.io.storage.store import Store
 from cluster.protocol.messages.release import RELEASE
@@ -326,6 +328,17 @@ def test_a_new_chain_forgets_the_note_of_the_old_one(filled: Path) -> None:
     filled.unlink()
     with Store.create(filled) as store:
         assert store.height == 0
+
+
+def test_an_index_of_another_release_is_discarded(path: Path) -> None:
+    with closing(Index(path)) as index:
+        index.add([(b"mark", 0)], Head(1))
+    with closing(Index(path)) as index:
+        assert list(index.find(b"mark", 1)) == [0]
+    with closing(sqlite3.connect(index.path)) as database:
+        database.execute("PRAGMA user_version = 0")
+    with closing(Index(path)) as index:
+        assert (index.upto, list(index.find(b"mark", 1))) == (Head(), [])
 
 
 def test_a_failed_write_poisons_the_store(path: Path) -> None:

@@ -11,8 +11,8 @@ import pytest
 from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
+from assent_migrations import wallet_database
 from cluster.errors import StateError
-from cluster.io.walletdb import schema
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.sync import follow, start_rescan
 from taproot import Network, OutPoint, PublicWallet, WalletPath
@@ -20,6 +20,21 @@ from taproot import Network, OutPoint, PublicWallet, WalletPath
 WALLET = PublicWallet.of_key(
     Network.REGTEST, PublicKey.from_secret(b"\x07" * 32).format(), bytes(32), gap_limit=5
 )
+
+VERSION_1 = """
+CREATE TABLE IF NOT EXISTS script (script BLOB PRIMARY KEY, branch INTEGER, place INTEGER) STRICT, WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS block (height INTEGER PRIMARY KEY, hash BLOB) STRICT;
+CREATE TABLE IF NOT EXISTS tx
+    (txid BLOB PRIMARY KEY, raw BLOB, height INTEGER, at_s INTEGER, minted INTEGER, fee INTEGER) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS tx_height ON tx (height);
+CREATE TABLE IF NOT EXISTS coin
+    (txid BLOB, vout INTEGER, branch INTEGER, place INTEGER, sats INTEGER, PRIMARY KEY (txid, vout))
+    STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS coin_place ON coin (branch, place);
+CREATE TABLE IF NOT EXISTS spend
+    (txid BLOB, vout INTEGER, by BLOB, PRIMARY KEY (txid, vout, by)) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS spend_by ON spend (by);
+"""
 
 
 @pytest.fixture
@@ -44,7 +59,7 @@ def file(tmp_path, chain):
         "payment": [(7,)],
     }
     with closing(sqlite3.connect(file)) as db, db:
-        db.executescript(schema._VERSION_1 + "CREATE TABLE payment (number); PRAGMA user_version = 1;")
+        db.executescript(VERSION_1 + "CREATE TABLE payment (number); PRAGMA user_version = 1;")
         for table, values in rows.items():
             db.executemany(f"INSERT INTO {table} VALUES ({','.join('?' * len(values[0]))})", values)
     return file
@@ -69,10 +84,19 @@ def test_the_upgrade_keeps_a_private_copy_and_needs_no_rescan(file, chain):
     assert stat.S_IMODE(copy_of(file).stat().st_mode) == 0o600
 
 
+def test_an_upgraded_database_has_the_columns_and_indexes_of_a_new_one(file):
+    query = (
+        "SELECT s.name, c.* FROM sqlite_schema s LEFT JOIN pragma_table_info(s.name) c"
+        " WHERE s.name <> 'payment' ORDER BY s.name, c.cid"
+    )
+    with closing(WalletDb(file, WALLET)) as old, closing(WalletDb(file.with_name("new"), WALLET)) as new:
+        assert old.rows(query) == new.rows(query)
+
+
 def test_a_failed_upgrade_changes_nothing_and_its_copy_is_not_overwritten(file, monkeypatch):
     before = dump(file)
     with monkeypatch.context() as patch:
-        patch.setattr(schema, "_STEPS", (*schema._STEPS, "SELECT interrupted;"))
+        patch.setattr(wallet_database, "_STEPS", (*wallet_database._STEPS, "SELECT interrupted;"))
         with pytest.raises(StateError):
             WalletDb(file, WALLET)
     assert dump(file) == before
@@ -120,13 +144,13 @@ def steps_to_upgrade_a_chain_of(count):
     """Return SQLite's steps, in hundreds. Each payment has a second change coin, which stays unspent."""
     steps, txids = [], [number.to_bytes(32, "big") for number in range(count + 1)]
     with closing(sqlite3.connect(":memory:")) as db:
-        db.executescript(schema._VERSION_1 + schema._VERSION_2)
+        db.executescript(VERSION_1 + wallet_database._VERSION_2)
         db.execute("INSERT INTO coin VALUES (?, 0, 0, 0, 900, 1, 0)", txids[:1])
         for parent, txid in pairwise(txids):
             db.execute("INSERT INTO spend VALUES (?, 0, ?)", (parent, txid))
             db.execute("INSERT INTO coin VALUES (?1, 0, 1, 0, 900, 1, 0), (?1, 1, 1, 1, 1, 0, 0)", (txid,))
         db.set_progress_handler(lambda: steps.append(1), 100)
-        db.executescript(schema._VERSION_3)
+        db.executescript(wallet_database._VERSION_3)
         sources = db.execute("SELECT source_txid FROM coin_source WHERE vout = 1").fetchall()
     assert sources == [(txids[0],)] * count
     return len(steps)

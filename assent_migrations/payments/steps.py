@@ -11,15 +11,15 @@ from typing import ClassVar
 
 from assent._client.payment_state.importing import import_spends
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.migration.converting import (
+from assent.events import Event, Level, Progress
+from assent_migrations.payments.converting import (
     Converter,
     evidence_of,
     is_damaged,
     payment_id_of,
 )
-from assent._client.payment_state.migration.rows import OLD_TABLES, Row, group_rows, read_rows, with_psbt
-from assent._client.payment_state.migration.sources import OldTx, Sources
-from assent.events import Event, Level, Progress
+from assent_migrations.payments.rows import OLD_TABLES, Row, group_rows, read_rows, with_psbt
+from assent_migrations.payments.sources import OldTx, Sources
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.table import note, read
 from cluster.protocol.wallets.wallet import Wallet

@@ -9,21 +9,19 @@ from assent.events import Progress
 from cluster.io.presence import exists
 from cluster.protocol.wallets.wallet import Wallet
 
-__all__ = ["record_missing", "restore_old_requests"]
+__all__ = ["record_old_payments", "restore_old_requests"]
 
 _REQUEST_WITHOUT_ATTEMPT = """
 SELECT 1 FROM payment_request r WHERE NOT EXISTS (SELECT 1 FROM payment_attempt WHERE psbt_hash = r.psbt_hash) LIMIT 1
 """
 
 
-def record_missing(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:
-    """Add to the log what only a wallet's other files have. Hold the client's lock."""
+def record_old_payments(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:
+    """Add to the log the payments and invoice locks that only old tables and files have. Hold the client's lock."""
     _migrate_old_tables(ledger, wallet, progress)
-    ledger.labels.record_missing()
-    ledger.record_facts()
     locks = ledger.book.file.with_name(f"invoice-locks-{ledger.wallet_id.hex()[:16]}")
     if ledger.party is not None and exists(locks):
-        from assent._client.payment_state.migration.invoice_locks import record_locks
+        from assent_migrations.payments.invoice_locks import record_locks
 
         with suppress(OSError):  # without its lock, an invoice only has to be made again for a new host
             record_locks(ledger, locks)
@@ -32,7 +30,7 @@ def record_missing(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:
 def _migrate_old_tables(ledger: Ledger, wallet: Wallet, progress: Progress) -> None:
     """Migrate and drop the payment tables of releases 2 and 3, if the database has them. Hold the client's lock."""
     if ledger.book.rows("SELECT 1 FROM sqlite_schema WHERE name = 'payment'"):
-        from assent._client.payment_state.migration.steps import migrate_tables
+        from assent_migrations.payments.steps import migrate_tables
 
         migrate_tables(ledger, wallet, progress)
 
@@ -48,7 +46,7 @@ def restore_old_requests(ledger: Ledger, wallet: Wallet) -> None:
     with ledger.locked():
         is_current = ledger.tip is not None and book.height >= ledger.tip
         if book.height >= 0 and book.rows(_REQUEST_WITHOUT_ATTEMPT):
-            from assent._client.payment_state.migration.steps import restore_requests
+            from assent_migrations.payments.steps import restore_requests
 
             restore_requests(ledger, wallet)
         if is_current:

@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from assent._client.payment_state.migration.rows import LOST, NEVER_SENT, STATES
-from assent._client.payment_state.migration.sources import OldTx, Sources
 from assent._client.payment_state.model import FINAL_DEPTH, SWEEPING, fingerprint, life_ms
+from assent_migrations.payments.rows import LOST, NEVER_SENT, STATES
+from assent_migrations.payments.sources import OldTx, Sources
 from cluster.errors import one_line
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.log import Body

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from assent._client.datadir.records import reading_records
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.migration.rows import LOST, Intention, Row
+from assent_migrations.payments.rows import LOST, Intention, Row
 from chain.source import ChainTx
 from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import Kind, Request
