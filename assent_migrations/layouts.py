@@ -34,12 +34,15 @@ class Layout:
 
 
 LAYOUTS: dict[str, Layout] = {
+    "Activity": Layout(2, {73: "air_gap", 253: "seen_ms"}),
+    "ActivityQuery": Layout(1, {251: "own"}),
     "AddressKeyRecord": Layout(3, {21: "token"}),
     "AttemptRecord": Layout(17, {45: "life_ms"}),
     "ChannelResultRecord": Layout(7, {523: "reported_ms"}),
+    "Charter": Layout(13, ignores_odd=True),
     "CharterAnswered": Layout(3, {80: "terms"}),
     "DeviceMessage": Layout(9, convert=lambda old: old[1:]),  # began with a version
-    "DeviceNote": Layout(6),
+    "DeviceNote": Layout(6, ignores_odd=True),
     "FreezeReceipt": Layout(4),
     "FrozenRecord": Layout(2, convert=lambda old: [*old, old[1] == "a rule of the policy froze it"]),
     "InvoicePaidRecord": Layout(4, {521: "reported_ms"}),
@@ -52,12 +55,10 @@ LAYOUTS: dict[str, Layout] = {
     "PhoneBackup": Layout(2),
     "Seat": Layout(6, {502: "receives_for"}),
     "SignedRecord": Layout(19, {1: "asked"}),
+    "Status": Layout(3, {71: "air_gap"}),
     "StopRecord": Layout(5, {345: "codes"}),
     "TokenRecord": Layout(9, {20: "expires_ms", 22: "max_unpaid", 206: "app"}),
     "UsedRecord": Layout(3),
-    "Status": Layout(3, {71: "air_gap"}),
-    "Activity": Layout(2, {73: "air_gap", 253: "seen_ms"}),
-    "ActivityQuery": Layout(1, {251: "own"}),
 }
 """The stored layouts by class name, since this module may not import the classes. A record's count includes `at_ms`."""
 
@@ -180,7 +181,7 @@ def _joined(items: Sequence[Raw]) -> Raw:
 
 @cache
 def _fields(kind: type[Struct]) -> tuple[FieldInfo, ...]:
-    return tuple(it for it in fields(kind) if it.name != "ext")
+    return fields(kind)
 
 
 @cache

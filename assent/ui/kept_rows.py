@@ -80,7 +80,7 @@ class KeptRows:
     def _take(self, header: str, sent: RowGroup) -> list[_Row]:
         key = sent.section, sent.number
         old = self._groups.get(key, _EMPTY)
-        kept = RowGroup(*key, sent.lines, sent.at_ms, sent.height) if sent.lines else None  # without a tail
+        kept = RowGroup(*key, sent.lines, sent.at_ms, sent.height) if sent.lines else None
         if kept == old.sent:
             return []
         size = max(len(sent.lines), _LEAST_ROW_BYTES * (1 + sent.lines.count("\r")))

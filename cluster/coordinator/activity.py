@@ -28,7 +28,7 @@ PAGE_BYTES = KINDS[Kind.ACTIVITY].cap - 1_024
 """The most bytes of entries in one message, which leaves space for its header."""
 
 OWN_ENTRIES = 16
-"""The most entries in a page of a client's own requests. Their times must fit into a tail."""
+"""The most entries in a page of a client's own requests."""
 
 MAX_QUERIES = 32
 """The most queries that are answered for one client in a second."""

@@ -20,7 +20,6 @@ from worlds.world import World
 
 from cluster.protocol.messages.codec import BadMessage, decode, encode, header_of, open_message, seal_message
 from cluster.protocol.messages.kinds import KINDS, Body, Header, HeldParts, Kind, Request, SignedMessage
-from cluster.protocol.messages.tails import named_fields
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Subject, describe
 from cluster.protocol.wallets.scheme import Signer
@@ -57,7 +56,7 @@ class Alterer:
     def another(self, value: Any) -> Any:
         """Return a mutated value of the same type. In a compound value, only one element changes."""
         if isinstance(value, msgspec.Struct):
-            name = self.random.choice(list(named_fields(value)))
+            name = self.random.choice(value.__struct_fields__)
             return replace(value, **{name: self.another(getattr(value, name))})
         if isinstance(value, tuple):
             return self._tuple(value)

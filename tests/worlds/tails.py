@@ -1,4 +1,4 @@
-"""Tails as a later release, or an attacker, would write them."""
+"""Tails as an attacker would write them."""
 
 from msgspec import msgpack
 from worlds.wire import Envelope

@@ -35,7 +35,7 @@ _ABOUT_COINS = frozenset(
 )
 
 _MAX_CODE_BYTES = 240
-"""What a stop's tail can hold of codes, with 4 bytes for the framing and the count of each."""
+"""What a stop keeps of codes, with 4 bytes for the framing and the count of each."""
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS refused_coin (txid BLOB, vout INTEGER, objection INTEGER, PRIMARY KEY (txid, vout))

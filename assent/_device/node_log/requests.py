@@ -23,7 +23,6 @@ from assent._device.node_log.trail import Overlap, Trail
 from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Request
-from cluster.protocol.messages.tails import bound_id
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.channels import ChannelVerdictRecord
 from cluster.protocol.records.journal import (
@@ -158,8 +157,7 @@ class Requests:
         """Return an id that two requests share if one approval covers both."""
         has_outsiders = bool(self._state.board.charters[wallet_id].outsiders)
         content = without_signing_fields(request.psbt) if has_outsiders else request.psbt
-        plain_id = tagged_hash("assent/psbt", wallet_id, sized(request.leaf.encode()), content)
-        return bound_id(plain_id, request.ext)
+        return tagged_hash("assent/psbt", wallet_id, sized(request.leaf.encode()), content)
 
     def _advance(self, trail: Trail, entry: Body) -> None:
         match entry:

@@ -10,7 +10,6 @@ from pathlib import Path
 from msgspec import Struct
 
 from cluster.errors import StateError
-from cluster.protocol.messages.tails import UnknownField
 from cluster.protocol.records.log import GENESIS, Head, Record, record_hash
 from cluster.protocol.records.snapshots import SnapshotRecord, digest_of, unpacked
 from cluster.protocol.records.table import read
@@ -160,8 +159,6 @@ def _check_standing(path: Path, connection: sqlite3.Connection, newest: Row) -> 
         record = Record(newest[2], newest[1], newest[3])
         snapshot = Snapshot.of(newest[0], record)
         rows = [row_at(connection, height) for height in snapshot.standing]
-    except UnknownField as unknown:
-        raise StateError(f"{path}: {unknown}", code="newer-version") from None
     except (ValueError, LookupError):
         raise _altered(path, newest[0]) from None
     for row in rows:

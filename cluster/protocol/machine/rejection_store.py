@@ -15,7 +15,6 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner, stored_message
 from cluster.protocol.messages.kinds import ApproverReply, Header, Kind, Request, SignedMessage
 from cluster.protocol.messages.people import PassedReply
-from cluster.protocol.messages.tails import bound_id
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.precedents import KeptReplyRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
@@ -56,7 +55,6 @@ class KeptReply:
         assert isinstance(request, Request)
         psbt = without_signing_fields(request.psbt)
         topic = tagged_hash("assent/rejection/topic", reply.header.sender, reply.body.spend_id, psbt)
-        topic = bound_id(topic, request.ext)
         return cls(passed, reply.header, reply.body, reply_id(passed), topic, is_proof(request.psbt))
 
 

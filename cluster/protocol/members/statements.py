@@ -16,7 +16,6 @@ from nacl.exceptions import BadSignatureError
 from cluster.protocol.members.dealing_statements import Dealing
 from cluster.protocol.messages.codec import Identity, encode
 from cluster.protocol.messages.members import NodeSignature, Statement
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes64, Count, Millis
 from cluster.protocol.roster.roster import MAX_ROLES, Name, NameOrNone, NodeEntry
 from cluster.protocol.wallets.origin import Origin
@@ -53,7 +52,7 @@ OneWallet = tuple[str, bytes]
 Keys = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_EDITS)]
 
 
-class Member(Extensible, frozen=True):
+class Member(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A party that holds no share. Only a person has `roles`, a client a `person`, and a coordinator an `endpoint`.
 
     `replaces` is the identity key of the party whose place it takes, or None. `receives_for` makes a viewer a receiver,

@@ -8,7 +8,6 @@ from msgspec import Meta, Struct
 
 from cluster.protocol.messages.signing import Final
 from cluster.protocol.messages.status import AirGap
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Millis, SignedMessage
 
 MAX_ENTRIES = 64
@@ -18,7 +17,7 @@ MAX_VOTES = MAX_NODES
 """The most verdicts, and the most approvers' replies, in one entry."""
 
 
-class ActivityQuery(Extensible, frozen=True):
+class ActivityQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's query for the other clients' requests for a wallet, from the first whose id is above `after`.
 
     With `own`, it asks for this client's own requests that are older than `after`, newest first.
@@ -41,7 +40,7 @@ class ActivityEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     final: Final | None
 
 
-class Activity(Extensible, frozen=True):
+class Activity(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A coordinator's list of requests for a wallet. Only the signed messages and signatures in it are trustworthy.
 
     A reply to an ActivityQuery is ordered by request id, and `more` says that another page follows. Without a

@@ -9,7 +9,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes32, Count
 
 MAX_HEADERS = 500
@@ -38,13 +37,13 @@ PIECE_BYTES, MAX_PIECES = 500_000, 8
 _Addresses = Annotated[int, Meta(ge=0, le=MAX_ADDRESSES)]
 
 
-class HeadersQuery(Extensible, frozen=True):
+class HeadersQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A query for the headers after the first block of `locator` (height and hash) that is in the best chain."""
 
     locator: Annotated[tuple[tuple[Count, Bytes32], ...], Meta(min_length=1, max_length=64)]
 
 
-class HeadersAnswer(Extensible, frozen=True):
+class HeadersAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Consecutive block headers. Fewer than 500 mean that the coordinator has no more."""
 
     headers: Annotated[
@@ -52,7 +51,7 @@ class HeadersAnswer(Extensible, frozen=True):
     ]
 
 
-class ProofsQuery(Extensible, frozen=True):
+class ProofsQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A query for the proofs of `count` blocks from height `first`, for the wallet in the header.
 
     `addresses` is the number of receive and of change addresses to look for. `coins` has 8 bytes for each unspent
@@ -81,26 +80,26 @@ class BlockProof(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     transactions: Annotated[tuple[ProvenTx, ...], Meta(max_length=MAX_PROVEN_TXS)]
 
 
-class ProofsAnswer(Extensible, frozen=True):
+class ProofsAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The proofs of the first blocks that were asked for. If there is none, the first block must be fetched whole."""
 
     proofs: Annotated[tuple[BlockProof, ...], Meta(max_length=MAX_PROOFS)]
 
 
-class BlockQuery(Extensible, frozen=True):
+class BlockQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A query for one piece of the block at `height`, with its witnesses."""
 
     height: Count
     piece: Annotated[int, Meta(ge=0, lt=MAX_PIECES)]
 
 
-class BlockPiece(Extensible, frozen=True):
+class BlockPiece(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A piece of a block. The last piece has fewer than 500,000 bytes, or is the eighth."""
 
     data: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
 
 
-class ChainUnavailable(Extensible, frozen=True):
+class ChainUnavailable(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The reason why a coordinator cannot answer a query for headers, proofs or a block."""
 
     reason: Annotated[str, Meta(max_length=200)]

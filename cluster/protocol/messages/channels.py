@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from cluster.protocol.messages.tails import Extensible
+from msgspec import Struct
 
 
-class ChannelPayload(Extensible, frozen=True):
+class ChannelPayload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An encoded value of `cluster.features.channels.protocol`, about the wallet in the header
     (docs/internals/channels.md).
     """

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from cluster.protocol.messages.tails import Extensible
+from msgspec import Struct
+
 from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, SignedMessage
 
 
-class ClockAsk(Extensible, frozen=True):
+class ClockAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's request for its peers' current time. Replies repeat `attempt`, so that old replies can be ignored.
 
     If the header has a request id, it names a change, and the request is for that change's age instead.
@@ -15,7 +16,7 @@ class ClockAsk(Extensible, frozen=True):
     attempt: Count
 
 
-class ClockReply(Extensible, frozen=True):
+class ClockReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's wall-clock time, or the age of the change in the header. The other fields identify the ClockAsk."""
 
     asker: Bytes32
@@ -24,7 +25,7 @@ class ClockReply(Extensible, frozen=True):
     clock_ms: Millis
 
 
-class ClockRelay(Extensible, frozen=True):
+class ClockRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A coordinator's envelope for forwarding a ClockAsk or ClockReply unchanged. `kind` says which is inside."""
 
     kind: Count

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import Meta
+from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, SignedMessage
 
 WITHDRAWN = "request-withdrawn"
@@ -19,11 +18,11 @@ PAYMENT_PAID, PAYMENT_FAILED = "payment-paid", "payment-failed"
 """The codes that close the request of a payment through channels, which never has a signed transaction."""
 
 
-class CloseRequest(Extensible, frozen=True):
+class CloseRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's notice that it no longer wants its own request, which the header names, to be signed."""
 
 
-class CloseRelay(Extensible, frozen=True):
+class CloseRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A coordinator's proof to a node that a request of `client` has ended.
 
     The proof is the client's signed CloseRequest, or else signed `refusals` that leave no quorum.
@@ -34,7 +33,7 @@ class CloseRelay(Extensible, frozen=True):
     refusals: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_NODES)]
 
 
-class CloseReceipt(Extensible, frozen=True):
+class CloseReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A coordinator's or node's reply that it has handled the closing of a request of `client`."""
 
     client: Bytes32

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
-from typing import Any, Protocol
+from typing import Protocol
 
 import msgspec
 from msgspec import Struct
@@ -26,8 +26,6 @@ from cluster.protocol.messages.kinds import (
     Kind,
     SignedMessage,
 )
-from cluster.protocol.messages.tails import FIELDS, Field, UnknownField, encode_checked, encode_known
-from cluster.protocol.messages.tails import encode as encode  # noqa: PLC0414
 
 SIGNATURE_DOMAIN = b"assent/letter/v1\x00"
 """The prefix of the signed bytes, which keeps a message's signature from being valid for any other purpose."""
@@ -78,7 +76,7 @@ class Message(Struct, frozen=True):
     signed: SignedMessage
 
 
-_PAIR, _encode_header = b"\x92", msgspec.msgpack.Encoder().encode  # 0x92 starts an array of two
+_encoder = msgspec.msgpack.Encoder()
 _frames = msgspec.msgpack.Decoder(_Frame)
 
 
@@ -88,24 +86,29 @@ def _body_decoder(kind: Kind) -> msgspec.msgpack.Decoder[Body]:
     return msgspec.msgpack.Decoder(KINDS[kind].body)
 
 
-def decode[S](data: bytes, kind: type[S], table: Sequence[Field[Any]] = FIELDS) -> S:
+def encode(value: object) -> bytes:
+    """Return the canonical encoding of a value: MessagePack with positional arrays."""
+    return _encoder.encode(value)
+
+
+def decode[S](data: bytes, kind: type[S]) -> S:
     """Decode a struct, raising ValueError unless `data` is its canonical encoding, in today's or a stored layout."""
     try:
-        return _decode_exactly(data, kind, table)
+        return _decode_exactly(data, kind)
     except ValueError:
         from assent_migrations.layouts import upgraded
 
         if (current := upgraded(data, kind)) == data:
             raise
-    return _decode_exactly(current, kind, table)
+    return _decode_exactly(current, kind)
 
 
-def _decode_exactly[S](data: bytes, kind: type[S], table: Sequence[Field[Any]]) -> S:
+def _decode_exactly[S](data: bytes, kind: type[S]) -> S:
     try:
         value = msgspec.msgpack.decode(data, type=kind)
     except _MALFORMED as error:
         raise ValueError(f"not a valid {kind.__name__}: {type(error).__name__}") from None
-    if encode_checked(value, table) != data:
+    if encode(value) != data:
         raise ValueError(f"not the canonical encoding of a {kind.__name__}")
     return value
 
@@ -122,11 +125,8 @@ def stored_encoders() -> Iterator[Encoder]:
 
 
 def seal_message(header: Header, body: Body, identity: Identity) -> SignedMessage:
-    """Encode and sign a message. Raises ValueError if it exceeds the size limit of its kind.
-
-    A body that came from a peer loses its unknown odd fields, since the next reader may refuse any tail.
-    """
-    message = _PAIR + _encode_header(header) + encode_known(body)
+    """Encode and sign a message. Raises ValueError if it exceeds the size limit of its kind."""
+    message = encode((header, body))
     cap = KINDS[header.kind].cap
     if len(message) > cap:
         raise ValueError(f"a {header.kind.name} message of {len(message)} bytes exceeds its limit of {cap}")
@@ -166,7 +166,7 @@ def open_message(message: bytes, signature: bytes, sender: bytes) -> Message:
         BadMessage: the size, signature, encoding, version or sender is invalid.
     """
     check_signature(sender, message, signature)
-    opened = _decode(message, signature, _body)
+    opened = _decode(message, signature)
     if opened.header.sender != sender:
         raise BadMessage("letter-sender", "the sender in the header is not the signer")
     return opened
@@ -201,7 +201,7 @@ def open_inner(inner: SignedMessage, *kinds: Kind) -> Message:
             "letter-oversize",
             f"an inner {_kind_names(kinds)} message of {len(inner.letter)} bytes exceeds its size limit",
         )
-    opened = stored_message(inner)
+    opened = _decode(inner.letter, inner.signature)
     if opened.header.kind not in kinds:
         raise BadMessage("letter-kind", f"expected an inner {_kind_names(kinds)}")
     if not verify_signature(opened.header.sender, inner.letter, inner.signature):
@@ -216,10 +216,10 @@ def _kind_names(kinds: Sequence[Kind]) -> str:
 
 def stored_message(stored: SignedMessage) -> Message:
     """Decode a message from the local record log, skipping the signature check that it passed when received."""
-    return _decode(stored.letter, stored.signature, _stored_body)
+    return _decode(stored.letter, stored.signature)
 
 
-def _decode(message: bytes, signature: bytes, read_body: Callable[[Kind, bytes], Body]) -> Message:
+def _decode(message: bytes, signature: bytes) -> Message:
     try:
         frame = _frames.decode(message)
     except _MALFORMED:
@@ -234,35 +234,32 @@ def _decode(message: bytes, signature: bytes, read_body: Callable[[Kind, bytes],
         raise BadMessage(
             "letter-oversize", f"a {header.kind.name} message of {len(message)} bytes exceeds its size limit"
         )
-    body = bytes(frame.body)
-    if _PAIR + _encode_header(header) + body != message:
+    if encode((header, frame.body)) != message:
         raise BadMessage("letter-form", "the message is not canonically encoded")
-    return Message(header, read_body(header.kind, body), SignedMessage(message, signature))
+    return Message(header, _body(header.kind, bytes(frame.body)), SignedMessage(message, signature))
 
 
 def _body(kind: Kind, data: bytes) -> Body:
+    """Decode a body in today's or a stored layout. A machine may send or relay a message from its record log."""
     try:
-        body = _body_decoder(kind).decode(data)
-        canonical = encode_checked(body)
-    except UnknownField as unknown:
-        raise BadMessage("letter-version", str(unknown)) from None
-    except _MALFORMED:
-        raise BadMessage("letter-form", f"malformed {kind.name} body") from None
-    if canonical != data:
-        raise BadMessage("letter-form", "the message is not canonically encoded")
-    return body
-
-
-def _stored_body(kind: Kind, data: bytes) -> Body:
-    """Decode a body that may be in a stored layout. An embedded message may come from its relay's record log."""
-    try:
-        return _body(kind, data)
+        return _exact_body(kind, data)
     except BadMessage:
         from assent_migrations.layouts import upgraded_body
 
         if (current := upgraded_body(data, KINDS[kind].body)) == data:
             raise
-    return _body(kind, current)
+    return _exact_body(kind, current)
+
+
+def _exact_body(kind: Kind, data: bytes) -> Body:
+    try:
+        body = _body_decoder(kind).decode(data)
+        canonical = encode(body)
+    except _MALFORMED:
+        raise BadMessage("letter-form", f"malformed {kind.name} body") from None
+    if canonical != data:
+        raise BadMessage("letter-form", "the message is not canonically encoded")
+    return body
 
 
 class MessageSigner:

@@ -8,7 +8,6 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.release import UNNUMBERED
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes64, Count, Millis
 
 MAX_NOTE_BYTES = 12 * 1024
@@ -77,7 +76,7 @@ class NotedPolicy(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     figures: Annotated[tuple[Millis, ...], Meta(max_length=MAX_FIGURES)] = ()
 
 
-class DeviceNote(Extensible, frozen=True):
+class DeviceNote(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's kind of device and default policy since `changed_ms`, which rises with every change.
 
     `own_policies` has the id and policy digest of each wallet that does not use the default policy. `settings` are
@@ -107,7 +106,7 @@ class SignedNote(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     signature: Bytes64
 
 
-class DeviceNotes(Extensible, frozen=True):
+class DeviceNotes(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The date of each node's note that the sender holds, and notes that the receiver lacks."""
 
     held: Annotated[tuple[tuple[Bytes32, NoteDate], ...], Meta(max_length=MAX_NODES)]

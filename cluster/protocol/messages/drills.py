@@ -6,7 +6,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import (
     MAX_NODES,
     Bytes32,
@@ -24,7 +23,7 @@ every node.
 """
 
 
-class DrillRequest(Extensible, frozen=True):
+class DrillRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's request that the nodes make a test signature (a drill) to prove that their shares work.
 
     `copy` hashes the client's wallet data for comparison. The header's id hashes the wallet, client and this
@@ -36,14 +35,14 @@ class DrillRequest(Extensible, frozen=True):
     copy: Bytes32
 
 
-class DrillPropose(Extensible, frozen=True):
+class DrillPropose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's DrillRequest, relayed by the coordinator to start one round of test signing."""
 
     request: SignedMessage
     round: Count
 
 
-class DrillNonces(Extensible, frozen=True):
+class DrillNonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's public nonce for one round of test signing. A node that declines sends only the reason, in `code`."""
 
     round: Count
@@ -51,14 +50,14 @@ class DrillNonces(Extensible, frozen=True):
     pubnonces: Annotated[tuple[Bytes66, ...], Meta(max_length=1)]
 
 
-class DrillOrder(Extensible, frozen=True):
+class DrillOrder(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's request for partial test signatures. `signers` holds the DrillNonces, in charter order."""
 
     round: Count
     signers: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
-class DrillPsigs(Extensible, frozen=True):
+class DrillPsigs(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's partial signature for one test round. `psigs` is empty if the node no longer has the nonce."""
 
     round: Count
@@ -73,7 +72,7 @@ class DrillRound(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     signature: Bytes64
 
 
-class DrillFinal(Extensible, frozen=True):
+class DrillFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's report on a drill (test signature). `answers` has each replying node's latest message."""
 
     rounds: Annotated[tuple[DrillRound, ...], Meta(max_length=MAX_ROUNDS)]

@@ -4,20 +4,19 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import Meta
+from msgspec import Meta, Struct
 
 from cluster.protocol.messages.signing import MAX_CODES, Decision
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes32, Code, SignedMessage
 
 
-class DryRunRelay(Extensible, frozen=True):
+class DryRunRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's dry-run request or a node's reply, relayed unchanged by a coordinator."""
 
     letter: SignedMessage
 
 
-class DryRunReply(Extensible, frozen=True):
+class DryRunReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """How a node would decide on a payment. `again` is True if its budgets would allow paying it twice.
 
     The reply reveals nothing else about budgets. A client could learn as much by making two real requests.

@@ -6,7 +6,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes16, Bytes32, Count, Millis, SignedMessage
 
 MAX_WALLETS = 64
@@ -31,7 +30,7 @@ class WalletBeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     frozen: bool
 
 
-class Heartbeat(Extensible, frozen=True):
+class Heartbeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's periodic signed status, relayed to every other node.
 
     `lineage` rises each time the owner accepts that the node's records were restored from an old copy. `deeds`
@@ -51,19 +50,19 @@ class Heartbeat(Extensible, frozen=True):
     echoes: Annotated[tuple[Tag, ...], Meta(max_length=MAX_NODES)]
 
 
-class Beats(Extensible, frozen=True):
+class Beats(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The latest signed heartbeats of other nodes, relayed by a coordinator."""
 
     beats: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=BEATS_AT_ONCE)]
 
 
-class HeadAsk(Extensible, frozen=True):
+class HeadAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's start-up query: how many records have peers seen it report? Having fewer now means it lost data."""
 
     attempt: Count
 
 
-class HeadReply(Extensible, frozen=True):
+class HeadReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A peer's reply to HeadAsk. It returns messages that the asker once signed, which state its record count."""
 
     asker: Bytes32
@@ -71,7 +70,7 @@ class HeadReply(Extensible, frozen=True):
     statements: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_STATEMENTS)]
 
 
-class HeadRelay(Extensible, frozen=True):
+class HeadRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A coordinator's envelope for forwarding a HeadAsk or HeadReply unchanged. `kind` says which is inside."""
 
     kind: Count

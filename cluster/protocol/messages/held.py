@@ -11,7 +11,6 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.signing import MAX_INPUTS, SignerPart
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Ack, Bytes32, Count, SignedMessage, TaskSignatures
 
 MAX_HELD_WALLETS = 64
@@ -33,14 +32,14 @@ class HeldWalletId(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     next_change: Count
 
 
-class HeldList(Extensible, frozen=True):
+class HeldList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's inventory of wallets and open signing requests, from which a coordinator can fetch any that it lost."""
 
     wallets: Annotated[tuple[HeldWalletId, ...], Meta(max_length=MAX_HELD_WALLETS)]
     requests: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_HELD_REQUESTS)]
 
 
-class HeldAsk(Extensible, frozen=True):
+class HeldAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A coordinator's request that a node resend the listed wallets and requests, or its inventory if none is
     listed.
     """
@@ -49,7 +48,7 @@ class HeldAsk(Extensible, frozen=True):
     requests: Annotated[tuple[Bytes32, ...], Meta(max_length=8)]
 
 
-class HeldWallet(Extensible, frozen=True):
+class HeldWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A wallet's public data, resent by a node to a coordinator that lacks it.
 
     `acks` are the receipts that members verified their backups. Until all exist, `acks` is empty and `request`
@@ -62,25 +61,25 @@ class HeldWallet(Extensible, frozen=True):
     request: Annotated[tuple[SignedMessage, ...], Meta(max_length=1)]
 
 
-class HeldRequest(Extensible, frozen=True):
+class HeldRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An open signing request, resent by a node to a coordinator that lacks it. It keeps the client's signature."""
 
     request: SignedMessage
 
 
-class HeldReply(Extensible, frozen=True):
+class HeldReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An approver's signed approval or rejection, which a node resends to a coordinator that lacks it."""
 
     word: SignedMessage
 
 
-class HeldParts(Extensible, frozen=True):
+class HeldParts(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An unfinished signing session, resent to a coordinator: all nonces, and the sending node's partial signatures."""
 
     signers: Annotated[tuple[SignerPart, ...], Meta(max_length=MAX_NODES)]
 
 
-class HeldFinal(Extensible, frozen=True):
+class HeldFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The final signatures of a completed request, resent so that a coordinator can rebuild the transaction."""
 
     signatures: Annotated[tuple[TaskSignatures, ...], Meta(max_length=MAX_INPUTS)]

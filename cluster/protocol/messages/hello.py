@@ -7,7 +7,6 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.release import RELEASE
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes32, Code, Count, Millis, Note
 
 MAX_GREETED = 64
@@ -23,7 +22,7 @@ class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     policy_version: Count
 
 
-class Hello(Extensible, frozen=True):
+class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The first message on a connection. It reports the sender's versions, roster hash, records, time and wallets.
 
     The header's session id is the sender's release. A node that was away sets the request id, and a coordinator

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from cluster.protocol.messages.tails import Extensible
+from msgspec import Struct
+
 from cluster.protocol.messages.types import Bytes32
 
 
-class Instruction(Extensible, frozen=True):
+class Instruction(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's signature on the digest of one of its payment records. It is stored by the client and never sent.
 
     The header names the cluster, the wallet and the client. Its other ids, sequence number and expiry are zero.

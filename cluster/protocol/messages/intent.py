@@ -6,7 +6,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes32, Millis
 
 MAX_PAYMENTS = 250
@@ -29,7 +28,7 @@ class Payment(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     amount_sats: Sats
 
 
-class Intent(Extensible, frozen=True):
+class Intent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client device's signed statement of the exact payments and the maximum fee that it wants.
 
     `outpoint` is a coin that the transaction must spend. An intent is valid only inside a Request, and only

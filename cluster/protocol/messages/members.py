@@ -9,7 +9,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Ack, Bytes16, Bytes32, Bytes64, Count
 
 MAX_LINKS = 1_024
@@ -90,7 +89,7 @@ class OtherRelease(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     release: Count
 
 
-class Members(Extensible, frozen=True):
+class Members(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The sender's inventory of links and statements, with those that the addressee lacks.
 
     `refused` is a coordinator's unverified list of the machines that run another release, and `unnoted` has the

@@ -12,7 +12,6 @@ from cluster.protocol.messages.freezes import MAX_PASSED
 from cluster.protocol.messages.members import MAX_INVENTORY, Held, Link, Statement
 from cluster.protocol.messages.oracles import MAX_ORACLES, BundledStatements
 from cluster.protocol.messages.signing import MAX_FINAL_BYTES, OrderEntry
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Ack, Bytes32, Bytes66, Count, Millis, SignedMessage
 
 ROUND_TRIP_MS = 7 * 24 * 3_600_000
@@ -45,7 +44,7 @@ Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
 Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
 
 
-class Reserve(Extensible, frozen=True):
+class Reserve(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A coordinator's request for an online node's data to put in a file for the air-gapped signer `node`.
 
     If the file concerns a signing request, the header has its id.
@@ -62,7 +61,7 @@ class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     consent: SignedMessage | None
 
 
-class Reserved(Extensible, frozen=True):
+class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The data that one online node adds to a bundle (file for an air-gapped signer).
 
     One signature covers it all, so the coordinator can omit nothing. `entry` is the node's approval and nonces,
@@ -76,7 +75,7 @@ class Reserved(Extensible, frozen=True):
     changes: Annotated[tuple[ChangeSeen, ...], Meta(max_length=MAX_LISTED)]
 
 
-class Pool(Extensible, frozen=True):
+class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Public nonces that an air-gapped signer generated in advance for the wallet in the header.
 
     `place` orders a signer's pools, and the highest is the newest. It is the generation number and length of
@@ -98,7 +97,7 @@ class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     drawn: Annotated[tuple[tuple[Count, Count], ...], Meta(max_length=MAX_NODES)] = ()
 
 
-class Bundle(Extensible, frozen=True):
+class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The file carried to an air-gapped signer, with messages from the coordinator and the online nodes.
 
     Attributes:
@@ -147,7 +146,7 @@ class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     psig: Bytes32
 
 
-class BundleAnswer(Extensible, frozen=True):
+class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The file carried back from an air-gapped signer, with its verdict and signatures for the header's request.
 
     Attributes:
@@ -167,7 +166,7 @@ class BundleAnswer(Extensible, frozen=True):
     has_all_acks: bool = False
 
 
-class BundleAsk(Extensible, frozen=True):
+class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A request that a coordinator export a bundle (file for an air-gapped signer), or import the signer's
     `answer`.
 
@@ -198,7 +197,7 @@ class Outcome(StrEnum):
     SENSELESS = "senseless"
 
 
-class BundleReply(Extensible, frozen=True):
+class BundleReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A coordinator's reply to an export or import for an air-gapped signer.
 
     `nodes` explains `outcome`, e.g. by listing the nodes yet to reply. `open` has the ids of open signing

@@ -10,7 +10,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes32, Bytes64, Code, Count
 
 MAX_ORACLES = 16
@@ -28,13 +27,13 @@ _Keys = Annotated[tuple[Bytes32, ...], Meta(min_length=1, max_length=MAX_ORACLES
 _Backends = Annotated[tuple[Annotated[bytes, Meta(min_length=8, max_length=8)], ...], Meta(max_length=8)]
 
 
-class OracleOffer(Extensible, frozen=True):
+class OracleOffer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's periodic notice to a coordinator that it answers queries for the oracle key `key`."""
 
     key: Bytes32
 
 
-class CoinsQuery(Extensible, frozen=True):
+class CoinsQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A query to the oracles with `keys` about `coins` (txid and index) of the wallet in the header.
 
     `asker` is the identity key of the party that gets the answers.
@@ -81,7 +80,7 @@ class CoinStatement(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     coins: Annotated[tuple[StatedCoin, ...], Meta(max_length=MAX_STATED_COINS)]
 
 
-class CoinsAnswer(Extensible, frozen=True):
+class CoinsAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A coin statement with the BIP 340 signature of the oracle `key`.
 
     `backends` has an unsigned tag for each of the oracle's chain backends, so that owners can notice a shared one.
@@ -101,7 +100,7 @@ class BundledStatements(Struct, array_like=True, frozen=True, forbid_unknown_fie
     answers: Annotated[tuple[CoinsAnswer, ...], Meta(min_length=1, max_length=MAX_ORACLES)]
 
 
-class AttestationsQuery(Extensible, frozen=True):
+class AttestationsQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A query to the oracles with `keys` for their tips, and for `count` blocks from height `first`."""
 
     asker: Bytes32
@@ -118,7 +117,7 @@ class Attested(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     previous_header: Bytes32
 
 
-class AttestationsAnswer(Extensible, frozen=True):
+class AttestationsAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An oracle's newest attestation of its tip, and those of the queried blocks that it has, with time zero.
 
     `first`, the height of the oracle's first block, and `backends` are not signed.

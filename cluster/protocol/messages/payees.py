@@ -12,7 +12,6 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.changed_parts import ChangedParts
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes16, Bytes32, Code, Count, SignedMessage
 
 MAX_ADDRESSES = 8
@@ -28,7 +27,7 @@ MAX_PARTIES = 256
 """The most nodes and approvers whose statements one dossier holds."""
 
 SUSPENDED_BYTES = 7
-"""The length of an entry of a receipt's `consents` that names a suspended party. A tail would not be relayed."""
+"""The length of an entry of a receipt's `consents` that names a suspended party."""
 
 MAX_LISTED = 16_384
 """The most dossiers that one message lists."""
@@ -59,7 +58,7 @@ class PayeeState(StrEnum):
     REMOVED = "removed"
 
 
-class PayeeProposal(Extensible, frozen=True):
+class PayeeProposal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An owner's or approver's proposal of a payee, which is also their consent. It must take effect before it expires.
 
     The header names the wallet, or none for the default policies. An address may also be `node:KEY` or a descriptor.
@@ -72,7 +71,7 @@ class PayeeProposal(Extensible, frozen=True):
     expires_at_ms: Date
 
 
-class PayeeRemoval(Extensible, frozen=True):
+class PayeeRemoval(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An owner's or approver's removal of a payee. It ends the additions with the ids in `ends`, and all older ones.
 
     The header names the wallet, or none for all policies. After its expiry it counts only on two nodes' reports.
@@ -86,7 +85,7 @@ class PayeeRemoval(Extensible, frozen=True):
     expires_at_ms: Date
 
 
-class AmountsProposal(Extensible, frozen=True):
+class AmountsProposal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An owner's proposal of other amounts, which is also their consent. It must take effect before it expires.
 
     The header names the wallet, or none for the default policies.
@@ -101,7 +100,7 @@ class AmountsProposal(Extensible, frozen=True):
 Proposal = PayeeProposal | PayeeRemoval | AmountsProposal
 
 
-class PayeeReply(Extensible, frozen=True):
+class PayeeReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A consent to a proposal, or its cancellation, which is final. It counts at every node."""
 
     yes: bool
@@ -115,7 +114,7 @@ class Demand(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     lacking: Count
 
 
-class PayeeReport(Extensible, frozen=True):
+class PayeeReport(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's receipt for a proposal, or its end there. It can never make another node loosen its policy.
 
     `why` is a code for an end or a wait, and `by` is who cancelled. `due_ms` is the end of the cooldown, or 0 if that
@@ -142,7 +141,7 @@ class PackedDossier(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     statements: Annotated[tuple[SignedMessage, ...], Meta(max_length=2 * MAX_PARTIES)]
 
 
-class Payees(Extensible, frozen=True):
+class Payees(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The dossiers that the addressee lacks. It goes only to a peer that has greeted.
 
     `holds` has the digests of the sender's dossiers, and `got` those of the addressee's that the sender has read.

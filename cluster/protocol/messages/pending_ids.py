@@ -8,9 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Annotated
 
-from msgspec import Meta
-
-from cluster.protocol.messages.tails import Extensible
+from msgspec import Meta, Struct
 
 PREFIX_BYTES = 4
 """How much of each id is listed. A collision can only make a node wait."""
@@ -22,7 +20,7 @@ Prefixes = Annotated[bytes, Meta(max_length=PREFIX_BYTES * MAX_LISTED)] | None
 """The starts of some ids, or None if there are too many to list."""
 
 
-class CatchUpQuery(Extensible, frozen=True):
+class CatchUpQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's query to catch up, with its pending policy changes and its open requests.
 
     A node that has neither asks by the request id of its `Hello`.

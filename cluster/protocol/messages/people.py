@@ -6,7 +6,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Ack, Bytes16, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_LISTED_WALLETS = 64
@@ -19,7 +18,7 @@ MAX_OFFERED, MAX_PASSED_REPLIES = 1_024, 32
 """The most ids in each list of a Rejections message, and the most replies in it."""
 
 
-class ApproverReply(Extensible, frozen=True):
+class ApproverReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An approver's approval or rejection of a signing request. A later reply about the transaction overrides
     it.
 
@@ -31,13 +30,13 @@ class ApproverReply(Extensible, frozen=True):
     said_at_ms: Millis
 
 
-class PersonRelay(Extensible, frozen=True):
+class PersonRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An approver's signed reply, relayed by the coordinator."""
 
     word: SignedMessage
 
 
-class PersonReceipt(Extensible, frozen=True):
+class PersonReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's acknowledgement to an approver, repeating the approver's latest stored decision on a transaction."""
 
     spend_id: Bytes32
@@ -53,7 +52,7 @@ class PassedReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     reply: SignedMessage
 
 
-class Rejections(Extensible, frozen=True):
+class Rejections(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """One step in passing on the approvers' rejections of the last 7 days.
 
     The ids in `offered` are answered with those that are `wanted`, and those with the `replies`. `confirmed` has
@@ -76,7 +75,7 @@ class OpenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     state: Code
 
 
-class OpenList(Extensible, frozen=True):
+class OpenList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's index of wallets and of open or recently ended signing requests.
 
     Only approvers receive the requests. Clients receive just the wallet ids.
@@ -86,7 +85,7 @@ class OpenList(Extensible, frozen=True):
     requests: Annotated[tuple[OpenRequest, ...], Meta(max_length=512)]
 
 
-class WalletShown(Extensible, frozen=True):
+class WalletShown(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A wallet's public data, sent by the coordinator to a client or approver.
 
     `acks` are receipts that members verified their backups, and an approver gets all of them. The next unused

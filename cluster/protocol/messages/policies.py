@@ -10,7 +10,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_TEXT_BYTES = 256 * 1024
@@ -28,7 +27,7 @@ MAX_ANNOUNCED = 8
 ProfileText = Annotated[str, Meta(max_length=MAX_TEXT_BYTES)]
 
 
-class PolicyChange(Extensible, frozen=True):
+class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's announcement that it wants to loosen its policy. Receivers compare the old and new texts
     themselves.
 
@@ -50,7 +49,7 @@ class PolicyChange(Extensible, frozen=True):
     in_doubt: bool
 
 
-class PolicyConsent(Extensible, frozen=True):
+class PolicyConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The sender's consent to, or cancellation of, a policy change at `node` (an identity key)."""
 
     node: Bytes32
@@ -58,7 +57,7 @@ class PolicyConsent(Extensible, frozen=True):
     yes: bool
 
 
-class PolicyEnded(Extensible, frozen=True):
+class PolicyEnded(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's notice that its pending policy change has ended. `code` says how, and `by` who ended it."""
 
     change_id: Bytes32
@@ -66,14 +65,14 @@ class PolicyEnded(Extensible, frozen=True):
     by: Bytes32
 
 
-class PolicyReceipt(Extensible, frozen=True):
+class PolicyReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's confirmation that it has stored an approver's consent to a change of its policy."""
 
     change_id: Bytes32
     person: Bytes32
 
 
-class PolicyRelay(Extensible, frozen=True):
+class PolicyRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A message about a policy change, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
 
     kind: Count
@@ -88,7 +87,7 @@ class OpenChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     wallet_id: Bytes32
 
 
-class ChangeList(Extensible, frozen=True):
+class ChangeList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The recently announced policy changes. The announcements themselves are fetched separately."""
 
     changes: Annotated[tuple[OpenChange, ...], Meta(max_length=MAX_NODES * MAX_ANNOUNCED)]

@@ -7,7 +7,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import (
     MAX_NODES,
     Bytes32,
@@ -34,7 +33,7 @@ MAX_FINAL_BYTES = MAX_PSBT_BYTES + 250 * 1024
 """The size limit of a finalised transaction, almost twice that of a standard one."""
 
 
-class Request(Extensible, frozen=True):
+class Request(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's request to sign the inputs of a PSBT. `note` is unverified text from the client.
 
     Some policies require `intent`, a device's signed statement of payees and amounts. `leaf` names the recovery
@@ -48,7 +47,7 @@ class Request(Extensible, frozen=True):
     leaf: Annotated[str, Meta(max_length=31)] = ""
 
 
-class Propose(Extensible, frozen=True):
+class Propose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's Request, relayed by the coordinator."""
 
     request: SignedMessage
@@ -71,7 +70,7 @@ Roles = Annotated[tuple[Role, ...], Meta(max_length=MAX_TOLD_SET)]
 Digests = Annotated[tuple[Bytes32, ...], Meta(max_length=4)]
 
 
-class Verdict(Extensible, frozen=True):
+class Verdict(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's decision on a signing request. An approval lasts until `expires_at_ms`, at most 15 minutes
     ahead.
 
@@ -95,13 +94,13 @@ class Verdict(Extensible, frozen=True):
     expires_at_ms: Millis
 
 
-class NonceRequest(Extensible, frozen=True):
+class NonceRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's request for fresh nonces from a node that has already approved."""
 
     attempt: Count
 
 
-class Nonces(Extensible, frozen=True):
+class Nonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's public nonces for one signing session, one per input that needs one. They expire at
     `expires_at_ms`.
 
@@ -119,7 +118,7 @@ class OrderEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     nonces: SignedMessage
 
 
-class Order(Extensible, frozen=True):
+class Order(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's request for partial signatures. `entries` has each chosen node's approval and nonces.
 
     `outsiders` lists the chosen signers that are not nodes. Their nonces are in the request's PSBT.
@@ -129,7 +128,7 @@ class Order(Extensible, frozen=True):
     outsiders: Annotated[tuple[Count, ...], Meta(max_length=16)] = ()
 
 
-class PartialSignatures(Extensible, frozen=True):
+class PartialSignatures(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's partial signatures for one session, one per input, and the digest of the policy it signed under.
 
     Each signature is 32 bytes, or a complete 64-byte signature for a single key in a script leaf.
@@ -139,7 +138,7 @@ class PartialSignatures(Extensible, frozen=True):
     policy_digest: Bytes32
 
 
-class Gone(Extensible, frozen=True):
+class Gone(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's reply that it will not sign, usually because its nonces were used, expired or lost in a restart.
 
     If the reason is an unacceptable co-signer, `about` identifies that co-signer. Otherwise `about` is zeros.
@@ -149,19 +148,19 @@ class Gone(Extensible, frozen=True):
     about: Bytes32 = bytes(32)
 
 
-class Busy(Extensible, frozen=True):
+class Busy(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A reply that the sender cannot handle the message now, and that it should be resent after `retry_after_ms`."""
 
     retry_after_ms: Millis
 
 
-class Withdraw(Extensible, frozen=True):
+class Withdraw(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's withdrawal of its earlier approval of a signing request. `code` gives the reason."""
 
     code: Code
 
 
-class Final(Extensible, frozen=True):
+class Final(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The result of signing: each input's signatures, the signers and the finalised transaction.
 
     The receiver verifies all of it. An input has one signature or, for a leaf with several keys, one per key
@@ -181,13 +180,13 @@ class SignerPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     psigs: Annotated[tuple[Psig, ...], Meta(max_length=MAX_INPUTS)]
 
 
-class PartlySigned(Extensible, frozen=True):
+class PartlySigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's notice that the nodes have signed and that only external (non-node) signers are missing."""
 
     parts: Annotated[tuple[SignerPart, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
-class Cosigned(Extensible, frozen=True):
+class Cosigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The signatures that external (non-node) signers add to a request after the nodes have signed.
 
     `parts` holds partial signatures. If the last signer aggregated them, `signatures` holds the result instead.

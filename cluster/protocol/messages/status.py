@@ -6,14 +6,13 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Code, Count, SignedMessage
 
 AirGap = tuple[Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)], bool]
 """The participants that answer by bundles and are away, and whether the request was drafted for a round trip."""
 
 
-class StatusQuery(Extensible, frozen=True):
+class StatusQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A query to the coordinator. `want` selects what is returned.
 
     A client asks for the state of its request or key generation (by the header's request id) or of the cluster
@@ -42,7 +41,7 @@ class NodeStatus(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     beat: SignedMessage | None = None
 
 
-class Status(Extensible, frozen=True):
+class Status(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's reply to a query. Only the signed messages inside it are trustworthy."""
 
     state: Code

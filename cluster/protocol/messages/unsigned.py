@@ -13,8 +13,8 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import Members
-from cluster.protocol.messages.tails import encode_checked
 from cluster.protocol.messages.types import Bytes16, Bytes32
 
 UNSIGNED = b"assent/unsigned/v1".ljust(64, b"\0")
@@ -50,6 +50,6 @@ def read_unsigned(letter: bytes, signature: bytes) -> Unsigned | None:
     """Decode an unsigned request or reply. Return None for anything else."""
     try:
         value = _decoder.decode(letter) if signature == UNSIGNED else None
-        return value if value is not None and encode_checked(value) == letter else None
+        return value if value is not None and encode(value) == letter else None
     except (ValueError, RecursionError, OverflowError):
         return None

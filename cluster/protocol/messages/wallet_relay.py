@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Annotated, Literal
 
-from msgspec import Meta
+from msgspec import Meta, Struct
 
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Bytes16, Count, Millis
 
 MAX_RELAYED_BYTES = 960 * 1024
@@ -21,20 +20,20 @@ _Payload = Annotated[bytes, Meta(max_length=MAX_RELAYED_BYTES)]
 RelayState = Literal["forwarded", "answered", "busy", "no-service", "timeout", "unreadable"]
 
 
-class WalletRelay(Extensible, frozen=True):
+class WalletRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A member's signed request to the wallet service, in the format that phones use."""
 
     request: _Payload
 
 
-class WalletRelayReply(Extensible, frozen=True):
+class WalletRelayReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The progress of a relayed request: `forwarded` at once, then the service's signed `answer` or a failure."""
 
     state: RelayState
     answer: _Payload = b""
 
 
-class ServiceOffer(Extensible, frozen=True):
+class ServiceOffer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The sender is a wallet service that takes calls. `writers` counts the changes of writer in its log.
 
     Of two with one key, the one with more of those gets the calls, or else the one that started later.
@@ -44,7 +43,7 @@ class ServiceOffer(Extensible, frozen=True):
     started_ms: Millis
 
 
-class ServiceRelay(Extensible, frozen=True):
+class ServiceRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A device's signed request, for the wallet service with the boot id `service`. Other processes ignore it."""
 
     service: Bytes16

@@ -7,7 +7,6 @@ from collections.abc import Iterable
 from msgspec import Struct
 
 from cluster.protocol.messages.kinds import Millis
-from cluster.protocol.messages.tails import Extensible
 from curve import tagged_hash
 
 GENESIS = bytes(32)
@@ -76,7 +75,7 @@ class Head(Struct, frozen=True):
         return head
 
 
-class Body(Extensible, frozen=True):
+class Body(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The base class of record bodies. `at_ms` is the wall time at which the record was written."""
 
     at_ms: Millis

@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.drills import DrillRequest, DrillRound
 from cluster.protocol.messages.offline import Drilled
-from cluster.protocol.messages.tails import bound_id
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.scheme import Blame, Signer
@@ -32,7 +31,7 @@ DRILL_DUE_MS = 90 * 86_400_000
 def drill_id(wallet_id: bytes, client: bytes, body: DrillRequest) -> bytes:
     """Return the id of a drill (test signature), which commits to everything that determines what is signed."""
     parts = wallet_id, client, body.nonce, body.said_at_ms.to_bytes(8, "big"), body.copy
-    return bound_id(tagged_hash("assent/drill/id/v1", *parts), body.ext)
+    return tagged_hash("assent/drill/id/v1", *parts)
 
 
 def round_id(drill: bytes, number: int) -> bytes:

@@ -7,17 +7,18 @@ from __future__ import annotations
 
 from typing import Literal
 
+from msgspec import Struct
+
 from cluster.errors import StateError
 from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.protocol.messages.codec import BadMessage, decode, encode
 from cluster.protocol.messages.policies import ProfileText
 from cluster.protocol.messages.policy_queries import PolicyAnswer, PolicyQuery
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import Count, Millis
 from curve import Point, SecretScalar, tagged_hash
 
 
-class ActivePolicy(Extensible, frozen=True):
+class ActivePolicy(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """What a node answers. Only the state `shown` has the other fields."""
 
     state: Literal["shown", "no-policy", "refused"]

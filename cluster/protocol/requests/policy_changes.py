@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
 from cluster.protocol.messages.policies import PolicyChange, PolicyConsent
-from cluster.protocol.messages.tails import Tail, bound_id
 from cluster.protocol.requests.destinations_shown import destination_lines
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
@@ -39,12 +38,11 @@ class Terms:
     version: int
     since_ms: int
     nonce: bytes
-    tail: Tail = ()
 
     @property
     def id(self) -> bytes:
         """The change id (32 bytes), which consents refer to."""
-        plain_id = tagged_hash(
+        return tagged_hash(
             "assent/policy/change",
             self.wallet_id,
             self.node,
@@ -54,7 +52,6 @@ class Terms:
             self.since_ms.to_bytes(8, "big"),
             self.nonce,
         )
-        return bound_id(plain_id, self.tail)
 
 
 def terms_of(message: Message) -> Terms:
@@ -69,7 +66,6 @@ def terms_of(message: Message) -> Terms:
         body.version,
         body.since_ms,
         body.nonce,
-        body.ext,
     )
 
 

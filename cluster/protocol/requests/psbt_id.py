@@ -7,7 +7,6 @@ contains it.
 
 from __future__ import annotations
 
-from cluster.protocol.messages.tails import Tail, bound_id
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import PsbtRefused
@@ -19,15 +18,14 @@ _SIGNING_FIELDS = frozenset({b"\x14", b"\x1b", b"\x1c"})
 """Input key types: TAP_SCRIPT_SIG (BIP 371), MUSIG2_PUB_NONCE and MUSIG2_PARTIAL_SIG (BIP 373)."""
 
 
-def psbt_id(wallet: Wallet, leaf: str, psbt: bytes, tail: Tail = ()) -> bytes:
+def psbt_id(wallet: Wallet, leaf: str, psbt: bytes) -> bytes:
     """Hash the wallet, the leaf and every byte of the PSBT except co-signers' nonces and signatures.
 
     Those fields are left out so that an approval stays valid when a co-signer restarts and provides new nonces.
-    The even fields in the request's `tail` count too, so that an approval covers them.
     """
     route = wallet.routes.get(leaf)
     content = without_signing_fields(psbt) if route is not None and route.outsiders else psbt
-    return bound_id(tagged_hash("assent/psbt", wallet.wallet_id, sized(leaf.encode()), content), tail)
+    return tagged_hash("assent/psbt", wallet.wallet_id, sized(leaf.encode()), content)
 
 
 def without_signing_fields(psbt: bytes) -> bytes:

@@ -19,7 +19,6 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
     SignerPart,
 )
-from cluster.protocol.messages.tails import Tail, bound_id
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent, read_intent
 from cluster.protocol.requests.offers import Offers, read_offers
@@ -84,13 +83,12 @@ class Subject:
     psbt: bytes = field(repr=False)
     intent: SignedIntent | None = field(default=None, repr=False)
     offers: Offers = field(default_factory=Offers, repr=False)
-    tail: Tail = field(default=(), repr=False)
     _tasks: dict[str, tuple[SigningTask, ...]] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def psbt_id(self) -> bytes:
         """The hash of the PSBT. An owner's or approver's approval applies only to the PSBT with this hash."""
-        return psbt_id(self.wallet, self.route.name, self.psbt, self.tail)
+        return psbt_id(self.wallet, self.route.name, self.psbt)
 
     @property
     def rejection_id(self) -> bytes:
@@ -378,9 +376,7 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
             "request-leaf", f"leaf {body.leaf} has no node among its keys; sign it with a PSBT file instead"
         )
     spend, spend_key = read_ordered(body.psbt, wallet) if is_order(body.psbt) else _read(body, wallet, route)
-    subject = Subject(
-        wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, intent, tail=body.ext
-    )
+    subject = Subject(wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, intent)
     if route.outsiders:
         tasks = subject.tasks(frozenset())
         with _as_bad_request():
@@ -397,7 +393,7 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
 def _read_proof(wallet: Wallet, body: Request, client: bytes) -> Subject:
     spend = read_claimed(body, wallet)
     route = wallet.routes[""]
-    subject = Subject(wallet, NO_ID, NO_ID, spend, route, client, body.note, body.psbt, tail=body.ext)
+    subject = Subject(wallet, NO_ID, NO_ID, spend, route, client, body.note, body.psbt)
     if subject.quorums == ():  # without offers, only the quorums of nodes remain
         raise BadRequest("proof-cosigner", "this wallet needs an external co-signer, which signs no proofs")
     return subject.asked_with(body.client_nonce)
@@ -410,9 +406,9 @@ def request_id_of(
     intent: SignedIntent | None,
     content: Request | Subject,
 ) -> bytes:
-    """Return the id of a request for the spend id `spend_key`, with the note, PSBT and tail of `content`."""
+    """Return the id of a request for the spend id `spend_key`, with the note and PSBT of `content`."""
     note = _note_bytes(content.note)
-    plain_id = tagged_hash(
+    return tagged_hash(
         "assent/request",
         spend_key,
         client,
@@ -422,7 +418,6 @@ def request_id_of(
         note,
         content.psbt,  # in full, with external signers' fields, so that one id means one PSBT
     )
-    return bound_id(plain_id, content.ext if isinstance(content, Request) else content.tail)
 
 
 def _intent(signed: SignedMessage, wallet: Wallet) -> SignedIntent:

@@ -14,7 +14,6 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.kinds import MAX_NODES, NO_ID, Bytes32, Bytes33, Count
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.roster.roster import ROSTER_VERSION, Name, Roster, RosterError, distinct, wallet_keys
 from taproot import MAX_EXPRESSION_CHARS, OLDER_IS_TIME, ExtendedKey, Network
 
@@ -77,7 +76,7 @@ class LeafPlan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     thresh_pk: Annotated[bytes, Meta(max_length=33)] = b""
 
 
-class Charter(Extensible, frozen=True):
+class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A wallet's definition: its members, threshold `t`, signature scheme and recovery leaves.
 
     With scheme `frost`, any t members can sign. With `musig2`, cosigning keys that are not nodes (`outsiders`)

@@ -72,8 +72,8 @@ PEER_HEAD = "peer-head"
 def lineage_at(wall_ms: int) -> int:
     """Return the lowest generation number for a record log that is restarted after a restore at `wall_ms`.
 
-            The number grows with time. It is never below the Unix time in minutes, which stored generations may be.
-        """
+    The number grows with time. It is never below the Unix time in minutes, which stored generations may be.
+    """
     return min(max(wall_ms // 1000 - _FIRST_SECOND, wall_ms // 60_000), _LAST_BY_CLOCK)
 
 

@@ -8,7 +8,6 @@ from unittest import mock
 
 import pytest
 from worlds.codes import has_code
-from worlds.tails import EVEN
 
 from assent.cli.commands import run
 from cluster.errors import StateError
@@ -17,8 +16,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process import device_snapshots, party
 from cluster.process.party import opened
 from cluster.protocol.records.journal import ClosedRecord
-from cluster.protocol.records.log import record_hash
-from cluster.protocol.records.snapshots import SnapshotRecord, digest_of
 from cluster.protocol.records.table import note
 
 EVERY, LATER_EVERY, CYCLES = 80, 4, 10
@@ -87,15 +84,3 @@ def test_a_search_of_the_log_verifies_its_newest_records_first(datadir):
     alter(datadir, height - EVERY)
     with opened(datadir, "client") as client, pytest.raises(StateError, check=has_code("database-altered")):
         next(client.records)
-
-
-def test_a_snapshot_with_an_unknown_even_field_asks_for_an_upgrade(datadir):
-    command(datadir)
-    record = note(SnapshotRecord(0, b"", digest_of(()), 0, (), ext=EVEN))
-    with closing(sqlite3.connect(datadir.database)) as database, database:
-        newest = "SELECT height + 1, hash FROM record ORDER BY height DESC"
-        height, prev = database.execute(newest).fetchone()
-        row = height, record.wallet_id, record.kind, record.body, prev, record_hash(prev, height, record)
-        database.execute("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?)", row)
-    with pytest.raises(StateError, match="upgrade Assent", check=has_code("newer-version")):
-        command(datadir)

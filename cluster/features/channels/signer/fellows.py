@@ -16,7 +16,6 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import KINDS, Kind
-from cluster.protocol.messages.tails import encode_checked, encode_known
 from cluster.protocol.roster.roster import Roster
 from lightning.values import Value, decode, encode
 
@@ -152,8 +151,7 @@ class Fellows:
 
 def _parsed(data: Any, kind: Any) -> Any:
     try:
-        encode_checked(value := decode(data, kind))  # a `ChainTalk` holds message bodies, which have tails
-        return value
+        return decode(data, kind)
     except ValueError:
         raise BadMessage("letter-form", "malformed message of a fellow member") from None
 
@@ -161,7 +159,7 @@ def _parsed(data: Any, kind: Any) -> Any:
 def _payloads(items: Collection[Value]) -> Iterator[bytes]:
     batch: list[msgspec.Raw] = []
     size = 0
-    for data in map(encode_known, items):
+    for data in map(encode, items):
         if batch and (len(batch) == MAX_ITEMS or size + len(data) > MAX_PAYLOAD_BYTES):
             yield encode(batch)
             batch, size = [], 0

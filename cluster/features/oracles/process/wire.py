@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from msgspec import DecodeError, msgpack
 
+from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.oracles import MAX_ATTESTED, AttestationsAnswer
-from cluster.protocol.messages.tails import encode_checked, encode_known
 
 MAX_ANSWER_BYTES = 32 * 1024
 """The size limit of an answer. One with 144 blocks has about 31,000 bytes."""
@@ -52,7 +52,7 @@ def read_queries(data: bytes) -> tuple[list[WireQuery], bytes]:
 
 def write_reply(number: int, answer: AttestationsAnswer | None) -> bytes:
     """Serialize the reply to a query. None says that the oracle is silent or too busy."""
-    data = b"" if answer is None else encode_known(answer)
+    data = b"" if answer is None else encode(answer)
     return _REPLY.pack(number, len(data)) + data
 
 
@@ -69,7 +69,7 @@ def read_reply(data: bytes) -> tuple[int, AttestationsAnswer | None, bytes] | No
     if len(data) < (end := _REPLY.size + size):
         return None
     try:
-        encode_checked(answer := _DECODER.decode(data[_REPLY.size : end]) if size else None)
+        answer = _DECODER.decode(data[_REPLY.size : end]) if size else None
     except (DecodeError, RecursionError):
         raise ValueError("a malformed answer") from None
     return number, answer, data[end:]

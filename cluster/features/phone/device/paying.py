@@ -278,5 +278,5 @@ def _requests_in(records: Iterable[Record], shown: Subject) -> Iterator[bytes]:
             assert isinstance(entry, RequestRecord)
             message = stored_message(entry.request)
             assert isinstance(message.body, Request)
-            if psbt_id(shown.wallet, message.body.leaf, message.body.psbt, message.body.ext) == shown.psbt_id:
+            if psbt_id(shown.wallet, message.body.leaf, message.body.psbt) == shown.psbt_id:
                 yield message.header.request_id

@@ -115,7 +115,7 @@ class Ticket:
         if not self._psbt_id:
             body = self.letter.body
             assert isinstance(body, Request)
-            self._psbt_id = psbt_id(self.wallet, body.leaf, body.psbt, body.ext)
+            self._psbt_id = psbt_id(self.wallet, body.leaf, body.psbt)
         return self._psbt_id
 
     @property

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from cluster.protocol.messages.codec import BadMessage, Message, decode, stored_message
+from cluster.protocol.messages.codec import BadMessage, Message, decode, encode, stored_message
 from cluster.protocol.messages.kinds import NO_ID, KeygenFault, SignedMessage
 from cluster.protocol.messages.states import Stage as Stage  # noqa: PLC0414 - it comes with a Plan
 from cluster.protocol.records.journal import (
@@ -176,6 +176,8 @@ class WalletProposals:
             check_new(charter)
         except (RosterError, ValueError) as error:
             raise BadMessage("keygen-charter", str(error)) from None
+        if encode(charter) != charter_bytes:  # its digest is later computed from either
+            raise BadMessage("keygen-charter", "the charter is not canonically encoded")
         if charter.participant(self._me) is None:
             raise BadMessage("keygen-charter", "this node is not a member")
         try:

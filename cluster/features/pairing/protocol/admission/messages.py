@@ -20,7 +20,6 @@ from cluster.protocol.members.statements import Member, MemberKind, NewNode, One
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.members import Statement
 from cluster.protocol.messages.release import RELEASE
-from cluster.protocol.messages.tails import Extensible
 from cluster.protocol.messages.types import LISTED_KEYS, Bytes32, Bytes33, Bytes64
 from cluster.protocol.roster.public_part import PublicPart
 from cluster.protocol.roster.roster import MAX_ROLES, Name, NameOrNone, NodeEntry
@@ -41,7 +40,7 @@ Ending = Literal["", "rejected", "expired", "cancelled", "declined"]
 """Why the inviter has given up, or "" if it has not."""
 
 
-class Seat(Extensible, frozen=True):
+class Seat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A place in the roster that is offered to the newcomer: a `Member` or a node without its keys.
 
     A node's only item in `roles` is its role.
