@@ -14,6 +14,7 @@ from stored.stored_devices import ONLINE, opened
 from worlds.lnd import until
 from worlds.paper_queue import submission
 
+from assent._client.members.known import known_members
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payments.programs.accepting import accept
 from assent._client.tokens.connections import Connections
@@ -25,6 +26,7 @@ from cluster.io.storage.reading import read_chain
 from cluster.main.offline_node import premises
 from cluster.process import party as parties
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.offline import PoolRecord
 from cluster.protocol.wallets.backup import read_backup
 from curve import SecretScalar
@@ -43,7 +45,7 @@ def stored(request, tmp_path_factory):
         for name in ONLINE:
             until(f"{name} is vouched for", lambda name=name: devices.ask(name, STATUS)["heads"]["settled"])
             until(f"{name} asks about the stored payment", lambda name=name: devices.pending(name))
-        yield devices, facts
+        yield devices, facts | {"release": int(request.param.name.removeprefix("devices-").partition(".")[0])}
 
 
 def changed_answers(devices, facts, ignored=()):
@@ -177,11 +179,18 @@ def test_the_offline_pool_gives_the_nonces_that_the_coordinator_has(stored):
 
 
 def test_the_offline_device_signs_a_drill_and_keeps_its_pool(stored):
-    devices, _ = stored
+    devices, facts = stored
     there, back = str(devices.root / "there.bundle"), str(devices.root / "back.bundle")
+
+    def unanswered():
+        return [name for name in ONLINE if known_members(devices.place(name)).unanswered_signers]
+
+    if facts["release"] < RELEASE:
+        until("the signer is named", lambda: unanswered() == list(ONLINE))
     devices.told("phone", "offline", "export", "--drill", "--out", there)
     devices.told("offline", "offline", "sign", there, "--out", back, passphrase=True)
     assert devices.told("phone", "offline", "import", back)["drill"] == {"savings": True}
+    until("the signer has answered", lambda: not unanswered())
     [status] = devices.told("offline", "offline", "status", passphrase=True)["wallets"]
     assert status["pool"] == {"left": 8, "size": 8}
 

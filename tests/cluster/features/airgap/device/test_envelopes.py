@@ -7,9 +7,12 @@ import pytest
 from worlds.codes import has_code
 from worlds.damage import altered
 
+from assent._device.airgap.kept_bundles import kept_bundle
 from cluster.errors import UsageError
 from cluster.features.airgap.device.envelope import NewcomerEnvelope, unwrap, wrap
 from cluster.features.airgap.encodings.limits import MAGIC
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.protocol.messages.release import RELEASE
 
 LAST_KIND = NewcomerEnvelope(b"hello")
@@ -19,6 +22,16 @@ KIND, CONTENT = GOOD[len(MAGIC) + 1], GOOD[len(MAGIC) + 2 : -4]
 
 def with_checksum(body):
     return body + sha256(body).digest()[:4]
+
+
+def test_a_bundle_that_was_kept_before_an_upgrade_is_not_offered_again(tmp_path):
+    datadir = DataDir.locate(tmp_path, "regtest")
+    datadir.path.mkdir(parents=True, mode=0o700)
+    file = datadir.path / "request-ab.bundle"
+    write_private(file, GOOD)
+    assert kept_bundle(datadir, "ab") == file
+    write_private(file, with_checksum(MAGIC + bytes([1, KIND]) + CONTENT))
+    assert kept_bundle(datadir, "ab") is None
 
 
 def test_a_whole_envelope_is_read():
