@@ -67,7 +67,7 @@ class ClaimKind(StrEnum):
 
     @property
     def is_about_htlcs(self) -> bool:
-        """True for the kinds that exist only under version 2 of the log's rules."""
+        """True for the kinds that concern an HTLC output or its second level."""
         return self not in (ClaimKind.ANCHOR, ClaimKind.DELAYED, ClaimKind.TO_REMOTE, ClaimKind.JUSTICE)
 
     @property

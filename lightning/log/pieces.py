@@ -1,4 +1,4 @@
-"""Splits a state into a head and pieces, and joins them. From version 4 on, the hash of the head names the state."""
+"""Splits a state into a head and pieces, and joins them. The hash of the head names the state."""
 
 from __future__ import annotations
 

@@ -151,8 +151,3 @@ def test_no_client_overrides_the_hosts_config(purse):
     assert purse("channel", "accept", "other.example")["listens"] == "127.0.0.1:9735"
     purse.printed("channel", "accept", "other.example", "--bind", "0.0.0.0", fails=Refused.exit_code)
     assert "lightning_listen" in purse.said
-
-
-def test_an_older_host_is_not_asked(purse, monkeypatch):
-    monkeypatch.setattr(purse.cluster.hosted().inviter, "account", lambda: None)
-    assert "coordinator-too-old" in str(purse("channel", "accept", fails=PeerError.exit_code))

@@ -354,7 +354,7 @@ def test_a_large_book_is_kept_if_the_peer_starts_to_refuse_while_it_is_dealt(emp
     assert not empty.phases() and sorted(book.bits for book in empty.cluster.status().books) == [9, 10]
 
 
-def test_a_plain_opening_with_a_ready_book_makes_one_offer_as_in_release_13(empty, monkeypatch):
+def test_a_plain_opening_with_a_ready_book_makes_one_offer(empty, monkeypatch):
     monkeypatch.setattr(books, "DEFAULT_BITS", 8)
     words = *empty.opening()[:3], "--fee", "2sat/vB", "--wait", "0s"
     empty.cluster.upload(1)

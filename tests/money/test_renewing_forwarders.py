@@ -9,7 +9,6 @@ from worlds.channels import ADDRESS
 from worlds.forwarding_host import OURS_MSAT, Forwarding, Router
 from worlds.homely import PASS
 
-from assent._client.channels.host_link import HostLink
 from cluster.features.channels.protocol.forwards import ForwardTerms
 
 CODE, OTHER_ID = "channel-forwarding", b"o" * 32
@@ -115,13 +114,6 @@ def test_a_listed_channel_that_will_close_by_itself_is_reported_early(user, monk
     )
     finding = about(user.cluster, user.old)
     assert finding.severity == "warning" and f"assent channel renew {user.old[:12]}" in finding.do
-
-
-def test_a_host_of_release_14_cannot_say_what_is_listed_so_the_renewal_warns(user, monkeypatch):
-    ask = HostLink.ask
-    monkeypatch.setattr(HostLink, "ask", lambda *given: replace(ask(*given), forward_list=None))
-    user.renew(fails=WAITS)
-    assert "the host is too old to say" in user.said
 
 
 def test_one_member_lists_no_channel_and_an_absent_one_removes_none():

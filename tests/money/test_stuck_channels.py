@@ -226,19 +226,18 @@ def test_a_wait_outlasts_a_restart_and_a_brief_recovery(monkeypatch):
         assert ("channel-peer-away" in findings(cluster)) == is_still_stuck
 
 
-def test_a_host_that_sends_no_facts_is_judged_by_its_trouble():
+def test_a_coordinator_that_sends_no_facts_is_judged_by_its_trouble():
     cluster = Cluster().open()
 
-    def by_older_host():
-        """Judge what a host of release 14 tells a client that has not greeted since its restart."""
+    def without_facts():
         status = cluster.status()
         status = replace(status, channels=tuple(replace(shown, facts=None) for shown in status.channels))
         return ability(cluster, status)
 
-    assert by_older_host().sendable_msat == ability(cluster).sendable_msat > 0
+    assert without_facts().sendable_msat == ability(cluster).sendable_msat > 0
     restored(cluster)
     cluster.run(ms=5_000)
-    assert by_older_host().condition is Condition.HALTED and by_older_host().is_stuck
+    assert without_facts().condition is Condition.HALTED and without_facts().is_stuck
 
 
 def test_a_connection_that_the_host_finds_silent_does_not_count():

@@ -4,7 +4,6 @@
 import time
 
 import pytest
-from msgspec.structs import replace
 from worlds.channel_client import lay_down
 from worlds.channel_savings import Saver, Unopened
 
@@ -79,11 +78,3 @@ def test_an_upload_goes_on_after_a_bad_reply_a_disk_fault_and_a_restart(saver, m
         at_tenth(lambda: setattr(saver.context, "books", BookFiles(tmp_path / "host")))
         saver.channel(*DEAL)
     assert len(saver.cluster.status().books) == 1
-
-
-def test_an_older_host_gets_only_pieces_that_it_can_read(saver, monkeypatch):
-    ask, pieces = HostLink.ask, []
-    monkeypatch.setattr(HostLink, "ask", lambda *given: replace(ask(*given), acceptance=None))
-    on_piece(monkeypatch, pieces.append)
-    saver.channel(*DEAL)
-    assert pieces == [BookPiece(it.header, it.offset, it.data) for it in pieces]

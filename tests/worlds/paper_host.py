@@ -19,6 +19,7 @@ from cluster.features.channels.protocol.requests import (
     HostedChannel,
     OpenChannel,
     Phase,
+    PieceTaken,
     Request,
     Status,
 )
@@ -105,6 +106,9 @@ class PaperHost:
         refused = self._obey(asks, call.topic.request_id)
         self.after(asks)
         held = len(self.files.get(asks.header.id, b"")) if isinstance(asks, BookPiece) else 0
+        if isinstance(asks, BookPiece) and asks.brief:
+            call.replies[host] = encode(PieceTaken(held, refused))
+            return
         status = Status(
             self.log.group.key,
             self.log.state,

@@ -20,8 +20,8 @@ from assent._client.channels.reserve import reserve_sats
 from assent._client.channels.results import Channel
 from assent._client.keeping import keep
 from assent._client.session import ClientSession
-from cluster.errors import PeerError, Refused, UsageError, one_line
-from cluster.features.channels.protocol.accepting import Acceptance, AcceptChannels, OfferRule
+from cluster.errors import Refused, UsageError, one_line
+from cluster.features.channels.protocol.accepting import AcceptChannels, OfferRule
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status
 from cluster.io.transport import listening_at
@@ -94,7 +94,7 @@ def accept_channels(
 ) -> Accepting:
     """Have the host listen or call the peer, and deal a book if it has none. Raise ClusterError if that fails."""
     status = link.demand()
-    _amount_sats(_account(link, status).rule, invitation.sats)
+    _amount_sats(status.acceptance.rule, invitation.sats)
     check_opening(link, status)
     taker = Taker(None if invitation.peer is None else invitation.peer.node_id, we_fund=False)
     if needs_book(link, status, client.keys.identity().public, size, taker):
@@ -102,7 +102,7 @@ def accept_channels(
     keep(client.party, fresh=True)
     asked = _request(link, status, invitation)
     status = ensure_book(client, link, _change(link, asked), size, taker)
-    account, address = _account(link, status), "" if invitation.peer else asked.address
+    account, address = status.acceptance, "" if invitation.peer else asked.address
     rule = account.rule
     return replace(
         _described(link, status),
@@ -118,13 +118,12 @@ def accept_channels(
 
 def stop_accepting(link: HostLink) -> Accepting:
     """Have the host decline all offers. It still listens while a channel or its config.yaml needs that."""
-    _account(link, link.demand())
     return _described(link, _change(link, AcceptChannels()))
 
 
 def peer_command(link: HostLink, status: Status, peer: bytes, amount_sats: int) -> str:
     """Return the command by which a connected peer opens a channel. Raise Refused if it would be declined."""
-    account = _account(link, status)
+    account = status.acceptance
     check_opening(link, status)
     if account.is_off:
         raise Refused(
@@ -138,18 +137,8 @@ def peer_command(link: HostLink, status: Status, peer: bytes, amount_sats: int) 
     return _lncli_line(status.node_id, "", _amount_sats(account.rule, amount_sats))
 
 
-def _account(link: HostLink, status: Status) -> Acceptance:
-    if status.acceptance is None:
-        raise PeerError(
-            f"coordinator {link.host().name} is too old for this command; upgrade it, or set `lightning_listen` in "
-            "its config.yaml",
-            code="coordinator-too-old",
-        )
-    return status.acceptance
-
-
 def _described(link: HostLink, status: Status) -> Accepting:
-    account, node_id, listens = _account(link, status), status.node_id.hex(), one_line(status.listens)
+    account, node_id, listens = status.acceptance, status.node_id.hex(), one_line(status.listens)
     return Accepting(
         is_accepting=not account.is_off, node_id=node_id, listens=listens, is_fixed=account.is_fixed
     )
@@ -158,7 +147,7 @@ def _described(link: HostLink, status: Status) -> Accepting:
 def _request(link: HostLink, status: Status, invitation: Invitation) -> AcceptChannels:
     if invitation.peer is not None:
         return AcceptChannels(invitation.peer.address, peer=invitation.peer.node_id)
-    account = _account(link, status)
+    account = status.acceptance
     address = invitation.address or account.address or _usual_address(link, status)
     keeps_bind = account.is_fixed or address == account.address
     return AcceptChannels(address, invitation.bind or ("" if keeps_bind else _local(address)))

@@ -185,13 +185,12 @@ def check_can_deal(
     """Raise ClusterError unless the members allow books of this size, and they fit here and at the host."""
     bits = allowed_bits(status, size)
     if (count := count - len(_unsent(client, link, status, bits))) > 0:
-        _check_disks(link, status, BookCopies(client.party.datadir, link.wallet.wallet_id), bits, count)
+        _check_disks(link, BookCopies(client.party.datadir, link.wallet.wallet_id), bits, count)
 
 
-def _check_disks(link: HostLink, status: Status, copies: BookCopies, bits: int, count: int = 1) -> None:
+def _check_disks(link: HostLink, copies: BookCopies, bits: int, count: int = 1) -> None:
     check_disk(copies.made_directory(), bits, count)
-    if status.acceptance is not None:
-        link.demand(Request(CheckSpace(bits, count)), "no book was dealt")
+    link.demand(Request(CheckSpace(bits, count)), "no book was dealt")
 
 
 def ensure_book(
@@ -207,7 +206,7 @@ def ensure_book(
 
 def reserve_book(link: HostLink, status: Status, size: BookSize, taker: Taker) -> Status:
     """Have the host keep a ready book for this channel if a size is asked for, and return the newest status."""
-    if not size.bits or status.acceptance is None or not (book := _ready_book(link, status, size, taker)):
+    if not size.bits or not (book := _ready_book(link, status, size, taker)):
         return status
     return link.demand(Request(ReserveBook(book.id, taker.peer)), "no book was reserved")
 
@@ -220,7 +219,7 @@ def deal_and_upload(client: ClientSession, link: HostLink, status: Status, size:
     for path in _unsent(client, link, status, bits):
         if info := _upload_copy(link, path, datadir, progress):
             return info
-    _check_disks(link, status, copies, bits)
+    _check_disks(link, copies, bits)
     with unfinished_book(copies.made_directory(), bits) as file:
         header = deal_book(
             file, group.network, group.key, replace(size, bits=bits), client.keys.identity(), progress
@@ -341,7 +340,7 @@ def upload_book(link: HostLink, book: BookFile, datadir: DataDir, progress: Prog
     while offset < book.size if is_in_use else header not in status.books:
         piece = BookPiece(header, offset, book.piece(offset))
         next_at = time.monotonic() + len(piece.data) / _UPLOAD_BYTES_A_SECOND
-        if piece.is_inner and status.acceptance is not None:
+        if piece.is_inner:
             held = link.send_piece(piece, _NOT_TAKEN)
         else:
             status = link.demand(Request(piece), _NOT_TAKEN)

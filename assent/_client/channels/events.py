@@ -52,14 +52,14 @@ def abandon_command(channel: Channel) -> str:
 
 
 class CoordinatorUnchecked(Event, frozen=True):
-    """A coordinator did not answer, so its release is unknown."""
+    """A coordinator did not answer."""
 
     level: ClassVar[Level] = Level.WARNING
     name: str
 
     def describe(self) -> str:
-        """Return a warning to upgrade that coordinator."""
-        return f"coordinator {self.name} did not answer; upgrade it to this release before it runs again"
+        """Return a warning that it cannot stand in for the host."""
+        return f"coordinator {self.name} did not answer; it can stand in for the host only while it runs"
 
 
 class BookProgressed(Event, frozen=True):

@@ -199,7 +199,7 @@ def _is_unplaced(channel: Channel, view: ChannelView) -> bool:
 
 
 def _needs_host(group: Group, roster: Roster, status: Status) -> str | None:
-    if not status.addresses:  # an older host passes none on
+    if not status.addresses:  # the members have yet to state any
         return None
     signed = newer_addresses(group.wallet_id, group.members, {}, status.addresses)
     return standing(group, {key: each.address for key, each in signed.items()}).advice(roster.name_of)

@@ -115,7 +115,7 @@ class HostLink:
         """Send a request to the host and return its status, which may say that the request was refused.
 
         Raises:
-            PeerError: the host does not answer, or runs an older release.
+            PeerError: the host does not answer, or runs another release.
             Misbehaviour: its answer is invalid.
         """
         payload = self._call(request, request_id, life_ms)

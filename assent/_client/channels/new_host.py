@@ -185,7 +185,7 @@ class _Change:
         if answer.asked is None and known_change(self.link.connection, self.link.wallet) and self._is_named():
             why = one_line(answer.trouble.reason) if answer.trouble else "it has yet to hear from the members"
         elif len(answer.shown) < self.link.wallet.charter.t:
-            why = "too few members know of the request; they must run this release, and not have suspended either"
+            why = "too few members know of the request; they must be running, and not have suspended either"
         else:
             why = "the owners have a day to approve"
         return Waiting(

@@ -90,7 +90,7 @@ class NewsLine:
         """Send a request and return the answer, which `take` returns too.
 
         Raises:
-            PeerError: the host does not answer, or runs an older release.
+            PeerError: the host does not answer, or runs another release.
             Misbehaviour: its answer is invalid.
         """
         try:

@@ -36,8 +36,7 @@ class Offers(Struct, frozen=True):
 
 def offers_of(status: Status) -> Offers:
     """Describe what a status says about offers."""
-    if (account := status.acceptance) is None:
-        return Offers()
+    account = status.acceptance
     declined = tuple(
         DeclinedOffer(each.at_s, each.peer.hex(), each.sats, each.why.tag, one_line(each.why.reason))
         for each in account.declined

@@ -154,7 +154,7 @@ class Preparation:
     def confirm_early(self) -> None:
         """Let the passphrase confirm a funding that seems affordable. Raise if coins are short and none may come."""
         opening, reserve = self._opening, stored_reserve(self._wallet)
-        preview, shortage = self._preview(reserve, is_exact=True)
+        preview, shortage = self._preview(reserve)
         if preview is not None:
             may_move = opening.savings and reserve.lacks_sats(*self._funding.leaves(preview[0]))
             if not (may_move or opening.confirms_last):
@@ -175,7 +175,7 @@ class Preparation:
             if self.shown is not None:
                 self._command.ask_to_confirm()
         reserve = reserve_for(self._wallet, status)
-        preview, shortage = self._preview(reserve, is_exact=bool(status.exit_rate))
+        preview, shortage = self._preview(reserve)
         lacks_sats = 0 if preview is None else reserve.lacks_sats(*self._funding.leaves(preview[0]))
         move = None
         if not is_asked and (shortage or (lacks_sats and self._opening.savings)):
@@ -185,7 +185,7 @@ class Preparation:
                     return partial(self._after, self._moves.finish_last)
             move = self._plan_move(reserve)
         start = None if move is None else self._offer(move, reserve)
-        if not is_asked and status.exit_rate and (start or not shortage or self._opening.renews):
+        if not is_asked and (start or not shortage or self._opening.renews):
             self._try(link, status, None if start or preview is None else preview[0], deals=deals)
         if start is not None:
             return partial(self._after, start)
@@ -214,7 +214,7 @@ class Preparation:
             return
         status = ensure_book(self._command.unlock(), link, status, size, self._taker)
         self._command.extend_wait(time.monotonic() - started)
-        if status.exit_rate and is_book_large(link, status, size, self._taker):
+        if is_book_large(link, status, size, self._taker):
             self._try(link, status, self.shown, deals=False)  # the first trial may be hours old
 
     def _risks_book(self, link: HostLink, status: Status, *, deals: bool) -> bool:
@@ -227,11 +227,7 @@ class Preparation:
     def _check_wallet(self, link: HostLink, status: Status) -> bool:
         """Raise Refused if the status rules a channel out. Return True if this device must deal the book."""
         check_opening(link, status)
-        if (
-            status.dealers is None
-            and not status.books
-            and (status.exit_rate or self._opening.savings is None)
-        ):
+        if status.dealers is None and not status.books:
             return False  # the host refuses before any coins move, and knows better why
         client, size = self._command.unlock(), self._opening.book
         if deals := needs_book(link, status, client.keys.identity().public, size, self._taker):
@@ -284,10 +280,8 @@ class Preparation:
         self.rate_kvb = self.rate_kvb or choose_rate(self._wallet, self._opening.fee)
         return self.rate_kvb
 
-    def _preview(
-        self, reserve: Reserve, *, is_exact: bool
-    ) -> tuple[tuple[Draft, int] | None, ClusterError | None]:
-        """Return the funding that leaves most of the reserve, or why there is none. `is_exact` if its rate is known."""
+    def _preview(self, reserve: Reserve) -> tuple[tuple[Draft, int] | None, ClusterError | None]:
+        """Return the funding that leaves most of the reserve, or why there is none."""
         funding = self._funding
         try:
             preview = funding.preview(self._rate()) if self.shown is None else (self.shown, self._left_sats)
@@ -296,7 +290,7 @@ class Preparation:
                 raise
             return None, error
         preview = funding.keeping(reserve, preview[0], self.rate_kvb) or preview
-        if is_exact and not reserve.allows(*funding.leaves(preview[0])):
+        if not reserve.allows(*funding.leaves(preview[0])):
             text = f"the funding would leave too few confirmed coins for forced closes ({EXIT_COIN})"
             return None, Refused(text, code="channel-refused")
         return preview, None
@@ -332,7 +326,7 @@ class Preparation:
         elif not choice.missing_sats:
             return shortage
         else:
-            basis = "" if status and status.exit_rate else " at the default exit_rate"
+            basis = "" if status else " at the default exit_rate"
             other = "" if self._opening.savings else ", or add `--from WALLET` to move it from your savings"
             advice = (
                 f"with its fee and a reserve of {sats(reserve.receiving_sats)}{basis}, "

@@ -31,13 +31,13 @@ _MIN_MEMBERS = 3
 _ADVICE = {
     "channel-device": "a phone or an air-gapped signer cannot be a member, so name other nodes with --members",
     "channel-no-anchor": "each member needs an anchor, so add one as `assent doctor` there says, and restart twice",
-    "channel-no-backend": "a member runs an older release and cannot see the chain, so upgrade it, or run "
+    "channel-no-backend": "a member cannot see the chain, so run "
     "`assent chain use URL --node` there and restart it; then run this command again",
     "channel-few-backends": "more members than may be hostile need a chain backend, so run `assent chain use URL "
     "--node` on another and restart it, or try again in a minute if they have just started",
     "channel-oracles": "the host's device and the members that may be hostile hold too many of a member's oracle "
     "keys, so add oracles to its policy and raise `need`",
-    "keygen-charter": "a member may run a release without channels, so upgrade it, or the name is taken there",
+    "keygen-charter": "the name may be taken at a member",
 }
 
 
@@ -127,7 +127,7 @@ def _host(roster: Roster, name: str) -> CoordinatorEntry:
 
 
 def _check_coordinators(client: ClientSession, proposal: Proposal) -> None:
-    """Refuse while any coordinator is older, since it would take the members' copies of the wallet for faults."""
+    """Raise PeerError if the host is silent, or any coordinator runs another release."""
     roster, spec = client.party.need_roster(), channel_spec(proposal.charter)
     assert spec is not None  # `plan_channel_wallet` made the charter
     keys = tuple(entry.identity for entry in roster.coordinators)

@@ -53,9 +53,7 @@ def channel_problems(wallets: Iterable[ChannelHealth]) -> Iterator[Problem]:
     for health in wallets:
         for finding in (*health.findings, *health.recent):
             kind = Reminder if finding.severity == "info" else Problem
-            code = codes.get(
-                finding.code, ProblemCode.CHANNEL_AT_RISK
-            )  # the process may be of a later release
+            code = codes.get(finding.code, ProblemCode.CHANNEL_AT_RISK)
             yield kind(code, one_line(f"wallet {health.wallet}: {finding.text}"), one_line(finding.do))
 
 

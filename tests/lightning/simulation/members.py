@@ -4,6 +4,7 @@ from collections import deque
 
 from worlds.channel_members import HOST, Nodes
 from worlds.deleted_history import delete_history
+from worlds.evil import admit
 from worlds.kept_duties import check_kept
 from worlds.watch import Watch
 from worlds.world import Seat
@@ -92,6 +93,8 @@ class Members(Nodes):
         self.answer(name, ClockConfirmed())
         # No coordinator answers, so greetings and rollback queries would only cost time.
         self.node(name)._hello_at_ms = self.node(name).heads._query.asked_ms = 2**62
+        for coordinator in self.roster.coordinators:
+            admit(self.node(name), coordinator.identity)
         self.backends[i] = Backend(self.run.chain, self.run.start.paths, self.run.overhear)
         self.crash_in = crash_in
         self.run.booted(i)

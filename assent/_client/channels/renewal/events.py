@@ -7,7 +7,7 @@ from typing import ClassVar
 from assent.events import Event, Level
 from policy.profile.wording import sats
 
-__all__ = ["ForwardingMoved", "ForwardingUnknown", "InvoicesRerouted", "RenewalPlanned", "RenewalWaits"]
+__all__ = ["ForwardingMoved", "InvoicesRerouted", "RenewalPlanned", "RenewalWaits"]
 
 
 class RenewalPlanned(Event, frozen=True, kw_only=True):
@@ -75,19 +75,6 @@ class ForwardingMoved(Event, frozen=True):
         return (
             "warning: route hints that name the old channel stop working now; give the payee the one from "
             f"`assent channel hint {self.successor}`, and new ones to payees whose payments came in through it"
-        )
-
-
-class ForwardingUnknown(Event, frozen=True):
-    """The wallet forwards, and its host is too old to say through which channels."""
-
-    level: ClassVar[Level] = Level.WARNING
-
-    def describe(self) -> str:
-        """Return what to check."""
-        return (
-            "warning: the host is too old to say whether channels.forward lists this channel; if it does, forwarding "
-            "stops at the close, so first upgrade the host"
         )
 
 

@@ -25,7 +25,6 @@ from assent._client.channels.peers import Peer
 from assent._client.channels.preparing import ReserveShort
 from assent._client.channels.renewal.events import (
     ForwardingMoved,
-    ForwardingUnknown,
     InvoicesRerouted,
     RenewalPlanned,
     RenewalWaits,
@@ -257,8 +256,6 @@ class _Renewer:
             has_balance=we_fund if new is None or new.ours_sats is None else new.ours_sats > 0,
         )
         self._wallet.progress(plan)
-        if self._status.forwards is not None and self._status.forward_list is None:
-            self._wallet.progress(ForwardingUnknown())
 
     def _book(self) -> BookSize:
         size, old_bits = self._renewal.book, self.old.book_bits
@@ -302,7 +299,7 @@ class _Renewer:
             line = peer_command(link, status, bytes.fromhex(self.old.peer), plan.sats)
             needs_book(link, status, self._client.keys.identity().public, self._book(), taker)
             self._show(plan.sats, None, we_fund=False)
-            if status.acceptance and status.acceptance.missing_sats:
+            if status.acceptance.missing_sats:
                 self._wallet.progress(ReserveShort(status.acceptance.missing_sats, self._listing.wallet))
             self._command.ask_to_confirm()
             self._plans.store(plan)

@@ -108,9 +108,8 @@ class Money:
             news = self.invoices.cancel(asks.hashes, message.header.sender)
         elif isinstance(asks, RestoreInvoices):
             news = self.invoices.restore(asks.invoices, message.header.sender)
-        elif (
-            wallet.records.state.rules < RULES
-        ):  # the log may never take its upgrade, and then accepts nothing
+        elif wallet.records.state.rules < RULES:
+            # The log may never take its upgrade, and would then accept no payment of the invoice.
             raise wallet.log.obstacle()
         elif isinstance(asks, SignInvoices):
             news = self._unstored.sign(asks.invoices, message.header.sender)

@@ -35,7 +35,7 @@ class Reached(Value, frozen=True, tag="reached"):
 
 
 class StatePiece(Value, frozen=True, tag="state-piece"):
-    """From version 4 of the rules on, a piece of the newest certified state, or of its difference from the last."""
+    """A piece of the newest certified state, or of its difference from the last."""
 
     data: bytes
 

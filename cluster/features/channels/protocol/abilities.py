@@ -141,7 +141,7 @@ def _facts(hosted: HostedChannel | None, lacks_members: bool) -> ChannelFacts:
 
 
 def _inferred(hosted: HostedChannel) -> ChannelFacts:
-    """Read the facts from the trouble, for a host that sends none. It tells no durations, so any trouble is long."""
+    """Read the facts from the trouble, since only the host sends them. Any trouble then counts as long."""
     tag = "" if hosted.trouble is None else hosted.trouble.tag
     cause = None if tag == NO_COINS_TAG else hosted.trouble
     return ChannelFacts(

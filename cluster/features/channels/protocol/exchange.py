@@ -43,7 +43,6 @@ class Summary(Value, frozen=True, tag="summary"):
     openings: Annotated[tuple[tuple[Bytes32, SignedOpenings], ...], Meta(max_length=MAX_OPENINGS)] = ()
     """By payment hash, the openings of accepted invoices whose preimage it lacks."""
     is_low_on_disk: bool = False
-    """Set only from version 4 of the rules on, since a release that cannot follow those refuses the field."""
 
 
 class ShownEntry(Value, frozen=True, tag="entry"):

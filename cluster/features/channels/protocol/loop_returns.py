@@ -20,7 +20,7 @@ MAX_LOCKUP_BYTES = 100_000
 class ShowReturn(Value, frozen=True, tag="show-return"):
     """The lockup and the claim, without witnesses. A client sends it to the host, and the host to each member.
 
-    Both need revision 9. A member that no longer needs the claim's coin answers with `Judged`.
+    A member that no longer needs the claim's coin answers with `Judged`.
     """
 
     payment_hash: Bytes32

@@ -22,7 +22,7 @@ class LostBook(NamedTuple):
 def lost_book(status: Status, peer: bytes | None = None) -> LostBook | None:
     """Return the loss until a book is ready for an offer, of `peer` if that is given, or a peer opens a channel."""
     theirs = [channel for channel in status.channels if not channel.we_fund]
-    if not theirs or (status.acceptance is not None and status.acceptance.is_off):
+    if not theirs or status.acceptance.is_off:
         return None
     last = theirs[-1]
     if last.phase is not Phase.FAILED or _has_book(status, peer or last.peer):

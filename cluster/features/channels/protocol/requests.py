@@ -233,7 +233,7 @@ class Status(Value, frozen=True):
     reserved_books: Annotated[tuple[ReserveBook, ...], Meta(max_length=MAX_BOOKS)] = ()
     low_on_disk: Annotated[tuple[Text, ...], Meta(max_length=MAX_MEMBERS)] = ()
     """The names of the members that report little free disk."""
-    acceptance: Acceptance | None = None
+    acceptance: Acceptance = Acceptance()
     receipts_end: Annotated[bytes, Meta(max_length=40)] = b""
     """The cursor after the asking client's last paid unstored invoice, if it has one."""
     forwards: ForwardAccount | None = None

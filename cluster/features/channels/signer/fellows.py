@@ -100,7 +100,7 @@ class Fellows:
         return [Fellow(wallet_id, key) for key in self._members_of(wallet_id) if key in self._nodes]
 
     def connected(self, wallet_id: bytes, now_ms: int) -> list[Fellow]:
-        """Return the fellows that are linked or were heard lately. No older release is either."""
+        """Return the fellows that are linked or were heard lately."""
         recent = {key for key, (at_ms, _) in self._heard.items() if now_ms - at_ms <= HEARD_MS}
         return [fellow for fellow in self.of(wallet_id) if fellow.identity in self._linked | recent]
 

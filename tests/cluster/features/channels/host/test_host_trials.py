@@ -1,4 +1,4 @@
-"""A trial of an opening leaves no trace, and older machines get nothing that they cannot read."""
+"""A trial of an opening leaves no trace."""
 
 import pytest
 from msgspec.structs import astuple, replace

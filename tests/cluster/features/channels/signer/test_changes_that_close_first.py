@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 from worlds.channel_changes import MORE, Changing, dealt
-from worlds.channel_members import World
+from worlds.channel_members import World, made
 from worlds.channel_returns import bring_back, lose
 from worlds.channels import under_rules_3
 
@@ -136,9 +136,8 @@ def test_a_member_with_an_empty_log_holds_the_change_back(monkeypatch):
 def test_a_member_that_has_only_a_note_of_a_channel_says_that_it_has_lost_its_records():
     world = World()
     member = world.members[0]
-    disk = list(member.seat.disk)
     world.open()
-    lose(member, disk)
+    lose(member, made(2, 3)[0][member.name][0])
     member.member.membership.take_notes((note_of(world.channel, ""),))
     assert "`assent channel recover`" in obstacle_at(member)
 
