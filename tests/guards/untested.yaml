@@ -41,8 +41,6 @@
   `_assess_amounts` in the same file first ends or holds back a proposal whose edit has no texts.
 "cluster/signer/node/policies/payees/payee_texts.py with_proposed: after is None": >-
   The loop around it in `with_proposed` is empty if `after` is None, so it only narrows the type.
-"cluster/signer/node/policies/policies.py receive: self.payee_gate is None": >-
-  Every node has the feature `PAYEES`, whose `_load` in cluster/admin/payee_verbs.py sets the gate at the start.
 "cluster/signer/node/wallets/drills.py _check_signers: not frozenset(ids) <= route.nodes": >-
   `_entry` in the same file admits only the charter's members, and `_main` in protocol/wallets/routes.py makes them all
   nodes of the main route.
