@@ -5,6 +5,7 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+from worlds.repeats import few
 
 from assent._device.policies.copied_rules import (
     Copied,
@@ -50,7 +51,7 @@ def test_a_new_channel_wallet_differs_in_nothing(name):
     assert with_copies(first(name), own(name), list(Copied)) == first(name)
 
 
-@pytest.mark.parametrize("old", NAMES)
+@pytest.mark.parametrize("old", few(NAMES))
 def test_one_part_after_another_gives_the_rules_of_a_new_wallet(old):
     for new in NAMES:
         texts = first(old)

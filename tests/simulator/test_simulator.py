@@ -21,6 +21,7 @@ from simulator.ranges import Told, seeds_of, tell
 from simulator.rosters import FIRST_SEED
 from simulator.seeds import FIRST_PROOF_SEED, Story, run_seed
 from simulator.simulated import Kind, Shape, prepared
+from worlds.repeats import FEW
 
 from cluster.protocol.messages.statements import Statement
 from cluster.protocol.records.heads import LineageRecord
@@ -33,7 +34,8 @@ from cluster.signer.peers.heartbeats import BeatHandler
 from cluster.signer.peers.lives import TWO_LIVES, Doubt, Lives
 
 ROOT = Path(__file__).resolve().parents[2]
-SEEDS = [seed for span in os.environ.get("ASSENT_SIM_SEEDS", "1-12").split(",") for seed in seeds_of(span)]
+SPANS = os.environ.get("ASSENT_SIM_SEEDS", "1-3" if FEW else "1-12")
+SEEDS = [seed for span in SPANS.split(",") for seed in seeds_of(span)]
 LOOK_FOR = range(1, 25)
 """A planted bug is found within these seeds."""
 

@@ -13,6 +13,7 @@ from stored.sample_programs import as_service, books_receipt, client_keys, publi
 from stored.stored_devices import ONLINE, opened
 from worlds.lnd import until
 from worlds.paper_queue import submission
+from worlds.repeats import FEW
 
 from assent._client.members.known import known_members
 from assent._client.payment_state.event_log import EventLog
@@ -36,8 +37,14 @@ pytestmark = pytest.mark.ordered
 HOUR_MS = 3_600_000
 STATUS = {"do": "status"}
 
+SAMPLES = sorted(releases("devices-{}.tar.gz"), key=lambda sample: int(sample.id.removeprefix("devices-")))
+if (
+    FEW
+):  # the oldest, the last release's and this version's; other files open every sample without starting it
+    SAMPLES = [SAMPLES[0], *SAMPLES[-2:]]
 
-@pytest.fixture(scope="module", params=releases("devices-{}.tar.gz"))
+
+@pytest.fixture(scope="module", params=SAMPLES)
 def stored(request, tmp_path_factory):
     """The tests of this file run in their order on one copy of each sample; those that change it come last."""
     with opened(request.param, tmp_path_factory.mktemp("d")) as (devices, facts):

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from stored.archives import releases, unpack
 from worlds.leaving import Kit, assert_spends, codes_in, wallet_in
+from worlds.repeats import few
 
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
@@ -24,7 +25,7 @@ def test_the_seed_phrases_of_stored_devices_give_their_key(archive, tmp_path):
     assert_spends(Kit.written(tmp_path).run(files["savings.json"], typed), files["savings.json"])
 
 
-@pytest.mark.parametrize("archive", releases("release-{}.tar.gz"))
+@pytest.mark.parametrize("archive", few(releases("release-{}.tar.gz"), 2))
 def test_the_sealed_seeds_of_stored_clusters_give_the_key_of_each_backup(archive, tmp_path):
     root, kit = unpack(archive, tmp_path / "cluster"), Kit.written(tmp_path)
     typed = ""

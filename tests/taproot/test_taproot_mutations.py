@@ -10,6 +10,7 @@ import pytest
 from signers.lone_signer import LoneSigner
 from worlds.call_counts import at_most_calls
 from worlds.psbt_mutations import Mutation, compact, draft, random_mutations, structured_mutations
+from worlds.repeats import few
 
 from taproot import (
     REFUSALS,
@@ -70,7 +71,7 @@ def outcome(psbt: bytes) -> Spend | str:
 
 
 @pytest.mark.parametrize("version", [0, 2])
-@pytest.mark.parametrize("with_previous", [True, False])
+@pytest.mark.parametrize("with_previous", few([True, False]))
 def test_random_mutations_never_crash(version: int, with_previous: bool) -> None:
     psbt = good_psbt(version, inputs=2, with_previous=with_previous)
     original = read_spend(psbt, WALLET)

@@ -7,3 +7,8 @@ import os
 
 ALL = os.environ.get("ASSENT_STORIES") == "all"
 FEW = os.environ.get("ASSENT_STORIES") == "few"
+
+
+def few(cases, count=1):
+    """Return the first `count` cases with `ASSENT_STORIES=few`, and otherwise all."""
+    return cases[:count] if FEW else cases

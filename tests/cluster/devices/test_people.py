@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from worlds.company import BY_ROLE, CANCEL, DAY_MS, TWO, Company
 from worlds.evil import EvilCoordinator, signed_by
+from worlds.repeats import few
 from worlds.wire import Envelope, honest, rough
 from worlds.world import Crash, TestIdentity, World
 
@@ -225,7 +226,7 @@ def test_an_expired_request_cannot_be_answered() -> None:
 # The network and restarts.
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", few(range(5), 2))
 def test_messages_may_be_lost_and_come_twice(seed: int) -> None:
     company = Company()
     company.world.random.seed(seed)

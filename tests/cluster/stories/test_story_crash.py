@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import pytest
-from worlds.repeats import ALL
+from worlds.repeats import ALL, few
 from worlds.spends import payment
 from worlds.values import replace
 from worlds.world import Crash, World
@@ -72,7 +72,7 @@ def steps_of_keygen(name: str) -> int:
     return world.seats[name].steps
 
 
-@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.parametrize("moment", few(MOMENTS, 2))
 @pytest.mark.parametrize("name", ["coord", "node0", "node2"] if ALL else ["coord", "node2"])
 def test_keygen_survives_a_crash_at_every_step(name: str, moment: str) -> None:
     for at in range(1, steps_of_keygen(name) + 1):
@@ -220,7 +220,7 @@ def test_an_answer_to_an_order_of_an_earlier_life_is_no_complaint(prepared: Prep
     assert not coordinator.complaints.counts
 
 
-@pytest.mark.parametrize("seed", range(25 if ALL else 8))
+@pytest.mark.parametrize("seed", few(range(25 if ALL else 8), 3))
 def test_several_machines_crash_again_and_again(prepared: Prepared, seed: int) -> None:
     """Random crashes of anybody, up to six in one request, some while another is down."""
     world = prepared.world(seed)

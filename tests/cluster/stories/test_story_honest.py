@@ -6,7 +6,7 @@ from itertools import combinations
 
 import pytest
 from worlds.evil import signed_by
-from worlds.repeats import ALL
+from worlds.repeats import ALL, few
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
@@ -56,7 +56,7 @@ def sign_with(world: World, wallet: Wallet, online: tuple[str, ...], label: str,
     return view
 
 
-@pytest.mark.parametrize(("t", "n"), [(2, 3), (3, 5)])
+@pytest.mark.parametrize(("t", "n"), few([(2, 3), (3, 5)]))
 def test_every_subset_of_at_least_t_signs_and_no_smaller_one(t: int, n: int) -> None:
     world = World(t, n)
     wallet = world.make_wallet()

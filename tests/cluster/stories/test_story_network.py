@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 from worlds.evil import signed_by
+from worlds.repeats import few
 from worlds.spends import payment
 from worlds.wire import Hook, honest, rough
 from worlds.world import World
@@ -33,7 +34,7 @@ def convicted(world: World) -> list[str]:
     return [e.code for e in entries if isinstance(e, ComplaintRecord) and e.evidence]
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", few(range(4), 2))
 @pytest.mark.parametrize("kind", ["lossy", "repeating", "reordering", "altering", "dreadful"])
 def test_a_wallet_is_made_and_spends_in_any_weather(kind: str, seed: int) -> None:
     world = World(seed=seed, hook=weather(kind, seed))

@@ -26,7 +26,7 @@ from worlds.misdeeds import (
     slow,
     volunteered,
 )
-from worlds.repeats import ALL
+from worlds.repeats import ALL, few
 from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
@@ -230,7 +230,7 @@ def test_a_timeout_is_shown_as_unreachable_and_the_human_yes_outlives_its_sessio
 
 
 @pytest.mark.frost_only("two hours of counting sessions, which knows no scheme")
-@pytest.mark.parametrize("deed", [silent, gone], ids=lambda deed: deed.__name__)
+@pytest.mark.parametrize("deed", few([gone, silent]), ids=lambda deed: deed.__name__)
 def test_a_bad_node_cannot_use_up_a_request_while_an_owner_thinks(prepared: Prepared, deed: Misdeed) -> None:
     """One node approves, one spoils sessions, and one waits two hours for its owner. The request stays open
     until then.

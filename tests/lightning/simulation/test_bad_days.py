@@ -7,6 +7,7 @@ from itertools import count, islice
 
 import pytest
 from simulator.ranges import seeds_of
+from worlds.repeats import few
 
 from lightning.bolt3.tx import Input, Output, Tx
 from tests.lightning.simulation import campaign, money
@@ -92,7 +93,7 @@ def test_a_run_loses_money_without_a_rule(rule):
     assert with_all_rules(seed).fault == ""
 
 
-@pytest.mark.parametrize("misdeed", NEIGHBOURS)
+@pytest.mark.parametrize("misdeed", few(list(NEIGHBOURS), 3))
 def test_no_hostile_peer_stops_a_payment_in_another_channel(misdeed):
     outcome = with_all_rules(NEIGHBOURS[misdeed])
     assert outcome.fault == "", f"make simulate-channels SEEDS={outcome.seed}"

@@ -11,6 +11,7 @@ from payments.computer import Crash
 from payments.wallets.machines import SAVINGS, SUCCESSOR
 from payments.wallets.stored_history import StoredStart
 from payments.wallets.stored_machines import HOME, OFFICE
+from worlds.repeats import few
 
 import assent
 from assent._client.airgap.payments import find_wanted
@@ -102,7 +103,7 @@ def test_a_paid_key_stays_paid(history, loss):
 
 
 @pytest.mark.parametrize("signed", ["for the coordinator", "for the old writer", "for the store"])
-@pytest.mark.parametrize("act", ["finish", "bump", "cancel"])
+@pytest.mark.parametrize("act", few(["finish", "bump", "cancel"]))
 def test_a_standby_goes_on_with_a_signed_payment(history, signed, act):
     if signed == "for the coordinator":
         history.take("pay", kind="asks")

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
+from worlds.repeats import few
 
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.events import Events
@@ -84,7 +85,7 @@ def test_nothing_is_gathered_while_blocks_are_read_again(book: WalletDb) -> None
     assert look(book, chain) == first
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", few(range(30), 10))
 def test_all_lines_together_are_the_balance(book: WalletDb, seed: int) -> None:
     """Random histories with reorganisations, read in pieces by a shop that restarts."""
     draw, chain = random.Random(seed), PaperChain(seed + 1_000)

@@ -13,6 +13,7 @@ import pytest
 from worlds.company import HEAD, PEOPLE
 from worlds.evil import EvilCoordinator
 from worlds.policed import PolicedWorld
+from worlds.repeats import FEW
 from worlds.spends import STRANGER, payment
 from worlds.twins import unlike
 from worlds.wire import Envelope, Hook, honest
@@ -144,7 +145,7 @@ def test_a_wait_ends_with_its_request_though_the_node_was_restarted_before_it_wa
     assert world.node("node0").ticket(again.subject.request_id).judgement.decision is Decision.WAIT
 
 
-HISTORIES = int(os.environ.get("ASSENT_HISTORIES", "4"))
+HISTORIES = int(os.environ.get("ASSENT_HISTORIES", "1" if FEW else "4"))
 POLICIES = (HEAD + "    then: {ask: owner}\n", HEAD + "    then: {wait: {delay: 2h, cancel: [board]}}\n")
 MINUTE_MS = 60_000
 
