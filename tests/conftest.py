@@ -25,7 +25,7 @@ from cluster.protocol.roster.roster import WORDS_MEMORY_BYTES
 pytest_plugins = ["tiers.selection", "tiers.summary", "worlds.last_error"]
 
 HERE = Path(__file__).parent
-WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}
+WAITING = {"chain", "e2e", "faults", "lightning", "losses", "money", "phone", "service", "stored", "ui"}
 LONGEST = {
     "test_crashes", "test_phone_in_hand", "test_simulator", "test_tour", "test_losses",
     "test_payments_with_lnd", "test_bad_day_with_lnd", "test_new_nodes", "test_stored_devices",

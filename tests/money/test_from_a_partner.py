@@ -1,3 +1,4 @@
+# tier: all
 """A computer that has only a node runs the money commands through the first device, with the same results."""
 
 import json

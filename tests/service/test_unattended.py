@@ -1,3 +1,4 @@
+# tier: all
 """With the wallet service, a payment finishes although nobody types anything."""
 
 from __future__ import annotations

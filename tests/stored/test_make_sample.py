@@ -1,3 +1,4 @@
+# tier: quick
 """`make sample` never damages an existing sample."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: quick
 """The comparisons with earlier releases report removals and allow additions."""
 
 import copy

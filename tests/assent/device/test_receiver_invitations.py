@@ -1,3 +1,4 @@
+# tier: all
 """The invitation of a receiver names its wallet, and waits until every node can read it."""
 
 import pytest

@@ -1,3 +1,4 @@
+# tier: all
 """What the devices say at each stage of a resharing, and that following their advice ends each wait."""
 
 import inspect

@@ -1,3 +1,4 @@
+# tier: quick
 from __future__ import annotations
 
 import os

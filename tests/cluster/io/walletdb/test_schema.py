@@ -1,3 +1,4 @@
+# tier: quick
 """A wallet database of version 1 is upgraded whole or not at all, and a copy of it is kept."""
 
 import sqlite3
