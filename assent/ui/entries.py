@@ -24,7 +24,6 @@ __all__ = [
     "Direction",
     "Entry",
     "check_amounts",
-    "entries_of",
     "malformed",
     "moved_sats",
     "parse_entries",
@@ -110,18 +109,6 @@ def check_amounts(total_sats: int) -> None:
     """Raise PeerError if the page cannot show a sum of this size."""
     if total_sats > _MOST_MOVED_SATS:
         raise malformed()
-
-
-def entries_of(books: str) -> list[Entry]:
-    """Parse a whole export into entries, newest first. Raise PeerError if it is malformed."""
-    entries = parse_entries(books)
-    check_amounts(moved_sats(entries))
-    # Blocks are not in the order of their times, and each balance follows from the row before it.
-    latest_s, keys = 0, []
-    for entry in entries:
-        latest_s = latest_s if entry.unpaid_sats is not None else max(latest_s, entry.at_s)
-        keys.append(latest_s if entry.unpaid_sats is None else entry.at_s)
-    return [entries[at] for at in sorted(range(len(entries)), key=lambda at: (keys[at], at), reverse=True)]
 
 
 def search(entries: Iterable[Entry], query: str, direction: Direction, period: Period) -> list[Entry]:

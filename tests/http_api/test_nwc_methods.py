@@ -17,6 +17,7 @@ from worlds.served import FRIEND
 from worlds.stored_clients import Faults, turn_on
 from worlds.stripped import strip
 from worlds.waiting import PATIENCE_S
+from worlds.whole_export import entries_of
 
 from assent._client.channels import history
 from assent._client.channels.stored_capacity import read_totals
@@ -26,7 +27,6 @@ from assent._client.tokens.connections import AppLimits, Connections, create_con
 from assent._client.tokens.tokens import TokenOrder, revoke_token
 from assent.http.nwc import paying, transactions
 from assent.http.nwc.methods import Methods
-from assent.ui.entries import entries_of
 from cluster.admin.request_details import requester_says
 from cluster.errors import StateError
 from cluster.process.config_edit import store_state_store

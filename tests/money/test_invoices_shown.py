@@ -21,6 +21,7 @@ from worlds.paper_service import ServedPocket
 from worlds.phone_app import PhoneApp
 from worlds.policed import PolicedWorld
 from worlds.shown_channels import ScriptedHost
+from worlds.whole_export import entries_of
 
 import assent
 from assent._client.channels.invoices.handing_out import InvoiceWarned
@@ -31,7 +32,6 @@ from assent._client.syncing.state import KnownWallet, open_wallet
 from assent.events import ignore
 from assent.http.invoice_intake import InvoiceIntake
 from assent.phone.lightning import answer_dashboard
-from assent.ui.entries import entries_of
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import PayTrouble
 from cluster.process.party import opened, unseal_seed

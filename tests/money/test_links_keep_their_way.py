@@ -452,12 +452,6 @@ def busy(_handler, _wallet, _body, client, *_):
     return DryRunReply(client, Decision.WAIT, (), again=False)
 
 
-def test_members_that_judge_the_question_as_a_dry_run_count_as_answering(office, monkeypatch):
-    purse = office[0]
-    monkeypatch.setattr("cluster.signer.node.deciding.dry_runs.asked_script", lambda _: None)
-    assert pay(purse, link_for(purse, SMALL))["via"] == "channel"
-
-
 @pytest.mark.parametrize("restored", [1, 3])
 def test_restored_members_leave_a_way_to_pay_a_link(purse, restored, monkeypatch):
     link = link_for(purse, SMALL)

@@ -18,7 +18,6 @@ from assent._client.settings.service_config import ServiceConfig
 from assent.service.holding import HoldWatch
 from assent.service.queueing import QueueWorker
 from assent.service.status import StatusBoard
-from cluster.admin.node_queries import NodeQueries
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.heads import QuarantineRecord
 
@@ -57,13 +56,7 @@ def test_another_clients_request_is_not_lost_even_if_a_coordinator_says_so(tmp_p
         assert lost(offices) == LostRequests((), ("coord", "relay"), (), NodeAnswer.LISTED)
 
 
-@pytest.mark.parametrize("is_older", [False, True])
-def test_the_node_reports_its_quarantine_even_if_it_cannot_list(alone, monkeypatch, is_older):
-    if is_older:
-        verbs = NodeQueries.verbs
-        monkeypatch.setattr(
-            NodeQueries, "verbs", lambda it: [v for v in verbs(it) if v.request != "list-recent"]
-        )
+def test_the_node_reports_its_quarantine(alone):
     alone.world.node("node0").heads.apply(QuarantineRecord(1_234, 0, 1, 0, 2, NO_ID, None))
     with alone.home.running():
         result = lost(alone)

@@ -10,12 +10,12 @@ from payments.programs import ProgramHistory
 from payments.stand_ins import Setting
 from payments.test_random_histories import HISTORIES, Owners, Programs, search
 from worlds.kept_books import KeptBooks
+from worlds.whole_export import entries_of
 
 from assent._client.books import holdings
 from assent._client.books.export import Period, csv_lines
 from assent._client.books.pages import BooksPages
 from assent._client.payment_state.importing import forget_other_chains
-from assent.ui.entries import entries_of
 from cluster.errors import ChainError, PeerError
 
 

@@ -11,10 +11,10 @@ from types import SimpleNamespace
 import pytest
 from hypothesis import given, strategies
 from worlds.waiting import PATIENCE_S
+from worlds.whole_export import entries_of
 
 from assent._client.books.cells import csv_line, escape
 from assent._client.books.export import COLUMNS, Period
-from assent.ui.entries import entries_of
 from assent.ui.history import PAGE, History
 from assent.ui.timeline import Timeline
 from cluster.errors import PeerError

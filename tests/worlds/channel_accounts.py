@@ -14,9 +14,9 @@ from worlds.channels import ADDRESS, COINS_SATS
 from worlds.homely import PASS
 from worlds.kept_books import KeptBooks
 from worlds.paper_chain import PaperChain
+from worlds.whole_export import entries_of
 
 from assent._client.books.export import Period
-from assent.ui.entries import entries_of
 from assent.ui.timeline import Timeline
 from chain.source import ChainTx
 from cluster.features.channels.protocol.requests import Phase

@@ -3,13 +3,13 @@
 from pathlib import Path
 
 from msgspec import to_builtins
+from worlds.whole_export import entries_of
 
 from assent._client.books.export import Period, csv_lines
 from assent._client.syncing.state import open_wallet
 from assent.cli.known_wallet import known_wallet
 from assent.events import ignore
 from assent.phone.books import BooksParts
-from assent.ui.entries import entries_of
 from assent.ui.history import PAGE, History
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import decode, encode

@@ -90,7 +90,7 @@ def relay_failure(state: str, client: str, roster: Roster) -> RelayError:
             )
         case "answered":
             return RelayError(
-                f"the reply is not from the wallet service on {host}; check that it runs, and upgrade the coordinators",
+                f"the reply is not from the wallet service on {host}; check that it runs",
                 code="malformed-reply",
             )
         case _:

@@ -1,6 +1,6 @@
 """A dry run of a payment order that asks what a member remembers of a bill, and not how its policy would decide.
 
-Its note is `bill:` and the script of the link's address in hex, if there is one. Release 14 judges it as any other.
+Its note is `bill:` and the script of the link's address in hex, if there is one.
 The answer's decision is `ASK` if the member's records are complete, and otherwise `WAIT`.
 """
 

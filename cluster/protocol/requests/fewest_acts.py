@@ -280,7 +280,7 @@ def _own_act(stance: Stance, counts_people: bool, names_people: bool, has_delay:
     if stance.decision is Decision.APPROVE:
         return None
     if codes & {ASK_PEOPLE, ASK_DISTINCT} and not says_whom:
-        return "unknown"  # releases 12 and 13 do not say whom they ask
+        return "unknown"  # its codes do not say whom it asks
     if codes & {NEEDS_OWNER, ASK, ASK_NUMBER}:
         return "owner"
     if stance.decision is Decision.WAIT:

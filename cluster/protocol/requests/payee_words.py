@@ -246,11 +246,9 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date:
     if report is None and dossier.state(wall_ms) == PayeeState.CANCELLED:
         return "not received"
     if report is None and dossier.kind is Action.AMOUNTS:
-        return "not received yet; it changes there only if it has these tiers, and release 0.15 or later"
+        return "not received yet; it changes there only if it has these tiers"
     if report is None:
-        return (
-            "not received yet; its owner must run it online, or carry a bundle to it if it has 0.14 or later"
-        )
+        return "not received yet; its owner must run it online, or carry a bundle to it"
     if any(
         who == dossier.proposer or may_send(rule_in(report), roster, who, yes=False)
         for who in dossier.cancellers(report)
@@ -262,9 +260,7 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date:
 def _removal_waiting(dossier: Dossier, node: bytes, roster: Roster, date: Callable[[int], str]) -> str:
     report = dossier.reports.get(node)
     if report is None:
-        return (
-            "NOT CONFIRMED; it gets the removal once it is online or reads a bundle, if it has 0.15 or later"
-        )
+        return "NOT CONFIRMED; it gets the removal once it is online or reads a bundle"
     if report.why == DAILY_LIMIT:
         why = (
             f"one party removes at most {MAX_REMOVED_A_DAY} payees a day; it follows on {date(report.due_ms)}, "

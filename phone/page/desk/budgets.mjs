@@ -17,7 +17,7 @@ function item({ tier, limit, usage: { whose, left, exhausted } }) {
 }
 
 export async function budgetsCard(app) {
-  const { wallet } = app, found = await app.ask({ do: "limits", wallet }).catch(() => undefined); // a node that was not restarted after an update
+  const { wallet } = app, found = await app.ask({ do: "limits", wallet }).catch(() => undefined); // the node may be stopped
   const all = found?.tiers.flatMap((tier) => tier.limits.flatMap((limit) => limit.usage.map((usage) => ({ tier, limit, usage }))));
   const shown = all?.filter(({ limit, usage }) => limit.measure !== "fees" || usage.left < limit.part / 5);
   return found && card(

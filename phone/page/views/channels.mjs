@@ -8,7 +8,7 @@ import { claim } from "./spend.mjs";
 
 const FUNDED_DEPTH = 6, BLOCK_MS = 600_000;
 
-// Most clusters have no channel wallet, and an older first device takes long to say so.
+// Most clusters have no channel wallet.
 const WITHOUT_CHANNELS_MS = 300_000;
 
 const TONES = { open: "good", closed: "off", failed: "off" };
@@ -121,7 +121,7 @@ function more(channel) {
     ]));
 }
 
-// `can` is missing if the host does not answer, or the first device is older.
+// `can` is missing if the host does not answer.
 function channelCard(channel, height, can) {
   const { ending, trouble } = channel, isLive = !hasEnded(channel) && !channel.closing_txid;
   const isOpen = channel.phase === "open" && channel.is_certified, isStuck = isOpen && can && can.condition !== "ready";

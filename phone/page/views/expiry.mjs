@@ -1,9 +1,7 @@
 // How long a payment from the dashboard may wait for its approvals.
-import { choice, el, facts, notice, typed } from "../dom.mjs";
+import { choice, el, facts, typed } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { firstDevice, moment } from "../words.mjs";
-
-const DAY_MS = 86_400_000;
+import { moment } from "../words.mjs";
 
 // Four days last from any time on Friday to the end of Monday. No node keeps a request for more than seven.
 const DAYS = [1, 4, 7], PRESET_DAYS = 4;
@@ -15,9 +13,7 @@ export const expiryChoice = (chosen = PRESET_DAYS) => [
 
 export const chosenDays = () => Number(typed("days"));
 
-// The draft's own deadline is shown, because an older first device ignores the choice.
-export function expiry({ order, deadline_ms: deadlineMs, earlier, invoices }) {
-  if (!order.days || !deadlineMs) return false;
-  const time = moment(deadlineMs), isIgnored = !earlier && invoices.length === 0 && deadlineMs < Date.now() + (order.days - 1) * DAY_MS;
-  return isIgnored ? notice("warn", t("desk.expiry.shorter", { time, first: firstDevice() })) : facts([[t("desk.expiry.row"), time]]);
+// The draft's own deadline is shown, which a swap or an earlier payment may have set.
+export function expiry({ order, deadline_ms: deadlineMs }) {
+  return Boolean(order.days && deadlineMs) && facts([[t("desk.expiry.row"), moment(deadlineMs)]]);
 }

@@ -16,7 +16,7 @@ const undelivered = ({ kind, state, node: name }) => (kind === "policy-change" &
 
 // The payees and changes of rules that are open, but do not wait for this device.
 export async function openProposals(app, status, pending) {
-  const { payees = [] } = await app.ask({ do: "payees" }).catch(() => ({})); // a stopped or older node lists none
+  const { payees = [] } = await app.ask({ do: "payees" }).catch(() => ({})); // a stopped node lists none
   const isListed = (one) => isOpen(one) && !pending.some(({ id }) => id === one.id);
   return [...payees, ...status.policy_changes ?? []].filter(isListed);
 }

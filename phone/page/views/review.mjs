@@ -19,13 +19,13 @@ import { nextEnd } from "./timeline.mjs";
 
 const SPEEDS = [2, 6, 144];
 
-// Confirm a draft, and show its payment. A first device of release 3 names no payment.
+// Confirm a draft, and show its payment.
 async function send(app, { spend, wallet }) {
   const { id, payment } = await app.phone.act("pay", { spend, secret: await app.passkey() });
   forgetPayment(payment);
   app.chores.reset();
   history.replaceState({ name: "home", args: {} }, ""); // going back must not offer this draft again
-  await (id || payment ? app.go("payment", { wallet, id: payment, request: id }) : app.go("history", { wallet }));
+  await app.go("payment", { wallet, id: payment, request: id });
 }
 
 export async function confirm(app, one) {

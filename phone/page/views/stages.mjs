@@ -48,13 +48,12 @@ export function stageOfPayment(payment) {
   return status === "awaiting_approval" ? "waiting" : status;
 }
 
-// `asked` and `failed` come only from a first device of release 3.
 export function stageOfEntry({ state, sats, fee_sats: fee, is_move: isMove }) {
-  if (["reverted", "failed"].includes(state)) return state;
+  if (state === "reverted") return state;
   if (isMove && state === "confirmed") return "moved";
   if (sats > 0) return state === "confirmed" ? "received" : "incoming";
   if (-sats === fee) return "fee-only";
-  return state === "asked" ? "waiting" : ["confirmed", "signed"].includes(state) ? state : "broadcast";
+  return ["confirmed", "signed"].includes(state) ? state : "broadcast";
 }
 
 // A treasurer's request has `said`, and a node's has the verdict of its policy.

@@ -10,7 +10,7 @@ const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "
 
 export const NO_ANSWERS = { approved: [], lapsed: [], refused: [], following: [], delayed: [], missing: [], unknown: [] };
 
-// Who has answered a request. An older coordinator tells a node nothing of the others, but its gateway shows their verdicts.
+// Who has answered a request. Without a coordinator's votes, as in a rescue, the gateway shows the others' verdicts.
 export async function answersTo(app, { id, approvals }, knownMembers) {
   if (!approvals) return undefined;
   const all = { ...structuredClone(approvals), unknown: [] };

@@ -7,13 +7,12 @@ export const STEP = 20;
 
 let most = STEP;
 
-// Return the reply to `pending` or `open`, with `has(id)`. A node of an earlier release describes all requests.
+// Return the reply to `pending` or `open`, with `has(id)`.
 export async function waiting(app, verb, limit = most) {
   const { [verb]: all, left_out: unsent = [] } = await app.ask({ do: verb, most: limit });
-  const older = new Set(all.filter((one) => one.kind === "request").slice(0, -limit).map((one) => one.id));
   const ids = new Set([...unsent, ...all.map((one) => one.id)]);
   if (verb === "open" && ids.size <= STEP) most = STEP;
-  return { [verb]: all.filter((one) => !older.has(one.id)), leftOut: [...unsent, ...older], has: (id) => ids.has(id) };
+  return { [verb]: all, leftOut: unsent, has: (id) => ids.has(id) };
 }
 
 // Return what asks this device's owner under an id, or undefined.

@@ -15,10 +15,9 @@ from assent._client.syncing.state import KnownWallet
 from cluster.errors import Refused
 from cluster.protocol.requests import bill_questions as codes
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.report_codes import people_in
 from cluster.protocol.requests.subject import Subject, read_once
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
-from policy.judging.channel_tags import INVOICE_TWICE, PAYMENT_EXPIRY
+from policy.judging.channel_tags import INVOICE_TWICE
 from taproot import Invoice
 
 __all__ = ["Remembered", "ask_members", "check_with_members", "may_lack_payments"]
@@ -38,8 +37,8 @@ class Remembered:
 
     @property
     def is_invoice_refused(self) -> bool:
-        """True if the bill was refused over Lightning. Release 14 only names a treasurer who must approve."""
-        return bool(self.saying(codes.INVOICE_REFUSED)) or any(people_in(it.codes) for it in self.answers)
+        """True if the bill was refused over Lightning."""
+        return bool(self.saying(codes.INVOICE_REFUSED))
 
     @property
     def is_address_refused(self) -> bool:
@@ -94,8 +93,7 @@ def check_with_members(command: PaymentCommand, invoice: Invoice, known: Remembe
 
 
 def _remembers(answer: Forecast) -> bool:
-    # Release 14 refuses the question for its last block, if it judges at all.
-    return answer.decision == "ask" or PAYMENT_EXPIRY in answer.codes
+    return answer.decision == "ask"
 
 
 def _may_be_forgotten(subject: Subject, answers: tuple[Forecast, ...]) -> bool:

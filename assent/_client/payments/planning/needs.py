@@ -54,8 +54,8 @@ def report_needs(progress: Progress, node: Node | None, roster: Roster, draft: S
     weighed = None if node is None or draft.route.name else _weighed(node, draft, psbt)
     for warning in () if weighed is None else weighed.refusals:
         progress(PayeeRefusedBefore(warning))
-    # A draft has no intent yet, and a node of release 14 does not give its name.
-    if weighed is not None and weighed.needs.me and "policy-intent" not in weighed.needs.own_codes:
+    # A draft has no intent yet.
+    if weighed is not None and "policy-intent" not in weighed.needs.own_codes:
         progress(DraftJudged(weighed.needs))
         return
     members = draft.wallet.charter.members

@@ -126,7 +126,7 @@ def check_own_seed(journal: Journal, seed: Seed) -> None:
     stored = journal.things.get(_SEED_HASH)
     if not stored:
         raise StateError(
-            "this phone's key is from an earlier version, and cannot be checked; restore it on another phone",
+            "this phone has stored no hash of its seed, so the phrase cannot be checked; restore it on another phone",
             code="key-exists",
         )
     if not compare_digest(stored, keep_seed_hash(seed)[_SEED_HASH]):

@@ -158,7 +158,7 @@ async def follow(running: PhoneNode | PhonePerson, world: PhoneHost, where: str)
 async def gateway_coordinator(running: PhoneNode | PhonePerson, world: PhoneHost, where: str) -> bytes:
     """Return the identity key of the coordinator at a new address. Raise ClusterError if it is not in the roster."""
     claimed = None
-    with suppress(PeerError):  # a gateway of an older release, or one that is not running yet
+    with suppress(PeerError):  # the gateway may not be running yet
         claimed = await follow(running, world, where)
     key = claimed or running.running.coordinator
     if running.roster.coordinator(key) is not None:

@@ -18,7 +18,7 @@ WRITTEN = "written"
 SKIPPED = "skipped"
 """The mark of every new key, until its owner passes the check."""
 UNKNOWN = "unknown"
-"""The state of a key from an earlier release, or of one restored by its passkey."""
+"""The state of a key without a mark, such as one restored by its passkey."""
 DISMISSED = "dismissed"
 """Like `UNKNOWN`, but the owner wants no reminder."""
 
@@ -57,7 +57,7 @@ class Paper:
 
     async def note_shown(self) -> None:
         """Prepare to show the seed phrase, and choose other words to ask for. Raise StateError if it may not be."""
-        if self.state == UNKNOWN and is_key_unused(self._journal):  # an earlier release was interrupted
+        if self.state == UNKNOWN and is_key_unused(self._journal):  # the set-up was interrupted
             await self._journal.commit(things=mark(SKIPPED))
         if self.state != SKIPPED:
             raise StateError("this phone's seed phrase is not shown again", code="key-exists")

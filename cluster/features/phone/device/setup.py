@@ -111,7 +111,7 @@ class PhoneSetup:
         return await self.paper.check(_words_of(self._unsealed(secret)), typed)
 
     async def dismiss_paper(self) -> Facts:
-        """Stop asking whether the seed phrase of an older or restored phone is written down."""
+        """Stop asking whether the seed phrase of a phone without a mark is written down."""
         await self.paper.dismiss()
         return {}
 

@@ -31,7 +31,7 @@ export default {
   "channels.fault.channel-host-invalid": "The host’s account of the channels could not be verified, so it was ignored. That device may be hacked.",
   "channels.fault.channel-host-gone": "The host of the channels was removed. Close the channels by force, on the members’ computers, unless those were restored from a copy.",
   "channels.fault.coordinator-too-old": "The host of the channels needs a newer version of Assent.",
-  "channels.fault.upgrade-needed": "Restart Assent on this computer to see the channels.",
+  "channels.fault.restart-needed": "Restart Assent on this computer to see the channels.",
   "channels.fault.not-running": "Assent is not running on this computer, so the channels cannot be read.",
   "channels.fault.wrong-role": "A viewer cannot see the channels. Use an owner’s device.",
 

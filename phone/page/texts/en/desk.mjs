@@ -176,7 +176,6 @@ export default {
   "desk.expiry": "Expires if not approved within",
   "desk.expiry.row": "Expires",
   "desk.expiry.delay": "If the rules delay it, it waits for up to 7 days.",
-  "desk.expiry.shorter": "It expires sooner than you chose, on {time}. To choose an expiry from here, upgrade {first}.",
   "desk.batch.rate.hint": "Optional. Without it, you choose a speed in the review.",
   "desk.batch.format": "What the file needs",
   "desk.batch.format.text": "One row for each payee, with an address and an amount. The unit stands in the header or after each amount. A name is optional.",
