@@ -134,3 +134,21 @@ def test_a_log_that_cannot_upgrade_is_reported_and_gives_no_invoice():
     with pytest.raises((AssertionError, ValueError)):
         cluster.invoice(5_000_000)
     assert cluster.news[-1].refused is not None
+
+
+@pytest.mark.parametrize("stopped", [(), ("node2",)], ids=["upgraded", "not upgraded"])
+def test_a_commitment_that_was_revoked_under_lower_rules_is_punished_with_its_htlc(stopped):
+    with under_rules_3():
+        cluster = Cluster().accept()
+        cluster.peer.pay(cluster.invoice(50_000_000).invoice, cluster.blocks.tip + 147)
+        cluster.wait(lambda: len(cluster.peer.commitment_tx().outputs) == 5)
+        revoked, before_sats = cluster.peer.commitment_tx(), cluster.balance_sats()
+        cluster.run(ms=35_000)
+    restart_all(cluster, but=stopped)
+    cluster.run(ms=20_000)
+    assert cluster.member("node0").membership.state.rules == (3 if stopped else RULES)
+    cluster.blocks.offer(revoked)
+    cluster.mine()
+    cluster.wait(lambda: len(cluster.blocks.mempool) == 3)
+    cluster.mine()
+    assert cluster.balance_sats() - before_sats > sum(output.sats for output in revoked.outputs) - FEES_SATS
