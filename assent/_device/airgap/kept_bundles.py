@@ -34,7 +34,11 @@ def keep_bundle(datadir: DataDir, run: OfflineRun, bundle: SignedMessage) -> Non
 def kept_bundle(datadir: DataDir, request_id: str) -> Path | None:
     """Return the file with the last bundle that brought a request, or None if there is none that can be answered."""
     file = datadir.path / _NAME.format(request_id)
+    if not exists(file):
+        return None
     try:
-        return file if exists(file) and unwrap(read_private(file)) else None
+        unwrap(read_private(file))
     except UsageError as error:
-        return None if error.code == "other-release" else file
+        if error.code == "other-release":
+            return None
+    return file
