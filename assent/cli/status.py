@@ -214,7 +214,7 @@ def _node_line(node: NodeReport) -> str:
     elif node.heartbeat_s is not None:
         parts.append(f"signed heartbeat {node.heartbeat_s} s ago")
     parts += [f"FROZEN: {name}" for name in node.frozen_names or ()]
-    if node.hidden and not off_ms:
+    if node.hidden and not off_ms and node.reach != "version-mismatch":
         alternative = "" if node.records is not None else ", or the coordinator has just started"
         parts.append(f"HIDDEN: off, cut off, or kept from us by the coordinator{alternative}")
     needs_owner = node.hidden or off_ms or node.reach == "version-mismatch"

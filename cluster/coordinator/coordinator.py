@@ -237,6 +237,8 @@ class Coordinator:
             return self._end(turn)
         try:
             self._receive(sender, message, signature, turn)
+        except NotAdmitted:
+            pass  # nobody's fault
         except BadMessage as bad:
             self.complaints.reject(sender, bad, turn)
         return self._end(turn)
@@ -321,7 +323,7 @@ class Coordinator:
         )
         wakes = [wake for wake in ticks if wake is not None]
         self.head = turn.head
-        return turn.step(min(wakes, default=None))
+        return self.members.gate.withhold(turn.step(min(wakes, default=None)), until_greeted=KINDS)
 
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
         self.members.assemble(self._wallet_proofs, turn)

@@ -29,7 +29,6 @@ from cluster.protocol.messages.codec import (
     Message,
     MessageSigner,
     MessageVerifier,
-    header_of,
     open_message,
 )
 from cluster.protocol.messages.hello import RELEASE_ID
@@ -255,17 +254,8 @@ class Device(ABC):
         return self._for_admitted(turn.step(turn.now.monotonic_ms + REPEAT_MS))
 
     def _for_admitted(self, step: Step) -> Step:
-        """Withhold requests and approvals from a coordinator that has not greeted with this release.
-
-        One of another release might have them signed. They are resent as soon as it greets.
-        """
-        admitted = self.members.gate.admitted
-        sent = (
-            out
-            for out in step.send
-            if out.addressee in admitted or header_of(out.letter).kind not in IDEMPOTENT
-        )
-        return replace(step, send=tuple(sent))
+        """Withhold requests and approvals until a coordinator has greeted. They are then resent at once."""
+        return self.members.gate.withhold(step, until_greeted=IDEMPOTENT)
 
     def _end(self, turn: Turn) -> Step:
         now_ms = turn.now.monotonic_ms

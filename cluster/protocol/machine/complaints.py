@@ -15,7 +15,7 @@ MAX_KINDS = 4096
 """The most (sender, code) pairs that are counted."""
 
 HARMLESS = frozenset({
-    "letter-repeated", "letter-expired", "peer-release",
+    "letter-repeated", "letter-expired",
     "request-unknown", "keygen-unknown", "drill-unknown", "change-unknown", "held-unasked",
 })  # fmt: skip
 """Error codes that an honest sender can cause: its message was delayed, or the receiver does not know the id in it."""

@@ -6,7 +6,11 @@ release, so a refusal grants nothing: the peer just counts as switched off. Only
 
 from __future__ import annotations
 
-from cluster.protocol.machine.step import Notice
+from collections.abc import Container
+
+from msgspec.structs import replace
+
+from cluster.protocol.machine.step import Notice, Outgoing, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board
 from cluster.protocol.messages.codec import BadMessage, check_signature, header_of
@@ -16,6 +20,8 @@ from cluster.protocol.messages.release import RELEASE, mismatch_text
 
 FREEZE_KINDS = frozenset({Kind.FREEZE, Kind.FREEZE_RELAY, Kind.FREEZE_RECEIPT, Kind.RUNNING_FREEZES})
 """The kinds that every release reads alike, so that a theft can be stopped in the middle of an upgrade."""
+
+_SENT_TO_ANY_RELEASE = FREEZE_KINDS | {Kind.HELLO, Kind.CHANNEL_FELLOW}
 
 
 class NotAdmitted(BadMessage):
@@ -58,6 +64,23 @@ class ReleaseGate:
             return sender not in self.admitted and header_of(message).kind in FREEZE_KINDS
         except BadMessage:
             return False
+
+    def withhold(self, step: Step, until_greeted: Container[Kind] = ()) -> Step:
+        """Drop a step's messages to refused peers, and those of the kinds `until_greeted` to any that is not admitted.
+
+        A 0.15 machine refuses no later release, so it would act on them.
+        """
+        if all(outgoing.addressee in self.admitted for outgoing in step.send):
+            return step
+        return replace(step, send=tuple(out for out in step.send if self._may_send(out, until_greeted)))
+
+    def _may_send(self, outgoing: Outgoing, until_greeted: Container[Kind]) -> bool:
+        if outgoing.addressee in self.admitted:
+            return True
+        kind = header_of(outgoing.letter).kind
+        return kind in _SENT_TO_ANY_RELEASE or not (
+            outgoing.addressee in self.refused or kind in until_greeted
+        )
 
     def text(self, peer: bytes) -> str:
         """Say why a peer is not admitted."""

@@ -88,6 +88,8 @@ class Node(Handlers):
             else:
                 self._admit(sender, message, signature, turn)
                 self.handle(sender, message, signature, turn)
+        except NotAdmitted:
+            pass  # nobody's fault
         except BadMessage as bad:
             self.complaints.reject(sender, bad, turn, proof_in(sender, message, signature, bad.code))
         return self._step(turn)
@@ -312,7 +314,8 @@ class Node(Handlers):
             self._send_hello(coordinator, turn)
         self.heads.grow(turn.stored)
         self.head = turn.head
-        return turn.step(min(when for when in (*wakes, self._hello_at_ms) if when is not None))
+        step = turn.step(min(when for when in (*wakes, self._hello_at_ms) if when is not None))
+        return self.members.sync.gate.withhold(step)
 
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
         if self.clocks.tick(turn):

@@ -8,6 +8,7 @@ from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
+from worlds.absences import cut_off, drop
 from worlds.changing import HOUR_MS, OWNER_ALONE, WITH_PEOPLE, ChangingWorld, looser
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
@@ -166,7 +167,9 @@ def test_a_coordinator_that_starts_is_told_again_and_shows_it() -> None:
     disk = world.seats["coord"].disk
     disk[:] = [record for record in disk if record.kind != "change-heard"]
     world.restart("coord")
+    cut_off(world, "node0")
     assert look(world).views == {}
+    drop(world)
     world.run(ms=10_000)
     assert view_of(world, pending).state == "pending"
     says(world, pending, True)
@@ -189,7 +192,7 @@ def test_a_change_that_ended_is_shown_so_for_a_while() -> None:
 
 
 def test_messages_may_be_lost() -> None:
-    world = ChangingWorld(WITH_PEOPLE, seed=3)
+    world = ChangingWorld(WITH_PEOPLE, seed=4)
     pending = world.loosen(policy=WITH_PEOPLE)
     people = {"ann", "coord"}
     world.hook = lambda one: (

@@ -93,6 +93,16 @@ def test_nothing_is_signed_for_a_client_of_another_release(world):
     assert is_signed(world, world.request(world.wallet, payment(world.wallet, label="later")))
 
 
+@pytest.mark.parametrize("refused", ["node2", "coord"])
+def test_a_refused_machine_is_sent_only_greetings(world, refused):
+    restart_as(world, refused)
+    kinds = set()
+    world.hook = lambda sent: (sent.addressee == refused and kinds.add(sent.kind)) or [sent]
+    world.request(world.wallet, payment(world.wallet))
+    world.run(ms=10_000)
+    assert kinds == {Kind.HELLO}
+
+
 def test_a_restarted_coordinator_takes_no_request_before_the_clients_greeting(world):
     lose_greetings(world, "client")
     world.restart("coord")
