@@ -16,10 +16,13 @@ from e2e.warm import Warm
 from stored.archives import unpack
 from stored.clock_launcher import shifted_program
 from stored.port_lock import alone_at
+from worlds.phone_owner import PhoneOwner, SocketWorld
 from worlds.ports import free_port
 
 from assent.demo.local_cluster import COORDINATOR, NETWORK, LocalCluster
 from cluster.io.storage.datadir import DataDir
+from cluster.protocol.machine.step import Now
+from cluster.protocol.records.log import Record
 
 ONLINE = ("home", "phone")
 DATA = ".local/share/assent"
@@ -69,6 +72,18 @@ def devices_in(root: Path) -> DeviceCluster:
         return Warm(typed, env={**os.environ, "HOME": str(root), "XDG_DATA_HOME": ""}, **streams)
 
     return DeviceCluster(root, dict.fromkeys((*ONLINE, "offline"), ""), popen=popen)
+
+
+def stored_phone(stored: dict, shift_ns: int) -> PhoneOwner:
+    world = SocketWorld(
+        [
+            Record(kind, bytes.fromhex(wallet), bytes.fromhex(body))
+            for kind, wallet, body in stored["records"]
+        ],
+        {name: bytes.fromhex(value) for name, value in stored["things"].items()},
+    )
+    world.now = lambda: Now((time.time_ns() + shift_ns) // 1_000_000, time.monotonic_ns() // 1_000_000)
+    return PhoneOwner(world, bytes.fromhex(stored["secret"]))
 
 
 @contextmanager

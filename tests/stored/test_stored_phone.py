@@ -1,36 +1,23 @@
-"""What release 2's page stored in a browser opens in today's phone code, and its key share signs."""
+"""What a phone stored in a browser opens in today's phone code, and its key share signs."""
 
 from __future__ import annotations
 
-import time
+import json
 from pathlib import Path
 
 import pytest
 from e2e.joined import FRIEND
-from stored.stored_devices import opened
-from worlds.phone_owner import PhoneOwner, SocketWorld
+from stored.differences import differences
+from stored.stored_devices import opened, stored_phone
+from stored.stored_statements import ARCHIVES, private_chain
 
 from assent._device.phone.page_files import page_folder
 from assent.demo.regtest import RegtestChain
 from cluster.errors import ConfigError, WrongPassphrase
-from cluster.protocol.machine.step import Now
-from cluster.protocol.records.log import Record
 from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 ARCHIVE = Path(__file__).with_name("phones") / "release-2.tar.gz"
-
-
-def stored_phone(stored: dict, shift_ns: int) -> PhoneOwner:
-    world = SocketWorld(
-        [
-            Record(kind, bytes.fromhex(wallet), bytes.fromhex(body))
-            for kind, wallet, body in stored["records"]
-        ],
-        {name: bytes.fromhex(value) for name, value in stored["things"].items()},
-    )
-    world.now = lambda: Now((time.time_ns() + shift_ns) // 1_000_000, time.monotonic_ns() // 1_000_000)
-    return PhoneOwner(world, bytes.fromhex(stored["secret"]))
 
 
 @pytest.fixture
@@ -69,3 +56,22 @@ def test_the_stored_share_opens_with_its_passkey_and_signs(stored, tmp_path):
         owner.asks({"do": "answer", "id": asked["id"], "yes": True}, proven=True)
         signed = devices.finish(signing).need()
         chain.mine([bytes.fromhex(signed["transaction"])])
+
+
+def test_a_phone_shows_its_stored_replies_and_approves_the_waiting_payment(tmp_path):
+    with opened(ARCHIVES / "phone-15.tar.gz", tmp_path, online=["home"]) as (devices, facts):
+        owner = stored_phone(facts["phone"], devices.shift_ns)
+        try:
+            owner.does(lambda: owner.phone.live(owner.secret))
+            holdings = owner.does(lambda: owner.phone.paying.holdings("savings", fresh=False))
+            assert differences(facts["holdings"], json.loads(json.dumps(holdings))) == []
+
+            [payment] = (each for each in holdings["payments"] if each["key"] == "rent")
+            owner.until(lambda: owner.asks({"do": "status"})["heads"]["settled"])
+            [asked] = owner.until(lambda: owner.asks({"do": "pending"})["pending"])
+            owner.asks({"do": "answer", "id": asked["id"], "yes": True}, proven=True)
+            with private_chain(devices, "home", facts["chain_port"]):
+                paid = devices.told("home", *facts["waiting"], "--wait", "60s", passphrase=True)
+            assert paid["txid"] == payment["txid"]
+        finally:
+            owner.closes()
