@@ -92,8 +92,8 @@ def check_header(header: BookHeader, network: str, key: bytes) -> None:
     try:
         VerifyKey(header.dealer).verify(message, header.signature)
     except (BadSignatureError, ValueError):
-        reason = "the book's dealer did not sign it for this wallet and network; deal a new book"
-        raise Refusal(BOOK_TAG, reason) from None
+        reason = "the book's dealer did not sign it for this wallet and network"
+        raise Refusal(BOOK_TAG, reason, "deal a new book") from None
 
 
 def check_proven(header: BookHeader, key: bytes, purpose: Purpose, proven: ProvenLock) -> None:

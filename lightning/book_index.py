@@ -74,11 +74,11 @@ class Indexer:
             if self.size < MAX_HEAD_SIZE:
                 return None
             if read_header(self._rest, self._network, self._key) != self.header:
-                raise Refusal(BOOK_TAG, f"the file is not the book that was announced; {_AGAIN}")
+                raise Refusal(BOOK_TAG, "the file is not the book that was announced", f"{_AGAIN}")
             start = _first_lock(self._rest)
             self._full_size, self._rest = start + locks_size(self.header), self._rest[start:]
         if self.size > self._full_size:
-            raise Refusal(BOOK_TAG, f"the book has more than its {self._full_size:,} bytes; {_AGAIN}")
+            raise Refusal(BOOK_TAG, f"the book has more than its {self._full_size:,} bytes", f"{_AGAIN}")
         while len(self._rest) >= BLOCK_BYTES:
             self._roots += _block_levels(self._key, self.header, len(self._roots) // 32, self._rest)[-1]
             self._rest = self._rest[BLOCK_BYTES:]
@@ -86,7 +86,7 @@ class Indexer:
             return None
         if merkle_levels(index := bytes(self._roots))[-1] != self.header.root:
             advice = "copy it again from the dealer, or deal a new book"
-            raise Refusal(BOOK_TAG, f"the book's locks are not those that its dealer signed; {advice}")
+            raise Refusal(BOOK_TAG, "the book's locks are not those that its dealer signed", f"{advice}")
         return index
 
 
@@ -132,4 +132,6 @@ class IndexedBook(Book):
 
     def _damaged(self) -> Refusal:
         self.is_damaged = True
-        return Refusal(BOOK_TAG, f"the host's file of book {self.header.id.hex()[:16]} is damaged; {_AGAIN}")
+        return Refusal(
+            BOOK_TAG, f"the host's file of book {self.header.id.hex()[:16]} is damaged", f"{_AGAIN}"
+        )

@@ -212,13 +212,13 @@ def _read_head(data: bytes, network: str, key: bytes) -> tuple[BookHeader, int]:
     try:
         preamble = decode(data[start : min(end, MAX_HEAD_SIZE + 1)], _Preamble)
     except ValueError:
-        raise Refusal(BOOK_TAG, f"the book's header is truncated or damaged; {_AGAIN}") from None
+        raise Refusal(BOOK_TAG, "the book's header is truncated or damaged", f"{_AGAIN}") from None
     if preamble.network != network:
         raise Refusal(
-            BOOK_TAG, f"the book is for {preamble.network}, not {network}; deal one for this wallet"
+            BOOK_TAG, f"the book is for {preamble.network}, not {network}", "deal one for this wallet"
         )
     if preamble.key != key:
-        raise Refusal(BOOK_TAG, "the book was dealt for another wallet; deal one for this wallet")
+        raise Refusal(BOOK_TAG, "the book was dealt for another wallet", "deal one for this wallet")
     check_header(preamble.header, network, key)
     return preamble.header, end
 
@@ -242,11 +242,11 @@ class Book:
         header, start = _read_head(data, network, key)
         size = start + (2 * LOCK_SIZE << header.bits)
         if len(data) != size:
-            raise Refusal(BOOK_TAG, f"the book has {len(data):,} bytes instead of {size:,}; {_AGAIN}")
+            raise Refusal(BOOK_TAG, f"the book has {len(data):,} bytes instead of {size:,}", f"{_AGAIN}")
         locks = data[start:]
         levels = lock_levels(key, header.id, header.bits, 0, locks)
         if levels[-1] != header.root:
-            raise Refusal(BOOK_TAG, f"the book's locks are not those that its dealer signed; {_AGAIN}")
+            raise Refusal(BOOK_TAG, "the book's locks are not those that its dealer signed", f"{_AGAIN}")
         return cls(header, locks, levels)
 
     def lock(self, purpose: Purpose, number: int) -> Lock:

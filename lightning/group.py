@@ -55,7 +55,7 @@ class Group(Value, frozen=True):
             if group.epoch == epoch:
                 return replace(group, sharings=self.sharings)
         raise Refusal(
-            UNKNOWN_MEMBERS, "the log has members that this device does not know; see `assent member list`"
+            UNKNOWN_MEMBERS, "the log has members that this device does not know", "see `assent member list`"
         )
 
     @property

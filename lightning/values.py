@@ -42,11 +42,14 @@ class Value(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True)
 
 
 class Refusal(Exception):
-    """A rule forbids something. `tag` names the rule, and the message is one line for the owner."""
+    """A rule forbids something. `tag` names the rule, and `reason` is one line for the owner: `why`, then `advice`."""
 
-    def __init__(self, tag: str, reason: str) -> None:
-        super().__init__(reason)
-        self.tag, self.reason = tag, reason
+    def __init__(self, tag: str, why: str, advice: str = "") -> None:
+        self.tag = tag
+        self.why = why
+        self.advice = advice
+        self.reason = f"{why}; {advice}" if advice else why
+        super().__init__(self.reason)
 
 
 def encode(value: object) -> bytes:

@@ -86,6 +86,7 @@ CHANNEL_SCHEMAS = {
         "name": "The node's name.",
         "is_awake": "True if it answers the host.",
         "trouble": "What keeps it from its work, or empty.",
+        "has_lost_records": "True if its trouble is that it may have lost records.",
     },
     "ChannelPhase": {"": "Where a channel stands. A `failed` one was never funded."},
     "ChannelReply": {

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from cluster.protocol.messages.concerns import Concern
+
 
 class MemberChannel(Struct, frozen=True):
     """A channel in a member's certified state. `ours_sats` is our balance in our newest commitment, before fees.
@@ -108,9 +110,9 @@ class ChannelHealth(Struct, frozen=True):
     cannot_listen: str = ""
     has_view: bool | None = None
     by_oracles: bool = False
-    view_concerns: tuple[str, ...] = ()
+    view_concerns: tuple[Concern, ...] = ()
     is_handing_over: bool = False
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Concern, ...] = ()
     findings: tuple[ChannelFinding, ...] = ()
     abilities: tuple[ChannelFigures, ...] = ()
     recent: tuple[ChannelFinding, ...] = ()

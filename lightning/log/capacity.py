@@ -40,7 +40,7 @@ def check_adds(channel: Channel, amounts_msat: Sequence[int]) -> None:
     terms, balances, total_msat = terms_of(channel), their_next_balances(channel), sum(amounts_msat)
     limits = terms.theirs.limits
     if is_book_low(channel):
-        raise Refusal(Tag.BOOK_USED_UP, "the channel's book is nearly used up; close the channel")
+        raise Refusal(Tag.BOOK_USED_UP, "the channel's book is nearly used up", "close the channel")
     if is_rate_high(channel, balances):
         raise Refusal(
             Tag.FEE_RANGE, "the peer's fee rate is above commitment_rate, so the channel cannot pay"

@@ -168,7 +168,7 @@ def _check_secret_lock(group: Group, channel: Channel, offered: Offered, number:
     book = channel.proposal.book
     # Every commitment has an exit lock of its own, so those run out no later than the secrets.
     if (channel.next_signers.exit_lock.number + 1) >> book.bits:
-        raise Refusal(Tag.BOOK_USED_UP, "the channel's book has no exit lock left; close the channel")
+        raise Refusal(Tag.BOOK_USED_UP, "the channel's book has no exit lock left", "close the channel")
     check_proven(book, group.key, Purpose.SECRET, offered.secret_lock)
 
 

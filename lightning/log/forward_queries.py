@@ -58,7 +58,7 @@ def check_may_add(state: State, forward: Forward, beside_msat: Sequence[int] = (
     forwarding.waiting(state, forward.id)
     source, channel = (receiving.active_channel(state, each) for each in forward.channels)
     if queries.is_book_low(source):
-        raise Refusal(Tag.BOOK_USED_UP, "the incoming channel's book is nearly used up; close the channel")
+        raise Refusal(Tag.BOOK_USED_UP, "the incoming channel's book is nearly used up", "close the channel")
     if refusal := fee_rates.excess(source):
         raise refusal
     queries.check_room(state, channel, [*beside_msat, forward.msat])

@@ -95,7 +95,7 @@ def is_quiet(channel: Channel) -> bool:
 def check_quiet(channel: Channel) -> None:
     """Raise Refusal unless the channel is quiet."""
     if not is_quiet(channel):
-        raise Refusal(Tag.MUTUAL_NO_HTLCS, "the channel has an HTLC or an update in progress; try again")
+        raise Refusal(Tag.MUTUAL_NO_HTLCS, "the channel has an HTLC or an update in progress", "try again")
 
 
 def is_closing_script(script: bytes) -> bool:

@@ -48,7 +48,9 @@ def open_channel(group: Group, state: State, step: Open) -> State:
 def check_proposal(group: Group, state: State, proposal: Proposal) -> None:
     """Raise Refusal unless a proposal that has its verdicts could enter the log on top of `state`."""
     if len(state.channels) >= MAX_CHANNELS:
-        raise Refusal(Tag.LOG_STEP, f"the wallet has {MAX_CHANNELS} channels, which is the limit; close one")
+        raise Refusal(
+            Tag.LOG_STEP, f"the wallet has {MAX_CHANNELS} channels, which is the limit", "close one"
+        )
     check_unused(state.used_ids, proposal.channel, "this channel id")
     check_unused(state.used_ids, proposal.book.id, "this book")
     check_unused(state.used_indexes, proposal.index, f"key index {proposal.index}")
@@ -153,5 +155,5 @@ def _funding_inputs(terms: Terms, unsigned_tx: bytes) -> tuple[Outpoint, ...]:
         raise Refusal(Tag.FUNDING_OUTPUT, "the funding transaction does not create the channel's coin")
     if len(tx.inputs) > MAX_FUNDING_INPUTS:
         reason = f"the funding transaction has {len(tx.inputs)} inputs, and the limit is {MAX_FUNDING_INPUTS}"
-        raise Refusal(Tag.FUNDING_OUTPUT, f"{reason}; consolidate the wallet's coins first")
+        raise Refusal(Tag.FUNDING_OUTPUT, f"{reason}", "consolidate the wallet's coins first")
     return tuple(spend.outpoint for spend in tx.inputs)

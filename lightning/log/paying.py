@@ -201,7 +201,7 @@ def _enter(state: State, payment: Payment) -> State:
         reason = f"the last height of a payment is at most {MAX_AHEAD:,} above the log's, {_beneath(state):,}"
         raise Refusal(Tag.LOG_VERDICTS, reason)
     if free_places(state) < 1:
-        raise Refusal(Tag.LOG_STEP, "the log holds too many payments; wait until some have ended")
+        raise Refusal(Tag.LOG_STEP, "the log holds too many payments", "wait until some have ended")
     entered = dict(state.entered)
     entered[payment.last_height] = entered.get(payment.last_height, b"") + payment.id[:_MARK_BYTES]
     return replace(state, payments=(*state.payments, Paying(payment)), entered=tuple(sorted(entered.items())))

@@ -234,7 +234,7 @@ def check_settled(promises: Promises, certified: Channel) -> None:
     """Raise Refusal if the member has acknowledged a newer commitment, which may be certified without its knowing."""
     current = promises.current(certified.id) or certified
     if (current.ours[-1:], current.theirs[-1:]) != (certified.ours[-1:], certified.theirs[-1:]):
-        raise Refusal(Tag.MUTUAL_NO_HTLCS, "the channel has an update in progress; try again")
+        raise Refusal(Tag.MUTUAL_NO_HTLCS, "the channel has an update in progress", "try again")
 
 
 # Opening locks.

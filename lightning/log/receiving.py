@@ -199,5 +199,5 @@ def check_in_time(
         if part.expiry - (tip - back) < blocks_needed(group):
             reason = f"HTLC {part.id} expires at block {part.expiry}, and the chain is at {tip}"
             raise Refusal(
-                Tag.HTLC_IN_TIME, f"{reason}; it must have {blocks_needed(group) - back} blocks left"
+                Tag.HTLC_IN_TIME, f"{reason}", f"it must have {blocks_needed(group) - back} blocks left"
             )

@@ -87,8 +87,8 @@ def first_last_height(group: Group, state: State, member: int) -> int:
 def check_not_forgotten(group: Group, state: State, member: int, proposal: Proposal) -> None:
     """Raise Refusal if a member's verdict on a proposal may be from before its return, and so missing from its caps."""
     if proposal.last_height < first_last_height(group, state, member):
-        reason = f"member {member} was restored after this channel was proposed; open it again"
-        raise Refusal(Tag.LOG_VERDICTS, reason)
+        reason = f"member {member} was restored after this channel was proposed"
+        raise Refusal(Tag.LOG_VERDICTS, reason, "open it again")
 
 
 def may_have_approved(group: Group, state: State, member: int, payment: Payment) -> bool:

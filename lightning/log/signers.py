@@ -24,7 +24,7 @@ def checked_signers(group: Group, book: BookHeader, named: NamedSigners, number:
     """Return the signers if they name exit lock `number` of the book, which is the next unused one."""
     check_signer_ids(group, named.ids)
     if number >> book.bits:
-        raise Refusal(Tag.BOOK_USED_UP, "the channel's book has no exit lock left; close the channel")
+        raise Refusal(Tag.BOOK_USED_UP, "the channel's book has no exit lock left", "close the channel")
     check_next_lock(named.exit_lock.lock.number, number)
     check_proven(book, group.key, Purpose.EXIT, named.exit_lock)
     return Signers(named.ids, named.exit_lock.lock)

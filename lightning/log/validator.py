@@ -96,7 +96,7 @@ def begin_entry(group: Group, state: State, entry: Entry) -> State:
 def begin(group: Group, state: State, certificate: Certificate | None) -> State:
     """Return what the steps of the next entry start from: its height, and the revocations that now count."""
     if not 1 <= state.rules <= RULES:
-        raise Refusal(Tag.LOG_ORDER, f"the log follows version {state.rules} of the rules; update Assent")
+        raise Refusal(Tag.LOG_ORDER, f"the log follows version {state.rules} of the rules", "update Assent")
     check_certified(group, state, certificate)
     if certificate is None:
         return replace(state, height=1)

@@ -39,7 +39,7 @@ from cluster.features.channels.protocol.receivable import Receivable, Sale
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, EXIT_HELD, Status
 from cluster.features.channels.protocol.unstored import route_field
 from cluster.process.device_connection import ClientConnection
-from cluster.protocol.requests.older_texts import DISK_FULL, LOST_RECORDS
+from cluster.protocol.messages.concerns import Concern
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.duties import our_commitment
@@ -156,7 +156,7 @@ def _all_sales(own: Sequence[Sale], asked: Sequence[Sale]) -> list[Sale]:
 
 def _members(group: Group, roster: Roster, status: Status) -> tuple[MemberHeard, ...]:
     # A member with a full disk still takes part in exits, and has a finding of its own.
-    troubles = {i: "" if text.startswith(DISK_FULL) else text for i, text in status.troubles}
+    troubles = {i: "" if i in status.full_disks else text for i, text in status.troubles}
     return tuple(
         MemberHeard(
             roster.name_of(key), i in status.awake or i in troubles, trouble=one_line(troubles.get(i, ""))
@@ -165,9 +165,12 @@ def _members(group: Group, roster: Roster, status: Status) -> tuple[MemberHeard,
     )
 
 
-def _against_force(status: Status) -> tuple[str, ...]:
+def _against_force(status: Status) -> tuple[Concern, ...]:
     return tuple(
-        f"channel {hosted.channel.hex()[:16]}: {one_line(hosted.trouble.reason)}"
+        Concern(
+            f"channel {hosted.channel.hex()[:16]}: {one_line(hosted.trouble.why)}",
+            one_line(hosted.trouble.advice),
+        )
         for hosted in status.channels
         if hosted.trouble is not None and hosted.trouble.tag in AGAINST_FORCE
     )
@@ -176,7 +179,7 @@ def _against_force(status: Status) -> tuple[str, ...]:
 def _with_findings(
     health: ChannelHealth, group: Group, status: Status, coins_sats: Sequence[int] | None
 ) -> ChannelHealth:
-    lost = sum(text.startswith(LOST_RECORDS) for text in dict(status.troubles).values())
+    lost = len(set(status.lost_records))
     lacks_log = status.certificate is None and lost > group.n - group.t
     # A wallet with a channel keeps coins for its exit, and paying out is how an owner gives up a wallet.
     is_empty = coins_sats is not None and is_small(1_000 * sum(coins_sats))

@@ -153,7 +153,12 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
         log_height=status.state.height,
         graph_loading=status.graph_loading,
         members=tuple(
-            ChannelMember(roster.name_of(identity), index in status.awake, one_line(troubles.get(index, "")))
+            ChannelMember(
+                roster.name_of(identity),
+                index in status.awake,
+                one_line(troubles.get(index, "")),
+                index in status.lost_records,
+            )
             for index, identity in enumerate(group.members)
         ),
         books=tuple(book_info(header, roster) for header in status.books),

@@ -259,7 +259,10 @@ class _Opener:
                 raise Refused(f"{_NOT_OPENED}: it was cancelled", code="channel-refused")
             is_book_used = channel_id in follower.status.state.used_ids
             lead = f"{_NOT_OPENED}, but a book is used up" if is_book_used else _NOT_OPENED
-            raise opening_error(HostRefusal(info.trouble_code, info.trouble), lead)
+            troubles = {hosted.channel: hosted.trouble for hosted in follower.status.channels}
+            raise opening_error(
+                troubles.get(channel_id) or HostRefusal(info.trouble_code, info.trouble), lead
+            )
         if info.phase in phases:
             raise Waiting(
                 f"channel {short_id(info)} is not agreed yet ({info.trouble or 'no answer'}), and no coins moved; run "

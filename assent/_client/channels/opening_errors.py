@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from assent._client.channels.host_link import refusal_error
 from cluster.errors import ClusterError
 from cluster.features.channels.protocol.orders import Refused as HostRefusal
-from cluster.protocol.requests.older_texts import why_and_advice
 from lightning.log.tags import Tag
 
 __all__ = ["opening_error"]
@@ -40,7 +39,7 @@ def opening_error(refused: HostRefusal, lead: str) -> ClusterError:
     """Return the error for a failed trial or opening, with a next step."""
     advice = next((advice for words, advice in _PEERS_WORDS.items() if words in refused.reason), "")
     if refused.tag == "peer-error" and advice:
-        refused = replace(refused, reason=f"{refused.reason}; {advice}")
-    elif refused.tag in _NEXT_STEPS and not why_and_advice(refused.reason)[1]:
-        refused = replace(refused, reason=f"{refused.reason}; {_NEXT_STEPS[refused.tag]}")
+        refused = replace(refused, why=refused.reason, advice=advice)
+    elif refused.tag in _NEXT_STEPS and not refused.advice:
+        refused = replace(refused, advice=_NEXT_STEPS[refused.tag])
     return refusal_error(refused, lead)

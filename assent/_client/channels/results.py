@@ -167,6 +167,7 @@ class ChannelMember(Struct, frozen=True):
     name: str
     is_awake: bool
     trouble: str
+    has_lost_records: bool = False
 
 
 class ChannelWallet(Struct, frozen=True, kw_only=True):

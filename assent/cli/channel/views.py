@@ -9,7 +9,6 @@ from assent._client.channels.listing import ChannelList
 from assent._client.channels.results import Channel, ChannelCondition, ChannelEnding, ChannelPhase, short_id
 from assent._client.channels.warnings import ChannelWarningCode, exact_amount
 from assent.cli.output import Output
-from cluster.protocol.requests.older_texts import LOST_RECORDS
 from policy.profile.wording import sats, utc_date
 
 __all__ = ["channel_lines", "print_channel", "print_list"]
@@ -51,7 +50,7 @@ def print_list(output: Output, listing: ChannelList) -> None:
 
 
 def _no_channels(listing: ChannelList) -> str:
-    lost = sum(member.trouble.startswith(LOST_RECORDS) for member in listing.members)
+    lost = sum(member.has_lost_records for member in listing.members)
     if lost <= len(listing.members) - listing.threshold:
         return "no channels"
     return "the host knows no channels; if all records are lost, `assent channel recover` follows those of the backup"

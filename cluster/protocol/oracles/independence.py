@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from cluster.protocol.messages.concerns import Concern
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.charter import Charter
@@ -19,14 +20,15 @@ def blinding_fault(
     me: bytes,
     claimed: Mapping[bytes, bytes],
     host: bytes = b"",
-) -> str:
-    """Return a line if they are known to hold `need` of the keys, or "". `host` replaces the charter's."""
+) -> Concern | None:
+    """Return a concern if they are known to hold `need` of the keys. `host` replaces the charter's."""
     together, f = _holders(rule, roster, charter, me, claimed, host)
     if len(together) < rule.need:
-        return ""
-    return (
-        f"the oracles of {' and '.join(together)} are enough to hide blocks from this member; the host's device and "
-        f"any {f} of the members must hold fewer than `need` keys, so add oracles to its policy and raise `need`"
+        return None
+    return Concern(
+        f"the oracles of {' and '.join(together)} are enough to hide blocks from this member",
+        f"the host's device and any {f} of the members must hold fewer than `need` keys, "
+        "so add oracles to its policy and raise `need`",
     )
 
 
@@ -37,17 +39,18 @@ def silencing_fault(
     me: bytes,
     claimed: Mapping[bytes, bytes],
     host: bytes = b"",
-) -> str:
-    """Return a line if fewer than `need` keys are left without theirs, or "".
+) -> Concern | None:
+    """Return a concern if fewer than `need` keys are left without theirs.
 
     They could then take a preimage's openings from the others, and keep this member from giving its own.
     """
     together, _ = _holders(rule, roster, charter, me, claimed, host)
     if len(rule.oracles) - len(together) >= rule.need:
-        return ""
-    return (
+        return None
+    return Concern(
         f"without the oracles of {' and '.join(together)} this member opens no preimage, so a payment to the wallet "
-        "could be lost; give it a chain backend, or `need` oracles that reach it without them and the host"
+        "could be lost",
+        "give it a chain backend, or `need` oracles that reach it without them and the host",
     )
 
 

@@ -13,8 +13,10 @@ from assent.cli.request_rows import spend_rows
 from cluster.admin.pending import Payment, RequesterSays
 from cluster.errors import ChainError, NonceError
 from cluster.features.airgap.device import errors
+from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.protocol.orders import Refused
 from cluster.protocol.messages.offline import BundleReply, Outcome
+from lightning import values
 
 ADA = "bcrt1q757psqtrwz2n0pmjxnzva5vx9rcwkn2x05088g"
 NODE = "node:02" + "ab" * 32
@@ -51,6 +53,14 @@ def test_a_round_trip_gets_the_cause_without_the_advice(monkeypatch):
 def test_a_peers_words_do_not_displace_our_advice(words):
     error = opening_error(Refused("peer-error", f'the peer says "{words}"'), "no channel")
     assert "choose another peer" in str(error)
+
+
+def test_a_hosts_advice_is_a_field_that_survives_the_wire_and_displaces_ours():
+    sent = values.encode(shown(values.Refusal("peer-error", "it says no; twice", "wait")))
+    refused = values.decode(sent, Refused)
+    assert (refused.why, refused.advice) == ("it says no; twice", "wait")
+    assert str(opening_error(refused, "no channel")).count("; ") == 2
+    assert shown(values.Refusal("peer-error", "x" * 500, "wait")) == Refused("peer-error", "x" * 500)
 
 
 def test_a_locks_line_gets_its_distance(monkeypatch):

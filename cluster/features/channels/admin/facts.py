@@ -81,7 +81,7 @@ def _wallet(member: Member) -> MemberOfChannels:
         code="" if fault is None else fault.tag,
         trouble="" if fault is None else fault.reason,
         channels=tuple(_channel(member, channel) for channel in membership.state.channels),
-        warnings=member.warnings,
+        warnings=tuple(map(str, member.warnings)),
     )
 
 

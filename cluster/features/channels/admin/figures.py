@@ -11,7 +11,7 @@ from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, ChannelH
 from lightning.forward_duties import FORWARD_GRACE_BLOCKS, undecided
 from lightning.group import Group
 from lightning.htlc_deadlines import EARLIER_BLOCKS, GRACE_BLOCKS, htlcs_in_flight, incoming_parts, overdue
-from lightning.log.book_life import book_warning
+from lightning.log.book_life import book_outlook
 from lightning.log.closing_duty import locks_left
 from lightning.log.queries import is_at_rest
 from lightning.log.receiving import EXIT_BLOCKS
@@ -67,7 +67,7 @@ def books_of(
     """Return what is left of the books of those channels that are funded."""
     funded = (channel for channel in channels if channel.stage is Stage.FUNDED)
     return tuple(
-        ChannelBook(it.id.hex(), locks_left(it), book_warning(it, tip, locks_a_day.get(it.id, 0)) or "")
+        ChannelBook(it.id.hex(), locks_left(it), book_outlook(it, tip, locks_a_day.get(it.id, 0)) or "")
         for it in funded
     )
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelDeadline, ChannelFinding, ChannelHealth
 from cluster.features.channels.protocol.addresses import NEEDS_HOST
-from cluster.protocol.requests.older_texts import why_and_advice
+from lightning.log.closing_duty import RENEW
 from policy.profile.wording import sats
 
 __all__ = [
@@ -177,20 +177,17 @@ def _view(health: ChannelHealth) -> Iterator[ChannelFinding]:
         do = "run `assent chain test` on the member, or `assent status` if it watches by oracles"
         yield ChannelFinding("channel-no-view", CRITICAL, text, do)
     for warning in health.warnings:
-        yield ChannelFinding("channel-at-risk", CRITICAL, *_text_and_advice(warning))
+        yield ChannelFinding(
+            "channel-at-risk", CRITICAL, warning.text, warning.do or "see `assent pages monitor`"
+        )
     for concern in health.view_concerns:
-        yield ChannelFinding("channel-view-weak", WARNING, *_text_and_advice(concern))
+        yield ChannelFinding("channel-view-weak", WARNING, concern.text, concern.do)
     if health.by_oracles:
         text = (
             "this node watches by oracles, and cannot check who holds a key that is not named after a device"
         )
         do = "make sure that the host's device and any tolerated hostile members hold fewer keys than the policy needs"
         yield ChannelFinding("channel-oracle-keys", INFO, text, do)
-
-
-def _text_and_advice(line: str) -> tuple[str, str]:
-    text, do = why_and_advice(line)
-    return text, do or "see `assent pages monitor`"
 
 
 def _deadlines(health: ChannelHealth) -> Iterator[ChannelFinding]:
@@ -288,8 +285,7 @@ def _is_urgent(health: ChannelHealth) -> bool:
 
 def _books(health: ChannelHealth) -> Iterator[ChannelFinding]:
     for book in (book for book in health.books if book.warning):
-        text, do = _text_and_advice(book.warning)
-        yield ChannelFinding("channel-book-low", WARNING, f"{_name(book.channel)}: {text}", do)
+        yield ChannelFinding("channel-book-low", WARNING, f"{_name(book.channel)}: {book.warning}", RENEW)
 
 
 def _name(channel_id: str) -> str:

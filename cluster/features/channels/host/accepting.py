@@ -54,7 +54,7 @@ def _propose(hosted: Hosted, talk: Talk, offer: wire.OpenChannel) -> tuple[Propo
         raise Violation(f"the channel is not for {wallet.group.network}", Tag.TERMS)
     if offer.flags & _ANNOUNCE:
         raise Violation(
-            f"the channel is public, and only private ones are supported; {negotiation.LND_ADVICE}", Tag.TERMS
+            "the channel is public, and only private ones are supported", Tag.TERMS, negotiation.LND_ADVICE
         )
     talk.connection.check_features()
     negotiation.upfront_script(offer)
@@ -66,7 +66,9 @@ def _propose(hosted: Hosted, talk: Talk, offer: wire.OpenChannel) -> tuple[Propo
         )
     except Refusal as refusal:
         raise (
-            refusal if isinstance(refusal.tag, Trouble) else Violation(refusal.reason, refusal.tag)
+            refusal
+            if isinstance(refusal.tag, Trouble)
+            else Violation(refusal.why, refusal.tag, refusal.advice)
         ) from None
     return proposal, negotiation.side_of(hosted, proposal, offer)
 

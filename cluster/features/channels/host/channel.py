@@ -82,7 +82,8 @@ class ChannelWorkers:
             if wallet.context.turn.now.wall_ms > request.until_ms:
                 expired = Refusal(
                     Trouble.EXPIRED,
-                    "the request to close expired unanswered; run `assent channel close` again",
+                    "the request to close expired unanswered",
+                    "run `assent channel close` again",
                 )
                 rival_closes.drop(hosted, request, expired)
 

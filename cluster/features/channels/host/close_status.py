@@ -63,11 +63,13 @@ def chain_trouble(hosted: Hosted) -> Refusal | None:
     relays, f, is_forced = _relays(hosted), hosted.wallet.group.f, bool(hosted.note.exit_tx)
     what = "the forced close" if is_forced else f"the close with a fee of {_best_fee_sats(hosted):,} sat"
     if reason := _refusal(relays, f):
-        return Refusal(Trouble.CLOSE_NOT_RELAYED, f"Bitcoin nodes refuse {what}: {reason}; {_remedy(hosted)}")
+        return Refusal(
+            Trouble.CLOSE_NOT_RELAYED, f"Bitcoin nodes refuse {what}: {reason}", f"{_remedy(hosted)}"
+        )
     blocks = hosted.wallet.members.tip() - hosted.close.signed[1]
     if tx == hosted.close.signed[0] and blocks >= UNCONFIRMED_BLOCKS:
-        text = f"{what} is unconfirmed after {blocks:,} blocks; {_remedy(hosted)}"
-        return Refusal(Trouble.CLOSE_UNCONFIRMED, text)
+        text = f"{what} is unconfirmed after {blocks:,} blocks"
+        return Refusal(Trouble.CLOSE_UNCONFIRMED, text, _remedy(hosted))
     return None
 
 
@@ -80,7 +82,7 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
         is_late = talk.stall is not None and now_ms - talk.stall[1] >= ANSWER_MS // 2
         text = "the peer is connected, but has not resumed the channel and may have forgotten it"
         advice = f"if that lasts, run {_command(hosted)} {WITH_FORCE}"
-        return Refusal(Trouble.CLOSE_UNANSWERED, f"{text}; {advice}") if is_late else None
+        return Refusal(Trouble.CLOSE_UNANSWERED, f"{text}", f"{advice}") if is_late else None
     if refusal := _payments_trouble(hosted, talk):
         return refusal
     if close.has_sent_shutdown and (close.offer or close.their_script is None):
@@ -91,8 +93,8 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
         what = f"signed our close with a fee of {close.fee_sats:,} sat" if close.offer else "agreed to close"
         return Refusal(
             Trouble.CLOSE_UNANSWERED,
-            f"the peer has not {what}{why}, so the host reconnects and asks "
-            f"again; if that lasts, run {_command(hosted)} {WITH_FORCE}",
+            f"the peer has not {what}{why}, so the host reconnects and asks again",
+            f"if that lasts, run {_command(hosted)} {WITH_FORCE}",
         )
     if note.closing is not None or attempts.idle_since_ms is None:
         return None
@@ -100,8 +102,8 @@ def peer_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
     predates_start = hosted.first_note.is_shut_down
     if now_ms - attempts.idle_since_ms < (ANSWER_MS // 2 if is_asked or predates_start else NO_OFFER_MS):
         return None
-    text = f"the channel is shut down, but the peer offers no closing transaction; {_remedy(hosted)}"
-    return Refusal(Trouble.CLOSE_NO_OFFER, text)
+    text = "the channel is shut down, but the peer offers no closing transaction"
+    return Refusal(Trouble.CLOSE_NO_OFFER, text, _remedy(hosted))
 
 
 def _payments_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
@@ -109,12 +111,12 @@ def _payments_trouble(hosted: Hosted, talk: Talk) -> Refusal | None:
     if close.has_sent_shutdown and (close.added_at_ms or 0) - close.asked_at_ms >= STILL_ADDING_MS:
         text = "the peer keeps sending payments, although it was asked to close"
         return Refusal(
-            Trouble.CLOSE_UNANSWERED, f"{text}; if that lasts, run {_command(hosted)} {WITH_FORCE}"
+            Trouble.CLOSE_UNANSWERED, f"{text}", f"if that lasts, run {_command(hosted)} {WITH_FORCE}"
         )
     if htlcs := htlcs_in_flight(hosted.channel):
         return _waiting_for(hosted, htlcs)
     if any(isinstance(message, wire.CommitmentSigned) for message in talk.inbox):
-        return Refusal(Trouble.CLOSE_WAITS, "the close waits for an update of the peer; wait a minute")
+        return Refusal(Trouble.CLOSE_WAITS, "the close waits for an update of the peer", "wait a minute")
     return None
 
 
@@ -126,11 +128,12 @@ def _waiting_for(hosted: Hosted, htlcs: set[Htlc]) -> Refusal:
     others = f", and for {len(htlcs) - 1} more" if len(htlcs) > 1 else ""
     if hosted.wallet.members.tip() > last.expiry:
         text = f"the peer has not ended {name}, which expired at block {last.expiry:,}"
-        return Refusal(Trouble.CLOSE_UNANSWERED, f"{text}; run {_command(hosted)} {WITH_FORCE}")
+        return Refusal(Trouble.CLOSE_UNANSWERED, f"{text}", f"run {_command(hosted)} {WITH_FORCE}")
     return Refusal(
         Trouble.CLOSE_WAITS,
         f"the close waits for {name} of {last.msat // 1000:,} sat, which can stay open until block "
-        f"{last.expiry:,}{others}; wait, since a forced close would not end it sooner",
+        f"{last.expiry:,}{others}",
+        "wait, since a forced close would not end it sooner",
     )
 
 

@@ -85,7 +85,7 @@ def _exit(hosted: Hosted, forcing: Closing | None) -> Job[None]:
         return
     if len(answers.good) >= t:
         raise Refusal(
-            Trouble.MEMBER_FAULT, "a member's opening of the exit lock is wrong; wake another member"
+            Trouble.MEMBER_FAULT, "a member's opening of the exit lock is wrong", "wake another member"
         )
     if forcing is None or not wallet.rounds.is_refused(answers, t):
         raise wallet.rounds.failure(answers, t)

@@ -42,7 +42,7 @@ class FailedForwards:
             reason = (
                 "too many forwards from this channel have failed, and each uses the outgoing channel's book"
             )
-            raise Refusal(Trouble.TOO_MANY, f"{reason}; the next may go in {-(-wait_ms // 60_000):,} min")
+            raise Refusal(Trouble.TOO_MANY, f"{reason}", f"the next may go in {-(-wait_ms // 60_000):,} min")
 
     def follow(self, before: State) -> None:
         """Count the forwards of `before` that have failed, and drop what the certified state does not need."""

@@ -131,7 +131,7 @@ class HandoverLeader:
         authors = yield from self._retire(old, rounds)
         if (yield from self._pass_on_all(old, rounds, authors)) < old.t:
             raise Refusal(
-                Trouble.MEMBERS_ASLEEP, f"the change of members needs {old.t} of the old ones; start them"
+                Trouble.MEMBERS_ASLEEP, f"the change of members needs {old.t} of the old ones", "start them"
             )
         self._is_shown, self._repeat_at_ms = True, wallet.context.now_ms + REPEAT_MS
         wallet.log.wake()
@@ -154,7 +154,7 @@ class HandoverLeader:
         )
         if len(held) < old.w:
             raise Refusal(
-                Trouble.MEMBERS_ASLEEP, f"the change of members needs {old.w} of the old ones; start them"
+                Trouble.MEMBERS_ASLEEP, f"the change of members needs {old.w} of the old ones", "start them"
             )
         self._wait_for_vouches(old)
         return sorted(answers.good)

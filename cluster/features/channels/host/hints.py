@@ -93,7 +93,7 @@ class Hints:
             raise Refusal(Trouble.UNKNOWN, f"the wallet has no open channel {channel_id.hex()[:12]}")
         if any(path[-1].source != channel.proposal.peer for path in paths):
             reason = f"it is not from the channel's peer, {channel.proposal.peer.hex()}"
-            raise Refusal(Trouble.BAD_REQUEST, f"{reason}; name the channel with the node that printed it")
+            raise Refusal(Trouble.BAD_REQUEST, f"{reason}", "name the channel with the node that printed it")
         if any(not 0 <= hop.scid < 2**64 for path in paths for hop in path):
             raise Refusal(Trouble.BAD_REQUEST, "a short channel id must fit into 8 bytes")
         if paths and self._given.open.get(channel_id) != _Given(paths):

@@ -354,7 +354,7 @@ class Host:
             offer = connection.offers.popleft()
             talk = connection.talk(offer.channel_id)
             if taker is None:
-                decline(talk, Violation("this node takes no channel now; ask its owner", Trouble.NO_OFFERS))
+                decline(talk, Violation("this node takes no channel now", Trouble.NO_OFFERS, "ask its owner"))
                 for wallet, why in obstacles.items():
                     wallet.inviter.declined.note(connection.peer, offer, why)
             elif talk.trouble is None and not talk.has_greeted:

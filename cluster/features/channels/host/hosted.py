@@ -91,7 +91,8 @@ class WalletParts:
         if book is None:
             raise Refusal(
                 Trouble.NO_BOOK,
-                f"the host has lost book {book_id.hex()[:16]}, so the channel takes no updates; close it",
+                f"the host has lost book {book_id.hex()[:16]}, so the channel takes no updates",
+                "close it",
             )
         return book
 

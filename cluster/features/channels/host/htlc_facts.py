@@ -40,4 +40,4 @@ def lacking_views(wallet: WalletParts, channel: Channel) -> Refusal | None:
         return None
     names = ", ".join(members.name(member) for member in range(group.n) if member not in seeing)
     reason = f"a failed payment ends only when {group.w} members see its channel on the chain"
-    return Refusal(Trouble.MEMBERS_ASLEEP, f"{reason}; check the chain backend of {names}")
+    return Refusal(Trouble.MEMBERS_ASLEEP, f"{reason}", f"check the chain backend of {names}")

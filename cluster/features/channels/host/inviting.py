@@ -101,7 +101,7 @@ class Inviter:
             self._asked = self._asked or (request_id, asked)
             raise Refusal(TRIAL_RUNS, "the host is still trying")
         if (refusal := self._results[request_id]) is not None:
-            raise Refusal(refusal.tag, refusal.reason)
+            raise Refusal(refusal.tag, refusal.why, refusal.advice)
 
     def _choose(self) -> Action | None:
         return None if self._asked is None else partial(self._run, *self._asked)
@@ -141,7 +141,7 @@ class Inviter:
         if context.fixed_listen and asked.bind not in ("", context.fixed_listen):
             reason = f"the host's config.yaml has `lightning_listen: {context.fixed_listen}`"
             raise Refusal(
-                Trouble.CANNOT_LISTEN, f"{reason}; leave out --bind, or remove that line and restart"
+                Trouble.CANNOT_LISTEN, f"{reason}", "leave out --bind, or remove that line and restart"
             )
         bind = context.fixed_listen or asked.bind or self.setting.bind or asked.address
         requests.check_address(bind)
@@ -163,7 +163,7 @@ class Inviter:
             raise Refusal(Trouble.BAD_REQUEST, "the peer's node id is the host's own")
         if rule is not None and rule.peers is not None and peer not in rule.peers:
             raise Refusal(
-                Trouble.NO_OFFERS, "this peer may not open channels; name it in channels.accept.from"
+                Trouble.NO_OFFERS, "this peer may not open channels", "name it in channels.accept.from"
             )
         until_ms = context.turn.now.wall_ms + _CALL_MS
         self._tried = replace(self.setting, is_off=False, called=(peer, address), called_until_ms=until_ms)
@@ -175,7 +175,7 @@ class Inviter:
                 if hosted.needs_peer and hosted.note.peer == peer and hosted.note.address:
                     raise unreachable(hosted)  # a channel's address comes first
             reason = f"cannot reach the peer at {address} ({peers.failures.get(peer, 'no answer')})"
-            raise Refusal(Trouble.PEER_UNREACHABLE, f"{reason}; check that it runs, and its address")
+            raise Refusal(Trouble.PEER_UNREACHABLE, f"{reason}", "check that it runs, and its address")
         connection.check_features()
 
     def _listen_failure(self) -> Refusal:

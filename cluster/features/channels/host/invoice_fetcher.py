@@ -88,7 +88,7 @@ class InvoiceFetcher:
             known.message = message
         elif sum(sender == client for sender, _ in self.fetches) >= MAX_FETCHES:
             raise Refusal(
-                PayTrouble.BUSY, f"this client already waits for {MAX_FETCHES} invoices; try again shortly"
+                PayTrouble.BUSY, f"this client already waits for {MAX_FETCHES} invoices", "try again shortly"
             )
         elif self._context.is_settled or self._peers():  # otherwise the client asks again
             fetch = self.fetches[client, request] = _Fetch(message, request, now_ms, now_ms + FETCH_MS)
@@ -138,10 +138,10 @@ class InvoiceFetcher:
     def _step(self, fetch: _Fetch) -> None:
         now_ms = self._context.now_ms
         if not fetch.path_keys and now_ms >= fetch.end_ms - _REPLY_MS:
-            raise Refusal(PayTrouble.BUSY, "too many requests for invoices wait; pay fewer at once")
+            raise Refusal(PayTrouble.BUSY, "too many requests for invoices wait", "pay fewer at once")
         if now_ms >= fetch.end_ms:
             reason = f"the payee did not answer within {FETCH_MS // 1000} s, and may be offline"
-            raise Refusal(FetchTrouble.NO_ANSWER, f"{reason}; try again later")
+            raise Refusal(FetchTrouble.NO_ANSWER, f"{reason}", "try again later")
         fetch.due_ms, unsent, fetch.unsent = fetch.end_ms, fetch.unsent, None
         for tried in [unsent] if unsent else islice(fetch.tries, 1):
             is_sent = tried is not None and self._send(fetch, *tried)
@@ -205,7 +205,7 @@ class InvoiceFetcher:
             reason = (
                 graph.loading.describe() if graph.loading else "the host is still loading the Lightning graph"
             )
-            return Refusal(FetchTrouble.LOADING, f"{reason}; try again in a few minutes")
+            return Refusal(FetchTrouble.LOADING, f"{reason}", "try again in a few minutes")
         reason = "no way of nodes that relay onion messages leads to the payee; ask the payee for a BOLT 11 invoice"
         return Refusal(FetchTrouble.NO_WAY, reason)
 

@@ -158,7 +158,7 @@ class Invoices:
         roster = self._wallet.context.roster  # a client that takes new keys keeps its name
         others = {entry.name for entry in roster.clients if entry.identity != client}
         if issued is not None and roster.name_of(issued.client) in others:
-            raise Refusal(Trouble.BAD_REQUEST, "another client has made this invoice; cancel it there")
+            raise Refusal(Trouble.BAD_REQUEST, "another client has made this invoice", "cancel it there")
         # An entry in flight is never replaced, so its `accept` is as final as a certified one.
         steps = () if records.pending is None else records.pending.steps
         coming = {step.invoice.payment_hash for step in steps if isinstance(step, Accept)}
@@ -177,7 +177,8 @@ class Invoices:
         if not self._unpaid.has_left(client, now_ms):
             raise Refusal(
                 PayTrouble.BUSY,
-                "this client has made too many invoices that are unpaid; try again in a second",
+                "this client has made too many invoices that are unpaid",
+                "try again in a second",
             )
         self._unpaid.use(client, 1, now_ms)
 
@@ -231,7 +232,7 @@ class Invoices:
         wallet, lock = self._wallet, new.lock
         if (known := self.find(lock.payment_hash)) is not None:
             if known.asked != new:
-                raise Refusal(Trouble.BAD_REQUEST, "another invoice has this payment hash; make a new one")
+                raise Refusal(Trouble.BAD_REQUEST, "another invoice has this payment hash", "make a new one")
             return known
         check_receivable(wallet, lock.msat)
         self._use_allowance(client)
@@ -244,9 +245,11 @@ class Invoices:
 def check_receivable(wallet: WalletParts, msat: int) -> None:
     """Raise Refusal if the wallet lacks a channel, or the coins, for being paid this amount."""
     if not any(map(queries.is_usable, wallet.records.state.channels)):
-        raise Refusal(Trouble.NO_CHANNEL, "the wallet has no open channel that could receive; open one first")
+        raise Refusal(
+            Trouble.NO_CHANNEL, "the wallet has no open channel that could receive", "open one first"
+        )
     if not capacity.is_small(msat) and wallet.members.channels_covered() == 0:
-        raise Refusal(Trouble.NO_COINS, f"{_NO_COINS}; {wallet.members.coins_advice(1)}")
+        raise Refusal(Trouble.NO_COINS, f"{_NO_COINS}", f"{wallet.members.coins_advice(1)}")
 
 
 def signed_text(

@@ -143,10 +143,10 @@ class LogLeader:
             return self._members.too_few(self._group.w, awake)
         if self._is_changing:
             return Refusal(
-                Trouble.MEMBERS_ASLEEP, "the members are changing; keep the old and the new ones running"
+                Trouble.MEMBERS_ASLEEP, "the members are changing", "keep the old and the new ones running"
             )
         return Refusal(
-            Trouble.MEMBERS_ASLEEP, "the host is still reading the members' logs; try again shortly"
+            Trouble.MEMBERS_ASLEEP, "the host is still reading the members' logs", "try again shortly"
         )
 
     def begun(self) -> State:
@@ -263,7 +263,7 @@ class LogLeader:
         has_own_records = self._records.certificate is not None and not self._was_behind
         if len(logs) < self._group.n and not has_own_records and not self._context.is_settled:
             raise Refusal(
-                Trouble.MEMBERS_ASLEEP, "the host waits for the other members' logs; try again shortly"
+                Trouble.MEMBERS_ASLEEP, "the host waits for the other members' logs", "try again shortly"
             )
         state = self._records.state
         held = [entry for entry in self.held_entries(logs.values()) if upgrading.allows(state, entry.steps)]

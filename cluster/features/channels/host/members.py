@@ -12,7 +12,6 @@ from cluster.features.channels.host.signer_order import SignerOrder
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.reports import MAX_DEALERS, Report, Wishes
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.requests.older_texts import DISK_FULL
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
 from lightning.log.state import Bounds, Forward
@@ -135,7 +134,7 @@ class Members:
         names = ", ".join(map(self.name, low))
         reason = f"payments in both directions need {w} members with enough free disk"
         return Refusal(
-            Trouble.DISK_LOW, f"{reason}; free space on {names}, where `assent doctor` says how much"
+            Trouble.DISK_LOW, f"{reason}", f"free space on {names}, where `assent doctor` says how much"
         )
 
     def can_certify(self) -> bool:
@@ -145,7 +144,7 @@ class Members:
     def too_few(self, need: int, present: Iterable[int]) -> Refusal:
         """Return the refusal for a task that needs `need` members and has only those `present`."""
         reports, there = self.reports(), set(present)
-        full = {i for i, report in reports.items() if report.trouble.startswith(DISK_FULL)} - there
+        full = {i for i, report in reports.items() if report.is_disk_full} - there
         if full and len(there) + len(full) >= need and (refusal := self.lacking_room()):
             return refusal
         absent = [
@@ -155,7 +154,7 @@ class Members:
         ]
         return Refusal(
             Trouble.MEMBERS_ASLEEP,
-            f"{len(there)} of {self._group.n} members answer, and this needs {need}; "
+            f"{len(there)} of {self._group.n} members answer, and this needs {need}",
             f"start or unlock {', '.join(absent)}",
         )
 
@@ -228,7 +227,8 @@ class Members:
         return Refusal(
             Trouble.NO_COINS,
             f"only {most} of {channels} channels can be paid at the same moment, since the wallet's coins can close "
-            f"no more in time, so further payments wait and may fail; {self.exits_advice()}",
+            f"no more in time, so further payments wait and may fail",
+            f"{self.exits_advice()}",
         )
 
     def exits_advice(self) -> str:

@@ -28,7 +28,7 @@ Terms = wire.OpenChannel | wire.AcceptChannel
 
 def interrupted(why: str = "the connection to the peer ended") -> Refusal:
     """Return the refusal for an opening that cannot be resumed."""
-    return Refusal(Trouble.INTERRUPTED, f"{why} before the channel was agreed; open it again")
+    return Refusal(Trouble.INTERRUPTED, f"{why} before the channel was agreed", "open it again")
 
 
 def expect[M: Message](hosted: Hosted, kind: type[M], *talks: Talk, most_ms: int = PEER_REPLY_MS) -> Job[M]:
@@ -65,9 +65,9 @@ def side_of(hosted: Hosted, proposal: Proposal, terms: Terms) -> Side:
     if feature_bits(terms.channel_type or b"") != feature_bits(CHANNEL_TYPE) or terms.nonce is None:
         bits = sorted(feature_bits(terms.channel_type or b""))[:8]
         raise Violation(
-            f"the peer's channel type has the bits {bits}, and only simple Taproot (bit 80 alone) is supported"
-            + ("" if proposal.we_fund else f"; {LND_ADVICE}"),
+            f"the peer's channel type has the bits {bits}, and only simple Taproot (bit 80 alone) is supported",
             Tag.SAFE_TYPE,
+            "" if proposal.we_fund else LND_ADVICE,
         )
     side = Side(wire.keys_of(terms), wire.limits_of(terms))
     with blaming_peer():

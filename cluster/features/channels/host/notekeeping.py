@@ -65,7 +65,8 @@ class Notekeeper:
             return None
         return Refusal(
             Trouble.NODE_ID,
-            "this host lacks the node key that the peers know; name it again with `assent channel host`",
+            "this host lacks the node key that the peers know",
+            "name it again with `assent channel host`",
         )
 
     def _own_address(self, channel_id: bytes) -> str:

@@ -43,7 +43,7 @@ def members_obstacle(wallet: WalletParts) -> Refusal | None:
         return wallet.log.obstacle()
     if (wishes := wallet.members.wishes()) is None or not wishes.peers_may_open:
         reason = f"fewer than {wallet.group.w} members let peers open channels"
-        return Refusal(Trouble.NO_OFFERS, f"{reason}; add channels.accept to their policies")
+        return Refusal(Trouble.NO_OFFERS, f"{reason}", "add channels.accept to their policies")
     return None
 
 
@@ -71,7 +71,7 @@ class DeclinedOffers:
         may_open = rule is not None and (rule.peers is None or peer in rule.peers)
         if refusal.tag == ACCEPT and rule is not None and may_open and offer.sats < rule.min_sats:
             reason = f"a channel of {offer.sats:,} sat is below the minimum of {rule.min_sats:,} sat"
-            refusal = Violation(f"{reason}; open a larger one", ACCEPT)
+            refusal = Violation(reason, ACCEPT, "open a larger one")
         decline(talk, refusal)
 
     def note(self, peer: bytes, offer: wire.OpenChannel, refusal: Refusal) -> None:

@@ -82,7 +82,8 @@ def overdue_funding(hosted: Hosted) -> Refusal | None:
         return None
     return Refusal(
         Trouble.EXPIRED,
-        f"the funding was not mined within {FUNDING_WAIT_BLOCKS:,} blocks; `assent cancel {hosted.id.hex()[:12]}` on "
+        f"the funding was not mined within {FUNDING_WAIT_BLOCKS:,} blocks",
+        f"`assent cancel {hosted.id.hex()[:12]}` on "
         f"the client that opened the channel frees its coins, and the channel ends {FINAL_DEPTH} blocks after that",
     )
 
@@ -118,11 +119,11 @@ def unreachable(hosted: Hosted) -> Refusal:
     note, command = hosted.note, f"`assent channel address {hosted.id.hex()[:12]} HOST:PORT`"
     if hosted.is_peer_silent:
         silence = f"the peer is connected, but has not answered a ping within {PONG_MS // 1_000} s"
-        return Refusal(Trouble.PEER_UNREACHABLE, f"{silence}; check that it runs")
+        return Refusal(Trouble.PEER_UNREACHABLE, f"{silence}", "check that it runs")
     reason = hosted.wallet.peers.failures.get(note.peer, "no answer")
     if not note.address:
         advice = f"ask it to, or give its address with {command}"
-        return Refusal(Trouble.PEER_UNREACHABLE, f"the peer has not connected ({reason}); {advice}")
+        return Refusal(Trouble.PEER_UNREACHABLE, f"the peer has not connected ({reason})", f"{advice}")
     advice = "" if reason.endswith("?") else "; check that it runs, and its address and node id"
     if note.funding is not None:
         advice = f"{'' if reason.endswith('?') else ';'} check that it runs; if it has moved, run {command}"
@@ -209,7 +210,7 @@ def _await_funding(hosted: Hosted, talk: Talk, accepted: wire.AcceptChannel) -> 
     while hosted.fund is None:
         negotiation.check_alive(hosted, talk)
         if hosted.wallet.context.turn.now.wall_ms > opening.until_ms:
-            raise Refusal(Trouble.EXPIRED, "no funding transaction came within 10 minutes; open it again")
+            raise Refusal(Trouble.EXPIRED, "no funding transaction came within 10 minutes", "open it again")
         yield
     return hosted.fund
 

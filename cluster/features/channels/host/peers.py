@@ -179,7 +179,7 @@ class Connection:
         if not offers(self.features, SIMPLE_TAPROOT):
             raise Refusal(
                 Trouble.PEER_FEATURES,
-                "the peer does not offer simple Taproot channels (feature bit 81); "
+                "the peer does not offer simple Taproot channels (feature bit 81)",
                 "lnd 0.21 or later does if it is started with --protocol.simple-taproot-chans",
             )
         if not offers(self.features, SIMPLE_CLOSE):

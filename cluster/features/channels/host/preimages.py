@@ -159,5 +159,5 @@ class Opener:
         if len(answers.good) < self._group.t:
             self.trouble = self._rounds.failure(answers, self._group.t)
         else:
-            reason = "the lock of a paid invoice does not open; wake another member"
-            self.trouble = Refusal(Trouble.MEMBER_FAULT, reason)
+            reason = "the lock of a paid invoice does not open"
+            self.trouble = Refusal(Trouble.MEMBER_FAULT, reason, "wake another member")

@@ -51,10 +51,10 @@ def free_books(wallet: WalletParts, peer: bytes, *, we_fund: bool = True) -> lis
             by_dealer.setdefault(header.dealer, header)
     if not by_dealer and not we_fund and wallet.unused_books():
         raise Refusal(
-            Trouble.NO_BOOK, "the host's books are kept for other channels; run `assent channel accept`"
+            Trouble.NO_BOOK, "the host's books are kept for other channels", "run `assent channel accept`"
         )
     if not by_dealer:
-        raise Refusal(Trouble.NO_BOOK, "the host has no unused book; make one with `assent channel deal`")
+        raise Refusal(Trouble.NO_BOOK, "the host has no unused book", "make one with `assent channel deal`")
     faults = {key: dealer_fault(wallet.context.roster, wallet.context.identity, key) for key in by_dealer}
     if all(faults.values()):
         raise Refusal(Trouble.MAINNET, next(iter(faults.values())))
@@ -70,7 +70,7 @@ def wishes_of(wallet: WalletParts) -> Wishes:
             Trouble.NO_POLICY, f"fewer than {group.w} members have a policy with a `channels:` section"
         )
     if not members.tip():
-        raise Refusal(Trouble.MEMBERS_ASLEEP, "too few members see the chain; check their chain backends")
+        raise Refusal(Trouble.MEMBERS_ASLEEP, "too few members see the chain", "check their chain backends")
     return wishes
 
 
@@ -106,7 +106,7 @@ def draft(
     taken = {*state.used_indexes, *(proposal.index for proposal in wallet.reserved())}
     index = next(index for index in count() if index not in taken)
     if index >= MAX_INDEXES:
-        raise Refusal(Trouble.TOO_MANY, f"the wallet has had {MAX_INDEXES:,} channels; set up a new one")
+        raise Refusal(Trouble.TOO_MANY, f"the wallet has had {MAX_INDEXES:,} channels", "set up a new one")
     if feerate is None:
         wanted = max(wallet.members.feerate(), LEAST_FEERATE)
         feerate = max(min(wanted, wishes.bounds.max_feerate), MIN_FEERATE)

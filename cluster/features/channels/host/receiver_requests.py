@@ -20,7 +20,7 @@ from lightning.values import Refusal
 from policy.judging.channel_tags import CLIENT
 
 _REFUSED = shown(
-    Refusal(CLIENT, "a receiver may ask only for the invoices of its public routes; use an owner's client")
+    Refusal(CLIENT, "a receiver may ask only for the invoices of its public routes", "use an owner's client")
 )
 _SUSPENDED = Receivable(
     why="the wallet's members have suspended this receiver",

@@ -89,8 +89,8 @@ class Recovery:
         if self._is_lost():
             raise Refusal(
                 Trouble.LOST,
-                "the members have lost their records, so this wallet opens no more channels; get the coins back "
-                "with `assent channel recover`, and make a new channel wallet",
+                "the members have lost their records, so this wallet opens no more channels",
+                "get the coins back with `assent channel recover`, and make a new channel wallet",
             )
 
     def _carry_out(self, asks: HostAsks, message: Message) -> None:
@@ -126,7 +126,8 @@ class Recovery:
             raise self._wallet.members.too_few(group.t, accounts)
         raise Refusal(
             Trouble.NOT_LOST,
-            "enough members may still have their records; start all of them, and close each channel with "
+            "enough members may still have their records",
+            "start all of them, and close each channel with "
             f"`assent channel close ID --force`, {UNLESS_RESTORED}",
         )
 
@@ -155,7 +156,7 @@ class Recovery:
                     else "no address is known"
                 )
                 advice = f"set one with `assent channel address {note.channel.hex()[:12]} HOST:PORT`"
-                trouble = shown(Refusal(Trouble.PEER_UNREACHABLE, f"{reason}; {advice}"))
+                trouble = shown(Refusal(Trouble.PEER_UNREACHABLE, f"{reason}", f"{advice}"))
         view = wallet.members.view(note.channel)
         if (unfound := self.search.trouble(view)) is not None:
             trouble = shown(unfound)

@@ -41,10 +41,11 @@ def check_host(wallet: WalletParts) -> None:
     if not wallet.log.leads:
         raise Refusal(
             Trouble.NOT_HOST,
-            "this coordinator is not the wallet's host, or no longer; it can only close by force",
+            "this coordinator is not the wallet's host, or no longer",
+            "it can only close by force",
         )
     if wallet.context.books is None:
-        raise Refusal(NOT_READY, "the host is starting; try again shortly")
+        raise Refusal(NOT_READY, "the host is starting", "try again shortly")
 
 
 def about_books(wallet: WalletParts, asked: BookPiece | CheckSpace | ReserveBook, client: bytes = b"") -> int:
@@ -75,7 +76,7 @@ def answer_briefly(wallet: WalletParts, piece: BookPiece, client: bytes) -> Piec
 def _reserve(wallet: WalletParts, asked: ReserveBook) -> None:
     shelf, unused = wallet.reserved_books, {header.id for header in wallet.unused_books()}
     if asked.book not in unused:
-        raise Refusal(Trouble.NO_BOOK, "another channel has just taken the book; run this command again")
+        raise Refusal(Trouble.NO_BOOK, "another channel has just taken the book", "run this command again")
     if shelf.open.get(asked.book) != asked:
         if ended := [key for key, each in shelf.open.items() if key not in unused or each.peer == asked.peer]:
             shelf.drop(*ended)
@@ -93,7 +94,7 @@ def _admit(wallet: WalletParts, books: Books, piece: BookPiece) -> None:
     check_header(piece.header, group.network, group.key)
     is_in_use = any(channel.proposal.book == piece.header for channel in state.channels)
     if piece.header.id in state.used_ids and not is_in_use:
-        raise Refusal(Tag.ONCE, "this book has served a channel; deal a new one")
+        raise Refusal(Tag.ONCE, "this book has served a channel", "deal a new one")
     if is_in_use or piece.header in wallet.unused_books():
         return
     book_space.make_space(wallet, piece.header.dealer, partial(book_space.check_place, wallet))
@@ -110,7 +111,7 @@ def check_may_open(wallet: WalletParts, asked: OpenChannel | TryChannel) -> None
     _check_peer(wallet, asked)
     if sum(not note.ended for note in wallet.records.notes.values()) >= MAX_CHANNELS:
         raise Refusal(
-            Trouble.TOO_MANY, f"the wallet has {MAX_CHANNELS} channels, which is the limit; close one"
+            Trouble.TOO_MANY, f"the wallet has {MAX_CHANNELS} channels, which is the limit", "close one"
         )
     if wallet.context.is_settled and len(wallet.members.awake()) < wallet.group.w:
         raise wallet.log.obstacle()
@@ -122,7 +123,9 @@ def open_channel(wallet: WalletParts, asked: OpenChannel, message: Message) -> N
     if channel_id in records.notes or channel_id in records.state.used_ids:
         return
     if any(key[:16] == channel_id[:16] for key in records.notes):  # two clients renew one channel
-        raise Refusal(Tag.ONCE, "another command has asked for this channel; run this one again to follow it")
+        raise Refusal(
+            Tag.ONCE, "another command has asked for this channel", "run this one again to follow it"
+        )
     check_may_open(wallet, asked)
     proposals.free_books(wallet, asked.peer)
     request = Opening(message.signed, asked.closing_index, context.turn.now.wall_ms + opening.OPENING_MS)
@@ -215,7 +218,7 @@ def _check_mutual(hosted: Hosted, fee_sats: int, client: bytes) -> None:
     if fee_sats > most_sats and not is_left_to_peer(channel, fee_sats):
         raise Refusal(
             Tag.MUTUAL_FEE,
-            f"the fee is {fee_sats:,} sat, and our balance can pay {most_sats:,}; "
+            f"the fee is {fee_sats:,} sat, and our balance can pay {most_sats:,}",
             f"give --fee {most_sats // CLOSE_VSIZE}sat/vB or less",
         )
 

@@ -33,12 +33,12 @@ SHOW_EVERY_MS = 5_000
 """Members get the proof again and again, since one may wake, join or be restored at any time."""
 
 PROVEN = (
-    "the peer has proved that our state of the channel is revoked, and publishing it would lose the whole balance; "
-    "do not use --force, and keep the host and all members running until they find a later state or the peer closes"
+    "the peer has proved that our state of the channel is revoked, and publishing it would lose the whole balance",
+    "do not use --force, and keep the host and all members running until they find a later state or the peer closes",
 )
 _CLAIMED = (
     "the peer claims a later state of the channel than ours, and if that is true, a forced close loses the whole "
-    "balance; do not use --force if any machine was restored from a copy, but ask the peer's owner to close"
+    "balance"
 )
 
 
@@ -54,13 +54,14 @@ def claim_warning(hosted: Hosted) -> Refusal | None:
     if ahead is None or ahead.of_number != hosted.channel.ours[-1].number or hosted.is_talking:
         return None
     upload = "" if hosted.has_book else ", or upload the channel's book so that the host can check the claim"
-    return Refusal(PEER_AHEAD, _CLAIMED + upload)
+    advice = "do not use --force if any machine was restored from a copy, but ask the peer's owner to close"
+    return Refusal(PEER_AHEAD, _CLAIMED, advice + upload)
 
 
 def check_current(hosted: Hosted) -> None:
     """Raise Refusal if the peer has proved that our newest commitment is revoked."""
     if hosted.is_outdated:
-        raise Refusal(STATE_OLD, PROVEN)
+        raise Refusal(STATE_OLD, *PROVEN)
 
 
 class RollbackWatch:
@@ -131,7 +132,7 @@ class RollbackWatch:
         if len(logs) < wallet.group.w:
             raise wallet.members.too_few(wallet.group.w, logs)
         if hosted.is_outdated:
-            talk.halt(Refusal(STATE_OLD, PROVEN))
+            talk.halt(Refusal(STATE_OLD, *PROVEN))
             if not talk.has_greeted:
                 talk.send(stateless_reestablish(talk, terms_of(hosted.channel).txid, wallet.group.key))
                 talk.has_greeted = True

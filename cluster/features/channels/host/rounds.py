@@ -265,7 +265,7 @@ class Rounds:
             raise self.failure(answers, len(signers))
         names = ", ".join(map(self._members.name, missing))
         raise Refusal(
-            Trouble.MEMBER_FAULT, f"{names} did not answer; other signers are tried if there are any"
+            Trouble.MEMBER_FAULT, f"{names} did not answer", "other signers are tried if there are any"
         )
 
     def failure[R: Reply](self, answers: Answers[R], need: int) -> Refusal:
@@ -275,7 +275,8 @@ class Rounds:
         if not refusers or (len(answered) < need and len(refusers) <= self._group.f):
             return self._members.too_few(need, answered)
         refused = answers.refused[refusers[0]]
-        return Refusal(refused.tag, f"{refused.reason} ({', '.join(map(self._members.name, refusers))})")
+        names = ", ".join(map(self._members.name, refusers))
+        return Refusal(refused.tag, f"{refused.why} ({names})", refused.advice)
 
     def is_refused[R: Reply](self, answers: Answers[R], need: int) -> bool:
         """Return True if so many members have finally refused that asking again cannot find `need` others."""

@@ -31,9 +31,9 @@ def hint_news(wallet: WalletParts, hints: Hints, asked: AskHint) -> News:
     payee = wallet.channels[asked.channel].note.peer
     others = (it for it in state.channels if it.proposal.peer != payee and asked.upstream in (None, it.id))
     if not (usable := [it for it in others if _is_open(wallet, it.id)]):
-        raise Refusal(NO_ROUTING, f"payments must come through an open channel with another peer; {_SEE}")
+        raise Refusal(NO_ROUTING, "payments must come through an open channel with another peer", f"{_SEE}")
     if not (sources := [it for it in usable if hints.own_hop(it.id)]):
-        raise Refusal(NO_ROUTING, f"{unlisted(wallet, usable[0].id)}; {_SEE}")
+        raise Refusal(NO_ROUTING, f"{unlisted(wallet, usable[0].id)}", f"{_SEE}")
     paths = tuple((first, ours) for first in _first_hops(wallet, hints, sources)) or ((ours,),)
     stopped = _stopped(wallet, sources, wallet.channels[asked.channel].channel)
     return replace(blank_news(wallet), hint=paths, forwards_stopped=shown(stopped) if stopped else None)
@@ -42,10 +42,10 @@ def hint_news(wallet: WalletParts, hints: Hints, asked: AskHint) -> News:
 def _hop(wallet: WalletParts, hints: Hints, channel_id: bytes) -> Hint:
     name = f"channel {channel_id.hex()[:12]}"
     if not _is_open(wallet, channel_id):
-        raise Refusal(Trouble.WRONG_PHASE, f"{name} is not open; see `assent channel list`")
+        raise Refusal(Trouble.WRONG_PHASE, f"{name} is not open", "see `assent channel list`")
     if hop := hints.own_hop(channel_id):
         return hop
-    raise Refusal(NO_ROUTING, f"{unlisted(wallet, channel_id)}; {_SEE}")
+    raise Refusal(NO_ROUTING, f"{unlisted(wallet, channel_id)}", f"{_SEE}")
 
 
 def _is_open(wallet: WalletParts, channel_id: bytes) -> bool:

@@ -13,7 +13,7 @@ from cluster.features.channels.host.hosted import Hosted
 from cluster.features.channels.host.jobs import Action, Job, in_order
 from cluster.features.channels.host.peers import Talk
 from cluster.features.channels.host.rounds import ROUND_MS
-from cluster.features.channels.host.troubles import MUST_CLOSE_REASON, Trouble, Violation
+from cluster.features.channels.host.troubles import MUST_CLOSE_ADVICE, MUST_CLOSE_REASON, Trouble, Violation
 from lightning.bolt3 import shachain
 from lightning.log import queries
 from lightning.log.sessions import terms_of
@@ -94,7 +94,7 @@ def _revocation(hosted: Hosted, talk: Talk) -> Job[list[Message]]:
     channel = known_channel(hosted.wallet.log.begun(), hosted.id)
     number, lock = channel.ours[-1].number, channel.revoked_lock
     if lock is None or lock.number != number - 1:
-        raise Violation(MUST_CLOSE_REASON, Trouble.MUST_CLOSE)
+        raise Violation(MUST_CLOSE_REASON, Trouble.MUST_CLOSE, MUST_CLOSE_ADVICE)
     point, secrets = hosted.book().point(number + 1), list[bytes | None]()
     yield from in_order(
         [_renew_nonce(hosted, talk), signing.release_secret(hosted, channel, lock)], secrets.append

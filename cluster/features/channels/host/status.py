@@ -14,7 +14,14 @@ from cluster.features.channels.host.opening import overdue_funding, unreachable
 from cluster.features.channels.host.proposals import most_bits
 from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.rollback import PROVEN, claim_warning
-from cluster.features.channels.host.troubles import MUST_CLOSE_REASON, WITH_FORCE, Trouble, bounded, shown
+from cluster.features.channels.host.troubles import (
+    MUST_CLOSE_ADVICE,
+    MUST_CLOSE_REASON,
+    WITH_FORCE,
+    Trouble,
+    bounded,
+    shown,
+)
 from cluster.features.channels.protocol.exits import HELD_ADVICE, HELD_REASON
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import (
@@ -38,13 +45,14 @@ from lightning.wire.messages import keys_of
 
 _WRONG_COIN = Refusal(
     Tag.FUNDED,
-    "the funding coin has another script or amount than agreed, or is a coinbase; the channel cannot open",
+    "the funding coin has another script or amount than agreed, or is a coinbase",
+    "the channel cannot open",
 )
 
 _NO_COINS = Refusal(
     Trouble.NO_COINS,
-    "the wallet's confirmed coins could not pay for claiming a larger payment in this channel on chain; send the "
-    "channel wallet another coin to be paid more",
+    "the wallet's confirmed coins could not pay for claiming a larger payment in this channel on chain",
+    "send the channel wallet another coin to be paid more",
 )
 
 _RECENT_MS = 60_000
@@ -77,6 +85,8 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         low_on_disk=tuple(map(members.name, members.low_on_disk())),
         awake=tuple(members.awake()),
         troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
+        lost_records=tuple(member for member, report in reports if report.has_lost_records),
+        full_disks=tuple(member for member, report in reports if report.is_disk_full),
         books=shown_books(wallet),
         channels=tuple(listed),
     )
@@ -167,7 +177,7 @@ def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]
     if hosted.note.view is not None and hosted.note.view.is_wrong_coin:
         return shown(_WRONG_COIN)
     if hosted.is_outdated and hosted.needs_peer:
-        return shown(Refusal(STATE_OLD, PROVEN))
+        return shown(Refusal(STATE_OLD, *PROVEN))
     if hosted.is_exiting or phase is Phase.FORCE_CLOSING:
         is_unpublished = hosted.note.exit_tx and not hosted.published
         refusal = workers.publish.trouble if is_unpublished else None
@@ -196,7 +206,7 @@ def lasting_trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection
 
 def _held_exit(hosted: Hosted) -> Refusal | None:
     is_held = hosted.id in hosted.wallet.members.held_exits()
-    return Refusal(EXIT_HELD, f"{HELD_REASON}; {HELD_ADVICE}") if is_held else None
+    return Refusal(EXIT_HELD, f"{HELD_REASON}", f"{HELD_ADVICE}") if is_held else None
 
 
 def _obstacle(workers: ChannelWorkers) -> Refusal | None:
@@ -228,20 +238,20 @@ def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refus
     if reason is not None:
         tag = Tag.BOOK_USED_UP if reason is Reason.BOOK_LOW else Trouble.MUST_CLOSE
         if closes_by_itself(hosted):
-            return Refusal(tag, f"the channel closes by itself because {reason}; {RENEW}")
-        return Refusal(tag, f"the channel must close because {reason}; close it, if need be {WITH_FORCE}")
+            return Refusal(tag, f"the channel closes by itself because {reason}", f"{RENEW}")
+        return Refusal(tag, f"the channel must close because {reason}", f"close it, if need be {WITH_FORCE}")
     if channel.must_close:
-        return Refusal(Trouble.MUST_CLOSE, MUST_CLOSE_REASON)
+        return Refusal(Trouble.MUST_CLOSE, MUST_CLOSE_REASON, MUST_CLOSE_ADVICE)
     if phase is Phase.CLOSING:
         return None
     if not hosted.has_book:
         return Refusal(
-            Trouble.NO_BOOK, "the host has lost the channel's book, so it takes no updates; close it"
+            Trouble.NO_BOOK, "the host has lost the channel's book, so it takes no updates", "close it"
         )
     if awaited := hosted.awaited:
         names = ", ".join(map(hosted.wallet.members.name, awaited))
         return Refusal(
-            Trouble.MEMBERS_ASLEEP, f"a restored member may not yet vouch here; start or unlock {names}"
+            Trouble.MEMBERS_ASLEEP, "a restored member may not yet vouch here", f"start or unlock {names}"
         )
     return _NO_COINS if hosted.id in uncovered else None
 

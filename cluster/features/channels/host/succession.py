@@ -108,7 +108,7 @@ class Succession:
         if abs(change.at_ms - context.turn.now.wall_ms) > 600_000 or (
             appointment and change <= appointment.change
         ):
-            raise Refusal(Trouble.BAD_REQUEST, "the client's clock is wrong; correct it, and try again")
+            raise Refusal(Trouble.BAD_REQUEST, "the client's clock is wrong", "correct it, and try again")
         self._check_node_id(self.identity())
         # A request that no member takes, as that of a suspended client, must not block the next one.
         if self.asked is None or len(self.knowing(self.asked)) <= self._wallet.group.f:
@@ -241,7 +241,9 @@ class Succession:
         if len(answers.good) < group.t:
             raise rounds.failure(answers, group.t)
         if (key := key_in(answers)) is None:
-            raise Refusal(Trouble.MEMBER_FAULT, "the lock of the node key does not open; wake another member")
+            raise Refusal(
+                Trouble.MEMBER_FAULT, "the lock of the node key does not open", "wake another member"
+            )
         return key
 
     def _check_node_id(self, lock: bytes | None) -> None:
@@ -249,7 +251,7 @@ class Succession:
         if lock is not None and other is not None and other.node_id != lock[:33]:
             raise Refusal(
                 Trouble.NODE_ID,
-                "this coordinator hosts another wallet under another node id, and a coordinator has only one; "
+                "this coordinator hosts another wallet under another node id, and a coordinator has only one",
                 "name another coordinator, or add one with `assent member add`",
             )
 

@@ -73,4 +73,4 @@ class SuspendedClients:
         """Raise Refusal if the client is suspended."""
         if client in self:
             reason = f"{self._context.roster.name_of(client)} is suspended at the wallet's members"
-            raise Refusal(CLIENT, f"{reason}; use another client, or end that with `assent member resume`")
+            raise Refusal(CLIENT, f"{reason}", "use another client, or end that with `assent member resume`")

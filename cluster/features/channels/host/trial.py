@@ -46,7 +46,7 @@ class Trials:
             self._running = self._running or (asked, message)
             raise Refusal(TRIAL_RUNS, "the members or the peer have not answered yet")
         if (refusal := self._results[request_id]) is not None:
-            raise Refusal(refusal.tag, refusal.reason)
+            raise Refusal(refusal.tag, refusal.why, refusal.advice)
 
     def _choose(self) -> Action | None:
         return None if self._running is None else partial(self._run, *self._running)

@@ -12,7 +12,8 @@ from cluster.features.channels.protocol.requests import UNLESS_RESTORED
 from lightning.values import Refusal
 
 WITH_FORCE = f"with --force, {UNLESS_RESTORED}"
-MUST_CLOSE_REASON = f"members have begun to close the channel, so it takes no updates; close it {WITH_FORCE}"
+MUST_CLOSE_REASON = "members have begun to close the channel, so it takes no updates"
+MUST_CLOSE_ADVICE = f"close it {WITH_FORCE}"
 
 _MAX_LINE_CHARS = 500
 _MAX_QUOTED_CHARS = 200
@@ -69,8 +70,8 @@ class Trouble(StrEnum):
 class Violation(Refusal):
     """A failure that trying again on this connection cannot mend, as when the peer breaks a rule."""
 
-    def __init__(self, reason: str, tag: str = Trouble.PEER_VIOLATION) -> None:
-        super().__init__(tag, reason)
+    def __init__(self, why: str, tag: str = Trouble.PEER_VIOLATION, advice: str = "") -> None:
+        super().__init__(tag, why, advice)
 
 
 @contextmanager
@@ -79,21 +80,21 @@ def blaming_peer() -> Iterator[None]:
     try:
         yield
     except Refusal as refusal:
-        raise Violation(refusal.reason, refusal.tag) from None
+        raise Violation(refusal.why, refusal.tag, refusal.advice) from None
 
 
 def unexpected(fault: Exception) -> Refusal:
     """Return the refusal for an error of the host's own code. It leaves out the text, which may be a peer's."""
     return Refusal(
         Trouble.FAULT,
-        f"the channel host met an unexpected {type(fault).__name__}; please report it, and close a channel that "
-        f"does not proceed {WITH_FORCE}",
+        f"the channel host met an unexpected {type(fault).__name__}",
+        f"please report it, and close a channel that does not proceed {WITH_FORCE}",
     )
 
 
 def shown(refusal: Refusal) -> Refused:
     """Return a refusal as one escaped line of bounded length."""
-    return Refused(str(refusal.tag), bounded(refusal.reason))
+    return Refused(str(refusal.tag), one_line(refusal.why), one_line(refusal.advice)).within(_MAX_LINE_CHARS)
 
 
 def bounded(text: str) -> str:

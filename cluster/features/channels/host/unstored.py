@@ -47,7 +47,7 @@ class Unstored:
         if not self._wallet.log.is_working:
             raise self._wallet.log.obstacle()
         if not self._signatures.has_left(client, now_ms := self._wallet.context.now_ms):
-            raise Refusal(PayTrouble.BUSY, "this client asks for too many invoices; try again in a second")
+            raise Refusal(PayTrouble.BUSY, "this client asks for too many invoices", "try again in a second")
         self._signatures.use(client, len(asked), now_ms)
         self._wallet.context.held_metadata.drop_expired(self._now_s)
         paths = cache(partial(self._paths, self._hints.abilities()))
@@ -90,7 +90,7 @@ class Unstored:
         try:
             new, secret = _terms(asked), self._secret(client, asked.payment_hash, asked.metadata)
             if self._wallet.context.held_metadata.is_anothers(asked.payment_hash, client):
-                raise Refusal(Trouble.BAD_REQUEST, "another invoice has this payment hash; make a new one")
+                raise Refusal(Trouble.BAD_REQUEST, "another invoice has this payment hash", "make a new one")
             hints = paths(new.lock.msat)
             is_held = self._hold(client, secret, asked, new.made_s + new.life_s)
             text = signed_text(self._wallet, new, secret, hints, asked.metadata, needs_metadata=not is_held)
@@ -120,7 +120,7 @@ class Unstored:
             reason = f"the channels can receive {receivable.most_msat:,} msat, and not {msat:,}"
             if lacking is Shortfall.TOO_SMALL:
                 raise Refusal(lacking, f"the peer forwards no payment as small as {msat:,} msat")
-            raise Refusal(lacking, f"{reason}: {receivable.why}; {receivable.do}")
+            raise Refusal(lacking, f"{reason}: {receivable.why}", f"{receivable.do}")
         check_receivable(self._wallet, msat)
         return self._hints.paths(self._hints.choose(abilities, msat))
 

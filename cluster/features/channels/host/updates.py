@@ -40,7 +40,7 @@ def take_reestablish(hosted: Hosted, talk: Talk, message: wire.ChannelReestablis
     try:
         queries.to_resend(channel, message.next_commitment, message.next_revocation)
     except Refusal as refusal:
-        raise Violation(refusal.reason, Trouble.PEER_STATE) from None
+        raise Violation(refusal.why, Trouble.PEER_STATE, refusal.advice) from None
     talk.their_nonce = _nonce_in(hosted, message)
     talk.next_commitment, talk.next_revocation = message.next_commitment, message.next_revocation
     talk.was_greeted = talk.is_live = True
@@ -211,7 +211,7 @@ def _replace_signers(hosted: Hosted, talk: Talk) -> Job[None]:
     if hosted.renames > hosted.wallet.group.n:
         hosted.renames = 0
         raise Violation(
-            "no set of members could sign the peer's update; check their logs", Trouble.MEMBER_FAULT
+            "no set of members could sign the peer's update", Trouble.MEMBER_FAULT, "check their logs"
         )
     yield from hosted.wallet.log.commit(Rename(hosted.id, signers))
     talk.connection.hang_up()

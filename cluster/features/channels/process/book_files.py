@@ -94,7 +94,7 @@ class _WalletBooks:
     def add_piece(self, header: BookHeader, offset: int, data: bytes) -> int:
         if (book := self.intact(header.id)) is not None:
             if book.header != header:
-                raise Refusal(BOOK_TAG, "the host has another book with this id; deal a new book")
+                raise Refusal(BOOK_TAG, "the host has another book with this id", "deal a new book")
             return book.size
         upload = self._uploads.get(header.id)
         held = upload.size if upload is not None and upload.header == header else 0
@@ -129,11 +129,11 @@ class _WalletBooks:
         sizes = [*coming, *(book.size for book in self.books.values() if book.header.id != replaced)]
         if len(sizes) > MAX_FILES or sum(sizes) > MAX_BYTES:
             limit = f"{MAX_FILES} books or {MAX_BYTES >> 30} GiB"
-            raise Refusal(BOOK_TAG, f"the host keeps at most {limit} for a wallet; use those that it has")
+            raise Refusal(BOOK_TAG, f"the host keeps at most {limit} for a wallet", "use those that it has")
         needed = sum(coming) - sum(upload.size for upload in uploads) + spare_bytes(bits)
         if (lacking := needed - shutil.disk_usage(self._directory).free) > 0:
             advice = f"free {-(-lacking // 10**6):,} MB there, and run this command again"
-            raise Refusal(BOOK_TAG, f"the host's disk is too full for the book; {advice}")
+            raise Refusal(BOOK_TAG, "the host's disk is too full for the book", f"{advice}")
 
     def _append(self, upload: Indexer, data: bytes) -> None:
         book_id, index = upload.header.id, upload.add(data)
@@ -167,7 +167,7 @@ def _storing() -> Iterator[None]:
         yield
     except OSError as fault:
         reason = (fault.strerror or type(fault).__name__).lower()
-        raise Refusal(BOOK_TAG, f"the host cannot store the book ({reason}); check its disk") from None
+        raise Refusal(BOOK_TAG, f"the host cannot store the book ({reason})", "check its disk") from None
 
 
 def _read_at(path: Path, offset: int, size: int) -> bytes:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from chain.source import ChainFault, NoEvidence, NotTaken
 from cluster.features.channels.protocol.reports import MAX_REFUSAL_CHARS, MAX_RIVALS, Relay
 from cluster.features.channels.signer.chain_work import Broadcasts
+from cluster.protocol.messages.concerns import Concern
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Tx
 from lightning.values import MAX_CHANNELS
@@ -76,7 +77,10 @@ def summarise(attempts: Mapping[bytes, Attempt]) -> Broadcasts:
     """Return what the host and the owner are told of the last attempt for each channel."""
     relays = (attempt.relay(key) for key, attempt in attempts.items())
     warnings = (
-        f"channel {key.hex()[:16]}: {attempt.failure}; it is offered again, see `assent channel show {key.hex()[:12]}`"
+        Concern(
+            f"channel {key.hex()[:16]}: {attempt.failure}",
+            f"it is offered again, see `assent channel show {key.hex()[:12]}`",
+        )
         for key, attempt in attempts.items()
         if attempt.number >= SURE_AFTER and attempt.failure and not attempt.outage
     )

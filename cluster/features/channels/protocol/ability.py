@@ -12,7 +12,6 @@ from cluster.errors import one_line
 from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, UNLESS_RESTORED
-from cluster.protocol.requests.older_texts import why_and_advice
 from lightning.log import capacity, fee_rates, queries
 from lightning.log.book_life import book_outlook
 from lightning.log.closing_duty import RENEW
@@ -240,7 +239,7 @@ def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | No
     if facts.cause is None:
         is_timely = condition is Condition.CLOSING and facts.stuck_blocks < SLOW_CLOSE_BLOCKS
         return None if is_timely or condition is Condition.OPENING else usual
-    why, do = why_and_advice(one_line(facts.cause.reason))
+    why, do = one_line(facts.cause.why), one_line(facts.cause.advice)
     return Hindrance(condition, why, do or usual.do, one_line(facts.cause.tag))
 
 
@@ -273,7 +272,7 @@ def _further_hindrances(
 
 
 def _told(code: Condition | Limit, refused: Refused) -> Hindrance:
-    return Hindrance(code, *why_and_advice(one_line(refused.reason), at_first=True))
+    return Hindrance(code, one_line(refused.why), one_line(refused.advice))
 
 
 def high_fee(channel: Channel) -> Hindrance:

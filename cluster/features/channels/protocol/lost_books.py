@@ -7,7 +7,6 @@ from typing import NamedTuple
 from cluster.errors import one_line
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.requests import Phase, Status
-from cluster.protocol.requests.older_texts import why_and_advice
 
 BOOK_LOST = "channel-book-lost"
 
@@ -27,7 +26,7 @@ def lost_book(status: Status, peer: bytes | None = None) -> LostBook | None:
     last = theirs[-1]
     if last.phase is not Phase.FAILED or _has_book(status, peer or last.peer):
         return None
-    reason = "" if last.trouble is None else f" ({why_and_advice(one_line(last.trouble.reason))[0]})"
+    reason = "" if last.trouble is None else f" ({one_line(last.trouble.why)})"
     return LostBook(
         f"peer {last.peer.hex()[:16]} began channel {last.channel.hex()[:12]} and never funded it{reason}, which used "
         "up the last book, so further offers are declined"

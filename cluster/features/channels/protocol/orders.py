@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import Meta
+from msgspec import Meta, field
 
 from cluster.features.channels.protocol.forwards import AskForward
 from cluster.features.channels.protocol.handover import HandoverOrder, PastPage, Retirements
@@ -193,7 +193,17 @@ class Refused(Value, frozen=True, tag="refused"):
     """The order was not carried out. `tag` is a policy tag, or one of the codes below."""
 
     tag: Annotated[str, Meta(max_length=64, pattern=r"^[a-z0-9-]+\Z")]
-    reason: Text
+    why: Text = field(name="reason")
+    advice: Text = ""
+
+    @property
+    def reason(self) -> str:
+        """Both texts in one line."""
+        return f"{self.why}; {self.advice}" if self.advice else self.why
+
+    def within(self, most_chars: int) -> Refused:
+        """Return this refusal, or else the start of its line, which then has no advice of its own."""
+        return self if len(self.reason) <= most_chars else Refused(self.tag, self.reason[:most_chars])
 
 
 BEHIND = "log-behind"

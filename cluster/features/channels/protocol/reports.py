@@ -89,6 +89,9 @@ class Report(Value, frozen=True):
     missed_forwards: ForwardIds = ()
     """The forwards whose incoming HTLC the peer has taken back on chain. Only the books use this."""
     is_low_on_disk: bool = False
+    has_lost_records: bool = False
+    is_disk_full: bool = False
+    """These two say that `trouble` is about that."""
     held_exits: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
     """The channels that it does not close for a payment that expired while it was off."""
     suspended: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_SUSPENDED)] = ()

@@ -215,6 +215,9 @@ class Status(Value, frozen=True):
     feerate: U32 = 0
     awake: Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)] = ()
     troubles: Annotated[tuple[tuple[Member, Text], ...], Meta(max_length=MAX_MEMBERS)] = ()
+    lost_records: Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)] = ()
+    full_disks: Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)] = ()
+    """The members whose entry in `troubles` is about that."""
     books: Annotated[tuple[BookHeader, ...], Meta(max_length=MAX_BOOKS)] = ()
     channels: Annotated[tuple[HostedChannel, ...], Meta(max_length=MAX_SHOWN)] = ()
     book_bytes: U63 = 0

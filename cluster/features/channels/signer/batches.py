@@ -90,7 +90,7 @@ def reply_to(order: Order, obey: Callable[[Order], Reply]) -> Reply:
     try:
         return obey(order)
     except Refusal as refusal:
-        return Refused(str(refusal.tag), refusal.reason[:_MAX_REASON])
+        return Refused(str(refusal.tag), refusal.why, refusal.advice).within(_MAX_REASON)
     except NoncesGone:
         return Refused(NONCES_GONE, "this member holds no nonce for that, or the nonces do not fit it")
     except (BadMessage, ValueError) as error:

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cluster.features.channels.protocol.reports import Relay
+from cluster.protocol.messages.concerns import Concern
 from lightning import publishing
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import Held
@@ -39,4 +40,4 @@ class Broadcasts:
     """What the chain backend made of the held transactions. `warnings` name those that it keeps refusing."""
 
     relays: tuple[Relay, ...] | None = None
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Concern, ...] = ()

@@ -264,7 +264,7 @@ class Claiming:
         if tx.inputs[0].outpoint == (channel.terms.txid, channel.terms.vout):
             tx = publishing.check_funding_spend(channel, channel.terms, tx)
             if is_revoked(channel, self._membership.revocations.get(channel.id), tx):
-                raise Refusal(STATE_OLD, OUTDATED)
+                raise Refusal(STATE_OLD, *OUTDATED)
             new = Held(channel.id, None, tx, self._sight.tip if self._sight else 0)
         else:
             self.keep_preimages(

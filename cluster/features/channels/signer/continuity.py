@@ -11,7 +11,6 @@ from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.records.channels import ChannelsBack, ChannelsUnproven
 from cluster.protocol.records.log import NO_ANCHOR, Body
-from cluster.protocol.requests.older_texts import LOST_RECORDS
 from cluster.protocol.wallets.charter import Charter
 from cluster.signer.peers.heads import HeadHandler
 from lightning.values import Refusal
@@ -19,7 +18,7 @@ from lightning.values import Refusal
 RECORDS_LOST = "channel-records-lost"
 NO_ANCHOR_SET = "channel-no-anchor"
 
-_LOST = f"{LOST_RECORDS}, so it only signs claims for this wallet"
+_LOST = "this node may have lost records, so it only signs claims for this wallet"
 
 
 class Continuity:
@@ -67,10 +66,10 @@ class Continuity:
         """Return why this member may promise nothing now, or None."""
         heads = self._heads
         if self.is_lost or heads.quarantine is not None:
-            return Refusal(RECORDS_LOST, f"{_LOST}; {self._way_back()}")
+            return Refusal(RECORDS_LOST, f"{_LOST}", f"{self._way_back()}")
         if heads.anchor_fault == NO_ANCHOR.fault:
             return Refusal(
-                NO_ANCHOR_SET, "this node has no anchor, which channels need; see `anchor:` in config.yaml"
+                NO_ANCHOR_SET, "this node has no anchor, which channels need", "see `anchor:` in config.yaml"
             )
         if not self.is_confirmed:
             return Refusal(

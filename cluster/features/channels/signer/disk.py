@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from cluster.features.channels.protocol.orders import NOT_READY
-from cluster.protocol.requests.older_texts import DISK_FULL
 from lightning.values import Refusal
 
 RESERVE_MIB = 1_024
@@ -40,7 +39,7 @@ class Disk(NamedTuple):
     @property
     def trouble(self) -> str:
         """Why the member acknowledges nothing, or ""."""
-        return f"{DISK_FULL}: less than {self.reserve_mib:,} MiB are free" if self.is_full else ""
+        return f"its disk is nearly full: less than {self.reserve_mib:,} MiB are free" if self.is_full else ""
 
     def check_room(self) -> None:
         """Raise Refusal if the member takes on nothing new."""

@@ -70,7 +70,7 @@ class Exits:
             raise Refusal(NOT_APPROVED, "neither a client nor this node's owner has asked to close by force")
         opened = promises.exit_to_open(group, membership.promises, order.channel, order.entry)
         if is_outdated(opened.channel, membership.revocations.get(order.channel)):
-            raise Refusal(STATE_OLD, OUTDATED)
+            raise Refusal(STATE_OLD, *OUTDATED)
         book_id, lock = opened.channel.proposal.book.id, opened.commitment.signers.exit_lock
         point = self._secrets.opening(group, Purpose.EXIT, book_id, lock)
         if opened not in membership.promises.opened:

@@ -160,7 +160,7 @@ class Follower:
         paid_until_ms = max(self._paid_until_ms, now_ms) + 1_000 * size // BYTES_PER_S
         if (wait_s := (paid_until_ms - now_ms) // 1_000 - BURST_BYTES // BYTES_PER_S) > 0:
             raise Refusal(
-                NOT_READY, f"the channel log grows too fast for this member; try again in {wait_s} s"
+                NOT_READY, "the channel log grows too fast for this member", f"try again in {wait_s} s"
             )
         self._paid_until_ms = paid_until_ms
 

@@ -13,6 +13,7 @@ from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.revocations import check_current
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.concerns import Concern
 from cluster.signer.judge.judgement import Judge
 from lightning.log.certificates import sign_verdict
 from lightning.log.closing_duty import reason_to_close
@@ -27,8 +28,8 @@ from policy.judging.forwards import forward_violations, joint_rule, stop_violati
 from policy.profile.profile import Profile
 
 _NO_WITNESSES = (
-    "a preimage on the chain could be kept from this member; "
-    "give it Bitcoin nodes or Bitcoin Core with `assent chain use URL --node`"
+    "a preimage on the chain could be kept from this member",
+    "give it Bitcoin nodes or Bitcoin Core with `assent chain use URL --node`",
 )
 
 
@@ -87,12 +88,13 @@ class Forwards:
         if open_in(self._membership.state, channel_id) and self._claiming.has_commitment(channel_id):
             raise Refusal(Tag.NOT_CLOSED, "the channel is being closed, so its forwards end on chain")
 
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> tuple[Concern, ...]:
         """Return a line for the owner if this member may have approved a forward whose preimage it could now miss."""
         lacking = (held.forward for held in self._membership.state.forwards if held.preimage is None)
         outlook = self._claiming.look() if any(map(self._decisions.may_have_approved, lacking)) else None
         is_safe = outlook is None or outlook.sight.checks_witnesses
-        return () if is_safe else (f"a forward is open, and {_NO_WITNESSES}",)
+        why, advice = _NO_WITNESSES
+        return () if is_safe else (Concern(f"a forward is open, and {why}", advice),)
 
     def _check_wallet(self) -> None:
         membership, group = self._membership, self._membership.group
@@ -105,7 +107,7 @@ class Forwards:
         # The step `members` waits for forwards, so new ones could keep the old members in place.
         if group.sharings and group.sharings[-1].epoch != group.epoch:
             raise Refusal(
-                tags.NO_ROUTING, "the wallet's members are being changed; wait until that has ended"
+                tags.NO_ROUTING, "the wallet's members are being changed", "wait until that has ended"
             )
         for key in group.members:  # this member cannot choose with whose verdicts its own is used
             self._check_trusted(key)
@@ -123,10 +125,10 @@ class Forwards:
     def _verified_sight(self, now: Now) -> Sight:
         sight = self._claiming.fresh_sight(now)
         if sight is None or self._gate.on_chain is None:
-            raise Refusal(NOT_READY, "this member has no fresh view of the chain; see `assent status`")
+            raise Refusal(NOT_READY, "this member has no fresh view of the chain", "see `assent status`")
         needs_backend = self._membership.group.network == "mainnet"
         if not sight.checks_witnesses or (needs_backend and not self._claiming.backend_checks_witnesses):
-            raise Refusal(tags.ROUTING_WITNESSES, _NO_WITNESSES)
+            raise Refusal(tags.ROUTING_WITNESSES, *_NO_WITNESSES)
         return sight
 
     def _check_channel(self, channel: Channel, sight: Sight) -> None:

@@ -146,7 +146,9 @@ class Hosts:
         if new != self.kept:
             now_ms, times = turn.now.monotonic_ms, self._changed_ms
             if len(times) == MAX_CHANGES_AN_HOUR and now_ms - times[0] < 3_600_000:
-                raise Refusal(NOT_READY, "the peers' addresses have changed too often; try again in an hour")
+                raise Refusal(
+                    NOT_READY, "the peers' addresses have changed too often", "try again in an hour"
+                )
             times.append(now_ms)
             self._store(new, turn)
         return self.account()[0]
@@ -219,7 +221,7 @@ class Hosts:
         if change.host != coordinator or self._judge.suspensions.fault(coordinator):
             raise Refusal(NOT_APPOINTED, "the request names another coordinator, or a suspended one")
         if not -hosts.REQUEST_LIFE_MS <= change.at_ms - turn.now.wall_ms <= AHEAD_MS:
-            raise Refusal(NOT_APPOINTED, "the request is too old or from the future; check the clocks")
+            raise Refusal(NOT_APPOINTED, "the request is too old or from the future", "check the clocks")
         waiting = {each.host: each for each in self.waiting(turn.now.wall_ms)}
         known = waiting.get(coordinator)
         if not self._is_later(change) or (change <= known if known else len(waiting) >= hosts.MAX_ASKED):

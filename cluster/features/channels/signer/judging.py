@@ -58,7 +58,7 @@ MAX_BIRTH_BLOCKS = 1_008
 MAX_VERDICTS_AN_HOUR = 64
 """Each verdict is stored, so a hostile host must not get them without limit."""
 
-_NO_CHAIN = "this member's chain backend is missing or behind; see `chain:` in its config.yaml"
+_NO_CHAIN = "this member's chain backend is missing or behind", "see `chain:` in its config.yaml"
 
 
 class Judging:
@@ -157,7 +157,7 @@ class Judging:
         self._check_policy(proposal, client, self._judge.budget_time(turn.now))
         check(proposal)
         if self.gate.on_chain is None or self.gate.tip < asks.height:
-            raise Refusal(NOT_READY, _NO_CHAIN)
+            raise Refusal(NOT_READY, *_NO_CHAIN)
         return Done()
 
     def ask_verdict(self, order: AskVerdict, turn: Turn, check: Callable[[Proposal], None]) -> Judged:
@@ -175,7 +175,7 @@ class Judging:
             self.decisions.store(Approved(proposal, now_ms, client), turn)
         elif membership.state.channel(proposal.channel) is None:
             if self._judge.frozen(membership.wallet_id):
-                raise Refusal(tags.FROZEN, "the wallet is frozen; thaw it first")
+                raise Refusal(tags.FROZEN, "the wallet is frozen", "thaw it first")
             if client := self.decisions.approved[proposal].client:
                 self._check_not_suspended(client)
         return Judged(sign_verdict(membership.group, proposal, membership.index, membership.sign))
@@ -215,7 +215,7 @@ class Judging:
         recent = sum(old.at_ms > now_ms - 3_600_000 for old in self.decisions.approved.values())
         if recent >= MAX_VERDICTS_AN_HOUR:
             raise Refusal(
-                tags.QUOTA, f"this member has judged {recent} channels within an hour; try again later"
+                tags.QUOTA, f"this member has judged {recent} channels within an hour", "try again later"
             )
 
     def _opening(self, proposal: Proposal, client: bytes) -> Opening:
@@ -281,7 +281,7 @@ class Judging:
         """Raise Refusal unless this member can watch the channel from its start, and the wallet can pay its exit."""
         wallet, tip = self.gate.on_chain, self.gate.tip
         if wallet is None or proposal.birth_height > tip + 1:
-            raise Refusal(NOT_READY, _NO_CHAIN)
+            raise Refusal(NOT_READY, *_NO_CHAIN)
         if proposal.birth_height < tip - MAX_BIRTH_BLOCKS:
             raise Refusal(
                 tags.TERMS, f"the channel claims to begin at block {proposal.birth_height:_} of {tip:_}"
@@ -314,7 +314,9 @@ class Judging:
         if channel is None or channel.terms is None:
             raise Refusal(BEHIND, "this member knows no funding transaction of that channel")
         if not channel.terms.we_fund or channel.stage not in {Stage.FUNDING, Stage.ABANDONED}:
-            raise Refusal(tags.ABANDONED, "only a channel that we have yet to fund can be given up; close it")
+            raise Refusal(
+                tags.ABANDONED, "only a channel that we have yet to fund can be given up", "close it"
+            )
         if self._may_be_funded(channel):
             raise Refusal(
                 tags.ABANDONED,
@@ -383,7 +385,7 @@ class Judging:
         if roster.client(header.sender) is None or not roster.counts_in(header.sender, wallet_id):
             raise Refusal(tags.CLIENT, "the request is not from a client of the roster")
         if header.expires_at_ms < turn.now.wall_ms:
-            raise Refusal(tags.REQUEST, "the client's request has expired; run the command again")
+            raise Refusal(tags.REQUEST, "the client's request has expired", "run the command again")
         return message, asks
 
     def _check_not_suspended(self, client: bytes) -> None:

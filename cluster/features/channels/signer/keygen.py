@@ -46,7 +46,7 @@ def check_policy(
         ) from None
     rule = _oracles(profiles)
     if rule is not None and (fault := blinding_fault(rule, roster, charter, me, {})):
-        raise BadMessage("channel-oracles", fault)
+        raise BadMessage("channel-oracles", str(fault))
 
 
 def check_approval(charter: Charter, fitness: Fitness, profiles: Profiles, *, is_accepted: bool) -> None:

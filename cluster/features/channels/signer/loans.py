@@ -115,7 +115,7 @@ class Loans:
         wallet, txid = self._gate.on_chain, claim.txid()
         if wallet is None or self._judge.clock_in_doubt:
             raise Refusal(
-                NOT_READY, "this member lacks a view of the chain or a confirmed clock; see `assent status`"
+                NOT_READY, "this member lacks a view of the chain or a confirmed clock", "see `assent status`"
             )
         coin = wallet.coins.get(OutPoint(txid, 0))
         if coin is None or coin.height is None or self._gate.tip - coin.height + 1 < RETURN_DEPTH:

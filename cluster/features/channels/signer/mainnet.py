@@ -44,4 +44,4 @@ class MainnetRules:
             return ""
         known = rule, membership.roster, membership.wallet.charter, membership.me, self._claimed(), host
         needs_oracles = membership.me in standing.without_backend
-        return blinding_fault(*known) or (silencing_fault(*known) if needs_oracles else "")
+        return str(blinding_fault(*known) or (needs_oracles and silencing_fault(*known)) or "")

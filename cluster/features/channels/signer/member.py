@@ -43,6 +43,7 @@ from cluster.features.channels.signer.stakes import Stakes
 from cluster.features.channels.signer.unstored import UnstoredState
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.concerns import Concern
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog
@@ -156,7 +157,7 @@ class Member:
         self.chain: SharedChain | None = None
         """The exchange with its fellows about the chain, once the node's process has started it."""
         self._known_terms: tuple[object, Report] | None = None
-        self.warnings: tuple[str, ...] = ()
+        self.warnings: tuple[Concern, ...] = ()
         self.exit_requests: dict[bytes, SignedMessage] = {}
         """By channel, the client's request on which this member has approved an exit in this run."""
 
@@ -202,8 +203,8 @@ class Member:
         membership, on_chain = self.membership, self.claiming.report(turn.now)
         warnings = (*on_chain.warnings, *self.claiming.broadcasts.warnings, *self._outdated_warnings())
         warnings += self.forwards.warnings() + self.expiries.warnings()
-        for text in (text for text in warnings if text not in self.warnings):
-            turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
+        for concern in (concern for concern in warnings if concern not in self.warnings):
+            turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, str(concern), AT_RISK))
         self.warnings = warnings
         due = sorted({*membership.exits_approved, *self.claiming.overdue(), *self.closes.forced})
         approved = (key for key in due if membership.state.channel(key) and self.exits.is_wanted(key))
@@ -223,6 +224,8 @@ class Member:
             ),
             unsettled=self.payments.ends.unsettled(),
             trouble=self._trouble(),
+            has_lost_records=membership.admits_loss,
+            is_disk_full=membership.disk.is_full and membership.is_ready and not self._is_host_suspended(),
             is_low_on_disk=membership.disk.is_low,
             preimages=self.claiming.preimages_for_log(),
             hosting=self.hosts.account()[1],
@@ -259,11 +262,12 @@ class Member:
             return fault.reason
         return _SUSPENDED if self._is_host_suspended() else self.membership.disk.trouble
 
-    def _outdated_warnings(self) -> Iterator[str]:
+    def _outdated_warnings(self) -> Iterator[Concern]:
+        why, advice = OUTDATED
         for proof in outdating(self.membership):
             view = self.claiming.view(proof.channel)
             if view is None or not view.closing_height:
-                yield f"channel {proof.channel.hex()[:16]}: {OUTDATED}"
+                yield Concern(f"channel {proof.channel.hex()[:16]}: {why}", advice)
 
     def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:
         """Repeat the verdicts of `AskAbandon`, until the log has them or the funding coin is mined after all."""

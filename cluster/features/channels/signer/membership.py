@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.orders import NOT_READY
-from cluster.features.channels.signer.continuity import Continuity
+from cluster.features.channels.signer.continuity import RECORDS_LOST, Continuity
 from cluster.features.channels.signer.disk import Disk
 from cluster.features.channels.signer.shown_entries import Shown
 from cluster.protocol.machine.turn import Turn
@@ -104,12 +104,18 @@ class Membership:
         """Return why this member gives no acknowledgement, verdict or opening now, or None. It still signs claims."""
         if self.state.epoch != self.group.epoch:
             # An old member opens nothing once it has the certificate of `members`, and a new one nothing before.
-            reason = "the wallet's channels are in the hands of other members than this one"
-            # A recovered member starts from the first state, whose members may long have been replaced.
-            if self.certificate is None and self.continuity.is_lost and (lost := self.continuity.fault()):
-                reason = lost.reason
-            return Refusal(NOT_READY, reason)
+            if self.admits_loss and (lost := self.continuity.fault()):
+                return Refusal(NOT_READY, lost.why, lost.advice)
+            return Refusal(NOT_READY, "the wallet's channels are in the hands of other members than this one")
         return self.continuity.fault()
+
+    @property
+    def admits_loss(self) -> bool:
+        """True if the `fault` is that this member may have lost records."""
+        if self.state.epoch != self.group.epoch:
+            # A recovered member starts from the first state, whose members may long have been replaced.
+            return self.certificate is None and self.continuity.is_lost
+        return (fault := self.continuity.fault()) is not None and fault.tag == RECORDS_LOST
 
     @property
     def is_ready(self) -> bool:

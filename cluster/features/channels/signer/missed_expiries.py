@@ -16,6 +16,7 @@ from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.own_closes import ASLEEP_MS
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.concerns import Concern
 from lightning.htlc_deadlines import GRACE_BLOCKS, payment_expiries
 from lightning.log.failing import paying_channels
 from lightning.log.state import State
@@ -77,9 +78,9 @@ class MissedExpiries:
         waiting = (key for key in sorted(claiming.overdue() - approved) if not claiming.has_commitment(key))
         return tuple(key for key in waiting if not self.forces_exit(key))
 
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> tuple[Concern, ...]:
         """Return a line for the owner about each exit that is held back."""
-        return tuple(f"channel {key.hex()[:16]}: {HELD_REASON}; {HELD_ADVICE}" for key in self.held())
+        return tuple(Concern(f"channel {key.hex()[:16]}: {HELD_REASON}", HELD_ADVICE) for key in self.held())
 
     def _has_unstored(self, channel_id: bytes, tip: float) -> bool:
         """Return True if an expiry, or the end of its grace, lies between the stored tip and this one."""

@@ -9,6 +9,7 @@ from functools import cached_property
 from cluster.features.channels.protocol.fair_shares import claims_to_report, fair_share
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.quiet_channels import QuietChannels
+from cluster.protocol.messages.concerns import Concern
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of
@@ -38,7 +39,7 @@ class OnChainReport:
     views: tuple[ChannelView, ...] = ()
     facts: tuple[tuple[Fact, Verdict], ...] = ()
     claims: tuple[Claim, ...] = ()
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Concern, ...] = ()
     missed_forwards: tuple[bytes, ...] = ()
 
 
@@ -266,17 +267,22 @@ class Outlook:
         return {channel for channel, expiry in deadlines if 0 < expiry - tip <= EXIT_BLOCKS}
 
     @cached_property
-    def _warnings(self) -> tuple[str, ...]:
+    def _warnings(self) -> tuple[Concern, ...]:
         warnings = []
         for key in dict.fromkeys((*self._quiet.gaps, *self.closing)):
             name = f"channel {key.hex()[:16]}"
             if self.sight.traces[key].has_gap:
                 warnings.append(
-                    f"{name}: the chain backend lacks blocks that may close it; use an unpruned node"
+                    Concern(
+                        f"{name}: the chain backend lacks blocks that may close it", "use an unpruned node"
+                    )
                 )
             if any(pricing.lacks_coins() for pricing in self.pricings(key)):
                 warnings.append(
-                    f"{name}: no confirmed, unused coin can pay for its forced close; fund the channel wallet"
+                    Concern(
+                        f"{name}: no confirmed, unused coin can pay for its forced close",
+                        "fund the channel wallet",
+                    )
                 )
         return tuple(warnings)
 

@@ -179,10 +179,12 @@ class Payments:
         """Raise Refusal for what passes by itself, before the policy could refuse the request for good."""
         wallet_id = self._membership.wallet_id
         if self._judge.clock_in_doubt:
-            raise Refusal(NOT_READY, "this member's clock is not confirmed yet; see `assent status`")
+            raise Refusal(NOT_READY, "this member's clock is not confirmed yet", "see `assent status`")
         if self._gate.on_chain is None:
             raise Refusal(
-                NOT_READY, "this member's chain backend is missing or behind; see `chain:` in its config.yaml"
+                NOT_READY,
+                "this member's chain backend is missing or behind",
+                "see `chain:` in its config.yaml",
             )
         if len(self._paid.open_of(wallet_id)) >= MAX_OPEN or self.ends.has_missed(payment.payment_hash):
             raise Refusal(NOT_READY, "this member has not seen the end of earlier payments")

@@ -154,7 +154,7 @@ class PreimageOpener:
         deadlines = receiving.deadlines_of(invoices[: invoices.index(accepted) + 1])
         if len({channel for channel, _ in deadlines}) > covered or self._are_too_many(deadlines, accepted):
             reason = "the wallet's confirmed coins could not pay for claiming this payment on chain"
-            raise Refusal(EXIT_COIN, f"{reason}; send the channel wallet another coin")
+            raise Refusal(EXIT_COIN, f"{reason}", "send the channel wallet another coin")
 
     def _are_too_many(self, deadlines: set[tuple[bytes, int]], accepted: Accepted) -> bool:
         count = receiving.exits_at_once(deadlines, receiving.deadlines_of((accepted,)))

@@ -16,8 +16,8 @@ from lightning.values import Refusal
 from lightning.views import ClaimKind
 
 OUTDATED = (
-    "this node's state of the channel is revoked, and publishing it would lose the whole balance; "
-    "do not use --force, and keep the host and all members running until this node catches up or the peer closes"
+    "this node's state of the channel is revoked, and publishing it would lose the whole balance",
+    "do not use --force, and keep the host and all members running until this node catches up or the peer closes",
 )
 
 
@@ -38,7 +38,7 @@ def outdating(membership: Membership) -> list[RevocationProof]:
 def check_current(membership: Membership, channel_id: bytes) -> None:
     """Raise Refusal while every commitment that the member has in the channel is revoked."""
     if channel_id in membership.revocations and _lacks_later(membership, channel_id):
-        raise Refusal(STATE_OLD, OUTDATED)
+        raise Refusal(STATE_OLD, *OUTDATED)
 
 
 def without_revoked(membership: Membership, channel_id: bytes, held: Sequence[Held]) -> tuple[Held, ...]:

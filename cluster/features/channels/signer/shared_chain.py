@@ -27,6 +27,7 @@ from cluster.features.channels.signer.shown_views import COORDINATOR, ShownViews
 from cluster.protocol.machine.step import Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.blocks import ChainQuery, ChainUnavailable, HeadersQuery
+from cluster.protocol.messages.concerns import Concern
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.oracles import AttestationsAnswer, AttestationsQuery
 from cluster.protocol.oracles.freshness import Lag
@@ -71,7 +72,7 @@ class SharedChain:
         self._heard_ms: dict[bytes, int] = {}
         self._offered_tip = self._offer_at_ms = 0
         self._owed: set[bytes] = set()
-        self._told: tuple[str, ...] = ()
+        self._told: tuple[Concern, ...] = ()
         self._unanswered = Counter[bytes]()
         self._views, self._lag = ShownViews(membership.group, claiming, self.send, ports.open_headers), Lag()
 
@@ -201,20 +202,20 @@ class SharedChain:
 
     def _tell_owner(self, turn: Turn) -> None:
         before, self._told, wallet = self._told, tuple(self.concerns()), self._membership.wallet
-        for text in (text for text in self._told if text not in before):
-            turn.notify(Notice(wallet.wallet_id, wallet.charter.name, text, AT_RISK))
+        for concern in (concern for concern in self._told if concern not in before):
+            turn.notify(Notice(wallet.wallet_id, wallet.charter.name, str(concern), AT_RISK))
 
-    def concerns(self) -> Iterator[str]:
-        """Yield a line for each thing that the offers show to be unsafe. A fellow that has made none is not judged."""
+    def concerns(self) -> Iterator[Concern]:
+        """Yield each thing that the offers show to be unsafe. A fellow that has made none is not judged."""
         membership, own = self._membership, self._ports.offer
         group, roster, rule = membership.group, membership.roster, self._judging.oracle_rule
         count = own.has_backend + sum(
             key not in self.offers or self.offers[key].has_backend for key in self._fellows
         )
         if count <= group.f:
-            yield (
-                f"{group.f + 1} members need a chain backend to broadcast, and {count} may have one; "
-                "run `assent chain use URL --node` on another"
+            yield Concern(
+                f"{group.f + 1} members need a chain backend to broadcast, and {count} may have one",
+                "run `assent chain use URL --node` on another",
             )
         if rule is not None and self.follower is not None:
             me = group.members[membership.index]
@@ -223,7 +224,10 @@ class SharedChain:
                 yield fault
         # A node follows a wallet by oracles only once its owner has confirmed the backup.
         if self._claiming.is_behind and (membership.wallet.may_sign or membership.state.channels):
-            yield "other members have been 3 or more blocks ahead for 10 minutes; check this node's view of the chain"
+            yield Concern(
+                "other members have been 3 or more blocks ahead for 10 minutes",
+                "check this node's view of the chain",
+            )
 
 
 def _mined(trace: Trace) -> Iterator[tuple[bytes, int]]:

@@ -82,7 +82,7 @@ class Arrivals:
         queue = self._queues.setdefault(pending.client, OrderedDict())
         if len(queue) + len(self._aside.setdefault(pending.client, {})) >= MAX_QUEUED:
             raise Refusal(
-                PayTrouble.BUSY, f"{MAX_QUEUED:,} payments of this client wait; this one must follow"
+                PayTrouble.BUSY, f"{MAX_QUEUED:,} payments of this client wait", "this one must follow"
             )
         pending.until_ms, pending.trouble = self._wallet.context.now_ms + QUEUED_MS, _QUEUED
         queue[pending.id] = pending

@@ -67,7 +67,7 @@ class Attempts:
                     )
                 elif lesson.is_final:
                     advice = "the invoice may be paid, cancelled or expired, so ask the payee which"
-                    raise Refusal(PayTrouble.REJECTED, f"{lesson.text}; {advice}")
+                    raise Refusal(PayTrouble.REJECTED, f"{lesson.text}", f"{advice}")
 
     def note_paid(self, graph: Graph, now_s: int) -> None:
         """Remember the routes that have reached the payee."""

@@ -246,7 +246,9 @@ class Payer:
     def _quote(self, asks: AskQuote, client: bytes) -> Quote:
         now_ms = self._wallet.context.now_ms
         if not self._quotes.has_left(client, now_ms):
-            raise Refusal(PayTrouble.BUSY, "this client has asked for too many quotes; try again in a second")
+            raise Refusal(
+                PayTrouble.BUSY, "this client has asked for too many quotes", "try again in a second"
+            )
         self._quotes.use(client, HARD_QUOTE, now_ms)
         quoted = quote(self._wallet, asks, asks.channel)
         if quoted.parts == 1:

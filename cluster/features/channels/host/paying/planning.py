@@ -76,7 +76,7 @@ def payable_of(wallet: WalletParts, invoice: str) -> Payable:
         raise Refusal(PayTrouble.INVOICE, str(fault)) from None
     if payable.payee == wallet.context.node_id:
         raise Refusal(
-            PayTrouble.INVOICE, "it is one of this wallet's own invoices; give it to the payer instead"
+            PayTrouble.INVOICE, "it is one of this wallet's own invoices", "give it to the payer instead"
         )
     if not payable.paths or (key := wallet.context.key) is None:
         return payable
@@ -87,7 +87,7 @@ def payable_of(wallet: WalletParts, invoice: str) -> Payable:
 def check_unexpired(wallet: WalletParts, payable: Payable) -> None:
     """Raise Refusal if the payee no longer takes the payment."""
     if wallet.context.turn.now.wall_ms // 1_000 >= payable.invoice.expires_s:
-        raise Refusal(PayTrouble.INVOICE, "the invoice has expired; ask the payee for a new one")
+        raise Refusal(PayTrouble.INVOICE, "the invoice has expired", "ask the payee for a new one")
 
 
 def known_tip(wallet: WalletParts) -> int:
@@ -118,7 +118,7 @@ def plan(
         hops = [hop for hop in hops if hop.channel_id == only]
         if all(channel.id != only for channel in open_channels(wallet, state)):
             raise Refusal(
-                PayTrouble.NO_CHANNEL, f"channel {only.hex()[:16]} is not open; see `assent channel list`"
+                PayTrouble.NO_CHANNEL, f"channel {only.hex()[:16]} is not open", "see `assent channel list`"
             )
     if not any(hop.spendable_msat for hop in hops):
         _check_open(open_channels(wallet, state))
@@ -139,7 +139,7 @@ def plan(
 
 def _check_open(channels: Sequence[Channel]) -> None:
     if not channels:
-        raise Refusal(PayTrouble.NO_CHANNEL, "the wallet has no open channel; open one first")
+        raise Refusal(PayTrouble.NO_CHANNEL, "the wallet has no open channel", "open one first")
     if all(map(fee_rates.is_high, channels)):
         raise Refusal(PayTrouble.NO_CAPACITY, high_fee(channels[0]).line)
 

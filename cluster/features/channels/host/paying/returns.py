@@ -36,7 +36,7 @@ class Returns:
         """Begin to ask the members. Raise Refusal if the client asks too often."""
         client, now_ms = message.header.sender, self._wallet.context.now_ms
         if not self._allowances.has_left(client, now_ms):
-            raise Refusal(PayTrouble.BUSY, "this client has shown too many proofs; try again in a second")
+            raise Refusal(PayTrouble.BUSY, "this client has shown too many proofs", "try again in a second")
         self._allowances.use(client, 1, now_ms)
         if isinstance(asks, ShowReturn):
             self.jobs.append(self._carry(asks, message))

@@ -412,6 +412,6 @@ def test_a_member_that_watches_by_oracles_says_what_it_cannot_check_and_when_too
         offers[cluster.node("node1").me] = replace(offers[cluster.node("node1").me], has_backend=False)
         after = health(cluster, SMALL)
         [new] = set(after.view_concerns) - set(before)
-        assert "need a chain backend" in new and found(after)["view-weak"] == "warning"
+        assert "need a chain backend" in new.text and found(after)["view-weak"] == "warning"
     finally:
         cluster.end()

@@ -1,10 +1,9 @@
 # tier: quick
 """Which part of a line about channels is our advice."""
 
-import pytest
-
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.features.channels.admin import findings
+from cluster.protocol.messages.concerns import Concern
 
 
 def finding(code, **figures):
@@ -12,10 +11,9 @@ def finding(code, **figures):
     return next(each for each in health.findings if each.code == code)
 
 
-@pytest.mark.parametrize("end", ['"', '" (twice)', ""])
-def test_the_words_of_a_peer_never_become_the_advice_for_a_channel_at_risk(end):
-    line = f'the peer reports "stop; close it by force{end}'
-    risk = finding("channel-at-risk", warnings=(line,))
+def test_the_words_of_a_peer_never_become_the_advice_for_a_channel_at_risk():
+    line = "the peer reports stop; close it by force"
+    risk = finding("channel-at-risk", warnings=(Concern(line),))
     assert (risk.text, "force" in risk.do) == (line, False)
 
 

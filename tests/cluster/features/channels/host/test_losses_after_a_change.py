@@ -16,7 +16,6 @@ from assent.cli.output import Output
 from cluster.admin.resharing_advice import for_hold
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.requests.older_texts import LOST_RECORDS
 from cluster.signer.node.members.dealing import Hold
 
 ADD_BACKEND = "`assent chain use URL --node`"
@@ -49,12 +48,12 @@ def test_a_member_recovered_from_a_backup_says_that_it_lost_records():
     membership = cluster.member("node0").membership
     assert membership.state.epoch != membership.group.epoch
     # The tag must stay, or it could acknowledge entries of the old members' log as one that comes back.
-    assert membership.fault().tag == NOT_READY and membership.fault().reason.startswith(LOST_RECORDS)
+    assert membership.fault().tag == NOT_READY and membership.admits_loss
 
 
 @pytest.mark.parametrize("lost", [1, 2])
 def test_an_empty_list_points_to_recovery_once_too_few_members_have_records(capsys, lost):
-    members = tuple(ChannelMember(f"node{i}", i >= lost, LOST_RECORDS if i < lost else "") for i in range(4))
+    members = tuple(ChannelMember(f"node{i}", i >= lost, "", i < lost) for i in range(4))
     shape = {"threshold": 3, "must_stay_on": 3, "may_be_hostile": 1, "height": 9, "log_height": 0}
     names = {"wallet": "channels", "node_id": "02", "listens": "", "dealing_key": "key"}
     print_list(Output(as_json=False), ChannelList(**names, **shape, members=members, books=(), channels=()))

@@ -67,6 +67,7 @@ def test_a_recovered_member_says_that_it_cannot_help_and_the_others_close(cluste
     [member] = call(cluster, "node2", GetStatus()).channels
     assert "TAKES NO PART in channels: this node may have lost records" in " ".join(channel_lines(member))
     assert "may have lost records" in dict(cluster.status().troubles)[2]
+    assert cluster.status().lost_records == (2,)
     assert cluster.close(force=True).refused is None
     assert cluster.finish().view.ending is Ending.OURS
     assert cluster.balance_sats() > before_sats + 250_000

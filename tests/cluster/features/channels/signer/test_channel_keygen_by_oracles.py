@@ -64,7 +64,7 @@ def test_a_key_under_another_name_counts_once_a_member_claims_it():
     world, rule = PolicedWorld(FRIENDS), profile_of_text(profile(("far",), 1)).oracles
     known = rule, world.roster, channel_charter(world), world.node(SMALL).me
     assert not blinding_fault(*known, {})
-    assert "node1" in blinding_fault(*known, {world.node("node1").me: oracle_key("far")})
+    assert "node1" in blinding_fault(*known, {world.node("node1").me: oracle_key("far")}).text
 
 
 def test_a_member_is_warned_if_the_host_s_device_and_a_fellow_can_silence_its_oracles():
@@ -73,7 +73,7 @@ def test_a_member_is_warned_if_the_host_s_device_and_a_fellow_can_silence_its_or
     few, enough = (
         profile_of_text(profile(("node0", "coord", "a", *more), 3)).oracles for more in ("b", "bc")
     )
-    assert not blinding_fault(few, *known) and "coord and node0" in silencing_fault(few, *known)
+    assert not blinding_fault(few, *known) and "coord and node0" in silencing_fault(few, *known).text
     assert not silencing_fault(enough, *known)
 
 
