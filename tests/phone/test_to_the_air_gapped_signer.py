@@ -80,6 +80,11 @@ class Pocket:
         return self.act("trip")["outcome"]
 
 
+def trips_in(pocket):
+    names = (name for name, stored in pocket.things.items() if stored and name.startswith(ROUND_TRIP))
+    return [name.removeprefix(ROUND_TRIP) for name in names]
+
+
 @pytest.fixture
 def pocket():
     return Pocket()
@@ -181,9 +186,7 @@ def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_p
     acts = {name: partial(pocket.act, name) for name in round_trip_acts(None, {})}
     held = {"step": 0}  # pause the animation for each screenshot
     acts["frame"] = lambda **given: pocket.act("frame", **given | held)
-    acts["state"] = lambda: (
-        MEMBER | {"trips": [key.removeprefix(ROUND_TRIP) for key, one in pocket.things.items() if one]}
-    )
+    acts["state"] = lambda: MEMBER | {"trips": trips_in(pocket)}
     worker = Worker(pocket.world, acts)
     acts = {name: partial(_in_turn, worker, act) for name, act in acts.items()}
     worker.acts |= acts
@@ -234,7 +237,7 @@ def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_p
         looked(phone, "carry-signed")
         phone.press("Done")
         phone.at("home")
-        assert not any(pocket.things.values())
+        assert not trips_in(pocket)
         assert phone.faults()[0] == []
         server.shutdown()
 

@@ -545,9 +545,9 @@ def test_a_log_head_of_another_cluster_is_refused(scene):
     assert refused.value.code == "letter-cluster"
 
 
-def test_a_coordinator_relays_only_its_own_list_of_payees(scene):
+def test_a_coordinator_relays_no_list_of_payees(scene):
     inner = written(scene, "node1", Kind.PAYEES, Payees((), (), (), False))
-    with refuses(scene.world, "node0", "letter-sender"):
+    with refuses(scene.world, "node0", "letter-kind"):
         assert scene.evil.tell("node0", Kind.POLICY_RELAY, PolicyRelay(int(Kind.PAYEES), inner)) == []
 
 
