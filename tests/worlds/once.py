@@ -15,7 +15,7 @@ from cluster.io.settings import strict_yaml
 from cluster.io.settings.files import profile_of_texts
 from cluster.process import ownership, party
 from cluster.protocol.messages import codec
-from curve import Point, Scalar, SecretBytes, SecretScalar, bip32_tweak, schnorr_verify
+from curve import Point, Scalar, bip32_tweak, schnorr_verify
 from taproot import Leaf, WalletKey, WalletPath, descriptors
 from taproot.wallet import Child, _Derived
 
@@ -105,16 +105,9 @@ def commands(patch: pytest.MonkeyPatch) -> None:
 
 
 def primitives(patch: pytest.MonkeyPatch) -> None:
-    """Cache points, ECDH and YAML trees, and seal all seeds with one salt, so that `commands` can cache their keys."""
+    """Cache public points and YAML trees, and seal all seeds with one salt, so that `commands` can cache their keys."""
     parse, multiply, seal = Point.from_bytes, Point.__rmul__, party.seal
     parsed, multiplied = lru_cache(16_384)(parse), lru_cache(16_384)(multiply)
-
-    ecdh = SecretScalar.ecdh
-
-    @lru_cache(16_384)
-    def agreed(secret: bytes, point: Point) -> bytes:
-        shared_secret = ecdh(SecretScalar.from_bytes(secret), point)
-        return bytes(shared_secret._live())
 
     def parsing(data: bytes) -> Point:
         return parsed(data) if isinstance(data, bytes) else parse(data)
@@ -124,6 +117,5 @@ def primitives(patch: pytest.MonkeyPatch) -> None:
 
     patch.setattr(Point, "from_bytes", staticmethod(parsing))
     patch.setattr(Point, "__rmul__", multiplying)
-    patch.setattr(SecretScalar, "ecdh", lambda secret, point: SecretBytes(agreed(secret.expose(), point)))
     patch.setattr(strict_yaml, "tree_of", lru_cache(256)(strict_yaml.tree_of))
     patch.setattr(party, "seal", lambda *given, salt, **more: seal(*given, salt=bytes(len(salt)), **more))
