@@ -26,10 +26,7 @@ from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.requests.policy_changes import Terms, consent_in, missing_consents, rule_of
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
-from policy.comparing.diff import MAX_STEPS, Direction, compare
-from policy.comparing.effort import Effort, TooHard
-from policy.comparing.layers import layers_of
-from policy.comparing.strictness import at_least_as_strict_but_for_proofs
+from policy.comparing.diff import Direction, compare
 from policy.profile.later_nodes import with_later_roles
 from policy.profile.profile import Profile
 
@@ -121,22 +118,11 @@ class Loosenings:
     def _is_looser(self, old: Profile, new: Profile) -> bool:
         roles = self._standing.board.roster.later_roles
         old, new = with_later_roles(old, roles), with_later_roles(new, roles)
-        return (
-            old.digest != new.digest
-            and compare(old, new).direction in {Direction.LOOSER, Direction.BOTH}
-            and not _is_tighter_in_release_14(old, new)
-        )
+        if old.digest == new.digest or compare(old, new).direction not in {Direction.LOOSER, Direction.BOTH}:
+            return False
+        from assent_migrations.loosenings import was_tighter_before_proofs
 
-
-def _is_tighter_in_release_14(old: Profile, new: Profile) -> bool:
-    """Return True if a change only eases proofs, and can be from before they existed. No log names its release."""
-    before, after = layers_of(old), layers_of(new)
-    if any(layer.proofs is not None for layer in (*before, *after)):
-        return False
-    try:
-        return at_least_as_strict_but_for_proofs(after, before, Effort(MAX_STEPS))
-    except TooHard:
-        return False
+        return not was_tighter_before_proofs(old, new)
 
 
 def _with_proposal(record: PolicyRecord, profile: Profile, applied: Dossier | None) -> Profile:
