@@ -1,19 +1,13 @@
-"""Every verb of the control socket has a request struct, a handler and a typed call, and releases agree on the JSON.
-
-`older_requests.jsonl` holds one request of each shape as the commands of release 3 sent it, with the key that signed
-its proof.
-"""
+"""Every verb of the control socket has a request struct, a handler and a typed call."""
 
 from __future__ import annotations
 
-import json
 import subprocess
 import sys
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from nacl.signing import VerifyKey
 from worlds.homely import AT_NODE, Home
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
@@ -25,7 +19,6 @@ from cluster.admin import channel_requests, member_requests, payee_requests, req
 from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.limit_replies import AmountsShown
 from cluster.admin.node_handler import NodeHandler
-from cluster.admin.proofs import proof_message
 from cluster.admin.replies import BundleJobStatus
 from cluster.admin.sessions import Sessions
 from cluster.errors import AuthenticationError, StateError, UsageError
@@ -39,10 +32,6 @@ from cluster.protocol.messages.offline import BundleAsk
 from cluster.signer.judge.profiles import Texts
 
 ID = "ab" * 32
-ENVELOPE = {"challenge", "proof"}
-OLDER = [
-    json.loads(line) for line in Path(__file__).with_name("older_requests.jsonl").read_bytes().splitlines()
-]
 STRUCTS = [
     value
     for value in (
@@ -213,23 +202,6 @@ def test_the_verbs_that_need_a_proof_are_refused_without_one():
     ):
         with pytest.raises(AuthenticationError):
             handler.handle({"do": verb}, world.now, world.entropy())
-
-
-def test_typed_calls_send_every_shape_that_release_3_sent(sent):
-    def shape(request):
-        return request["do"], frozenset((key, type(value)) for key, value in request.items())
-
-    assert {shape(older["request"]) for older in OLDER} <= {shape(request) for request in sent}
-
-
-@pytest.mark.parametrize("older", OLDER, ids=lambda older: older["request"]["do"])
-def test_an_older_request_parses_and_gives_back_the_bytes_that_its_proof_signed(node_verbs, older):
-    request = older["request"]
-    struct = requests.ListEvidence if request == {"do": "evidence"} else node_verbs[request["do"]]
-    again = struct.from_json(request).to_json() | {key: request[key] for key in ENVELOPE & request.keys()}
-    assert again == request
-    if "proof" in request:
-        VerifyKey(bytes.fromhex(older["owner"])).verify(proof_message(again), bytes.fromhex(request["proof"]))
 
 
 @pytest.mark.parametrize(

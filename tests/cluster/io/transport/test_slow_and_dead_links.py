@@ -127,9 +127,6 @@ def test_only_the_first_attempt_counts_as_dialling(stack: ExitStack) -> None:
             assert not node.is_dialling()
 
 
-# A busy reader beside a peer of release 14, which sends ZeroMQ's heartbeats.
-
-
 # Strangers.
 
 
