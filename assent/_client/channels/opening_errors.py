@@ -27,10 +27,7 @@ _PEERS_WORDS = {
         "let your other channel with it confirm; lnd counts a cancelled one for 2,016 blocks, unless its owner finds "
         "it in `lncli pendingchannels` and runs `lncli abandonchannel`"
     ),
-    "declined (channel-no-book)": (
-        "its owner must run `assent channel accept`; if it runs Assent 0.14, which uses up a book for a trial offer, "
-        "then add --no-trial"
-    ),
+    "declined (channel-no-book)": "its owner must run `assent channel accept`",
 }
 """What helps, by a part of the peer's error."""
 

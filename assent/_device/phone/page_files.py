@@ -34,7 +34,7 @@ def page_folder(home: Path = HOME) -> Path:
 def publish_page(source: Path, folder: Path) -> tuple[str, int]:
     """Copy the phone app into `folder`, and return the release's hash and the number of files.
 
-    `folder` must be new, empty, or hold an earlier release.
+    `folder` must be new, empty, or hold a published copy of the app.
 
     Raises:
         ConfigError: a source file does not match the release's list of hashes.
@@ -43,7 +43,7 @@ def publish_page(source: Path, folder: Path) -> tuple[str, int]:
     release = _verify_release(source)
     if exists(folder) and (not is_dir(folder) or (any(folder.iterdir()) and not is_file(folder / LIST))):
         raise StateError(
-            f"{folder} holds other files; choose a new directory, or one with an earlier release of the app",
+            f"{folder} holds other files; choose a new directory, or one where the app is published",
             code="directory-not-empty",
         )
     files = sorted(path.relative_to(source) for path in source.rglob("*") if is_file(path))

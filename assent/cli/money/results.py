@@ -77,9 +77,7 @@ def _outcome(preview: Preview) -> str:
 
 def _print_forecast(output: Output, forecast: Forecast) -> None:
     if forecast.decision is None:
-        output.talk(
-            f"  {forecast.node}: no answer (it is offline, runs an older release, or declines dry runs)"
-        )
+        output.talk(f"  {forecast.node}: no answer (it is offline, or declines dry runs)")
         return
     decision = Decision[forecast.decision.upper()]
     text = with_codes(decided(decision, forecast.codes), forecast.codes)
