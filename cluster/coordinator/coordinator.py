@@ -227,6 +227,8 @@ class Coordinator:
         """Record that the coordinator has started, and resend the messages of open requests and key generations."""
         turn = self._turn(now, entropy)
         turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
+        for node in self.roster.nodes:
+            self._greet(node.identity, turn, GREET_BACK)
         self.refusals.restore()
         return self._end(turn)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
-from worlds.evil import EvilCoordinator
+from worlds.evil import EvilCoordinator, admit
 from worlds.losing import asks, codes, lose
 from worlds.outside import Outsiderly
 from worlds.spends import payment
@@ -21,6 +21,7 @@ from cluster.protocol.messages.codec import MessageSigner, encode, header_of, op
 from cluster.protocol.messages.hello import RELEASE_ID, RESTART_EVERY_MS
 from cluster.protocol.messages.kinds import (
     NO_ID,
+    PROTOCOL_VERSION,
     Body,
     Decision,
     HeldAsk,
@@ -30,6 +31,7 @@ from cluster.protocol.messages.kinds import (
     HeldRequest,
     HeldWallet,
     HeldWalletId,
+    Hello,
     KeygenRequest,
     Kind,
     SignedMessage,
@@ -118,6 +120,7 @@ def test_a_proposal_under_a_wallets_own_id_does_not_keep_the_wallet_out() -> Non
     for name in world.node_names:
         world.stop(name)
     lose(world)
+    admit(world.coordinator, evil.public)
 
     def says(kind: Kind, body: Body) -> None:
         public = world.seats["coord"].identity.public
@@ -277,7 +280,7 @@ def test_a_coordinator_that_always_starts_is_not_told_everything_each_time() -> 
     world.make_wallet()
     world.run(ms=2_000)
     coordinator = world.seats["coord"].identity
-    greeting = world.coordinator._own_hello(world.coordinator._turn(world.now, world.entropy()))
+    greeting = Hello(PROTOCOL_VERSION, SCHEMES, world.roster_digest, 0, NO_ID, world.now.wall_ms, ())
     node = world.seats["node1"].identity.public
 
     def told(life: int) -> bool:
@@ -304,6 +307,7 @@ class Forger:
         for name in self.world.node_names:
             self.world.stop(name)
         lose(self.world)
+        admit(self.world.coordinator, self.world.seats["node0"].identity.public)
         self.message_signer = MessageSigner(
             self.world.seats["node0"].identity, self.world.roster.cluster_id, b"evil" * 4
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from worlds.air_gapped import SafeWorld
+from worlds.evil import admit
 from worlds.losing import lose
 from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
@@ -51,6 +52,7 @@ def rebuild(world: World, name: str, wallet: Wallet, acks: tuple[bytes, ...]) ->
 def brings(world: World, name: str, *wallets: Wallet) -> None:
     """Have a node announce these wallets and supply them on request, without proof."""
     message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
+    admit(world.coordinator, message_signer.public)
     for wallet in wallets:
         lists = HeldList((HeldWalletId(wallet.wallet_id, 0, 0),), ())
         held = HeldWallet(encode(wallet.charter), wallet.recovery_data, (), ())
@@ -72,6 +74,7 @@ def story(with_acks: bool, nodes: tuple[str, ...]) -> tuple[World, SigningView]:
     plan = next(iter(world.node("node0").keygen.plans.values()))
     for name in world.node_names:
         world.stop(name)
+    world.run(ms=100)  # no heartbeat of theirs may reach the new coordinator
     for name in nodes:
         rebuild(world, name, wallet, plan.acks if with_acks else ())
     lose(world)

@@ -102,6 +102,7 @@ def test_a_client_cannot_fill_the_disk_with_nonsense() -> None:
     for restarts in (False, True):
         if restarts:
             world.restart("coord")
+            world.run(ms=3_000)
         size = len(world.seats["coord"].disk)
         assert deliver(world, signed(world, wallet, "1", request_id=bytes([2]) * 32)) == [Kind.STATUS]
         assert told(world) == Status("rejected", ("request-id",), ())

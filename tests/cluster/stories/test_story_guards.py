@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import msgspec
 import pytest
-from worlds.evil import EvilCoordinator
+from worlds.evil import EvilCoordinator, admit
 from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import TestIdentity, World
@@ -81,6 +81,8 @@ def test_another_client_is_not_told_of_a_request() -> None:
     world.stop("node2")
     message_signer = MessageSigner(OTHER, world.roster.cluster_id, bytes(16))
     coord = world.seats["coord"].identity.public
+
+    admit(world.coordinator, OTHER.public)
 
     def asked(request_id: bytes) -> Status:
         signed = message_signer.send(

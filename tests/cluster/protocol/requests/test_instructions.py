@@ -28,6 +28,7 @@ def test_an_instruction_holds_for_exactly_what_was_signed() -> None:
 )
 def test_a_machine_rejects_an_instruction(sender: str, receiver: str) -> None:
     world = World()
+    world.run(ms=100)
     signed = sign_instruction(world.seats[sender].identity, world.roster.cluster_id, *ABOUT[1:])
     world.deliver(Envelope(sender, receiver, signed.letter, signed.signature))
     if receiver == "client":
