@@ -396,8 +396,8 @@ def test_a_persons_freeze_that_the_evil_one_keeps_holds_everywhere() -> None:
     world.perform("ann", world.person("ann").look(set(), world.now, world.entropy()))
     seen, step = world.person("ann").freeze(wallet, DAY_MS, world.now, world.entropy())
     world.perform("ann", step)
-    assert world.run(lambda: seen.answered, ms=3_000)
-    assert len(seen.holding) == 3
+    assert world.run(lambda: not seen.missing(world.roster), ms=3_000)
+    assert len(seen.tally(wallet).holding) == 3
 
 
 def test_what_the_evil_one_hides_the_honest_one_shows() -> None:
