@@ -1,5 +1,5 @@
 # tier: all
-"""The page's acts for paying, against the real wallet service and against a compromised or older one."""
+"""The page's acts for paying, against the real wallet service and against a compromised one."""
 
 import asyncio
 

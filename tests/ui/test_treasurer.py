@@ -1,4 +1,4 @@
-"""A treasurer's dashboard asks for an upgrade only if a coordinator is older, and no fetch delays its freeze."""
+"""A treasurer's dashboard asks for an upgrade only if a coordinator is refused, and no fetch delays its freeze."""
 
 from types import SimpleNamespace
 

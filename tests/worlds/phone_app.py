@@ -26,7 +26,7 @@ from cluster.features.phone.device.browser import BrowserPhone
 
 
 class PhoneApp(SeatedPhone):
-    """Set `answer` to a function of the signed request to play a compromised or older first device."""
+    """Set `answer` to a function of the signed request to play a compromised first device."""
 
     @classmethod
     def make(cls, root, patch, capsys, *, policy=POLICY, seat="node1", coins=(100_000,) * 3) -> PhoneApp:
