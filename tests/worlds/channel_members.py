@@ -104,11 +104,11 @@ class Nodes(PolicedWorld):
         self.perform(name, step)
         return step
 
-    def greet(self, name, sender=HOST, *, is_first=True):
+    def greet(self, name, sender=HOST, *, is_first=True, release_id=RELEASE_ID):
         if is_first and (channels := channels_of(self.node(name))):
             channels._boots.clear()
         hello = Hello(PROTOCOL_VERSION, SCHEMES, self.roster_digest, 0, bytes(32), self.now.wall_ms, ())
-        return self.tell(name, Kind.HELLO, hello, sender, session_id=RELEASE_ID)
+        return self.tell(name, Kind.HELLO, hello, sender, session_id=release_id)
 
     def replies(self, name, outgoing):
         """Return the header and the payload of each message about channels that a node sent."""

@@ -178,16 +178,14 @@ def test_an_exit_resumes_from_the_members_approvals_alone():
     assert cluster.finish().view.ending is Ending.OURS
 
 
-def test_a_snapshot_keeps_the_state_and_drops_the_entries():
+def test_a_snapshot_keeps_one_record_for_a_whole_state_and_one_for_each_channel(monkeypatch):
+    monkeypatch.setattr("lightning.log.deltas.WHOLE_EVERY", 1)
     cluster = Cluster().accept()
     cluster.exchange()
     cluster.run(ms=3_000)
     before = cluster.status().state
     cluster.snapshot(HOST)
     cluster.restart(HOST)
-    standing = sum(record.kind == "channel-host" for record, _ in cluster.seats[HOST].chain.standing())
-    assert (
-        standing <= before.height + 1
-    )  # a piece for each state since the last whole one, and the channel's note
+    assert sum(record.kind == "channel-host" for record, _ in cluster.seats[HOST].chain.standing()) == 2
     assert cluster.hosted().parts.records.state == before
     cluster.exchange()

@@ -191,6 +191,7 @@ def test_a_short_message_causes_little_work_and_a_reply_that_fits(monkeypatch):
 
 
 def test_a_host_cannot_fill_the_disk_with_entries_or_stop_an_exit_by_trying(monkeypatch):
+    monkeypatch.setattr(following, "MAX_FREE_ENTRIES", 0)
     world = World().open()
     member = world.members[0]
     monkeypatch.setattr(following, "BURST_BYTES", 30_000)
@@ -214,15 +215,15 @@ def reports(member, act):
 def test_reports_go_to_coordinators_that_read_them_after_a_greeting_and_a_pause_but_not_each_entry():
     world = World()
     member, nodes, host = world.members[0], world.nodes, world.nodes.seats[HOST].identity.public
-    assert reports(member, lambda: nodes.greet(member.name, OTHER, (5).to_bytes(32))) == []
-    assert reports(member, lambda: nodes.greet(member.name)) == [(host, 0)]
+    assert reports(member, lambda: nodes.greet(member.name, OTHER, release_id=(5).to_bytes(32))) == []
+    assert reports(member, lambda: nodes.greet(member.name)) == [(host, 1)]
     assert reports(member, lambda: nodes.greet(member.name, is_first=False)) == []
-    assert reports(member, lambda: nodes.tick(member.name, HELLO_EVERY_MS)) == [(host, 0)]
+    assert reports(member, lambda: nodes.tick(member.name, HELLO_EVERY_MS)) == [(host, 1)]
     assert reports(member, lambda: nodes.tick(member.name, HELLO_EVERY_MS - 1)) == []
     assert member.seat.wake_at_ms == nodes.now.monotonic_ms + 1
-    assert reports(member, lambda: nodes.tick(member.name, 1)) == [(host, 0)]
+    assert reports(member, lambda: nodes.tick(member.name, 1)) == [(host, 1)]
     assert reports(member, world.commit) == []
-    assert reports(member, lambda: nodes.tick(member.name, REPORT_EVERY_MS)) == [(host, 1)]
+    assert reports(member, lambda: nodes.tick(member.name, REPORT_EVERY_MS)) == [(host, 2)]
     assert member.report().wishes.min_peer_delay == 1008
 
 

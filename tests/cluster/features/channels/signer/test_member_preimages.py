@@ -135,7 +135,7 @@ def test_a_state_is_stored_once_and_survives_a_snapshot_beneath_a_newer_entry():
     assert (entry.kind, state.kind) == ("channel-entry", "channel-state") and len(read(state).payload) < 600
     world.commit(Pay(world.payment()), told=())
     before = member.member.membership.promises
-    assert standing_kinds(world, member).count("channel-state") <= certified.height
+    assert standing_kinds(world, member).count("channel-state") == certified.height
     member.restart()
     assert member.member.membership.promises == before and before.state == certified
     with pytest.raises(ValueError, match="missing"):

@@ -139,16 +139,16 @@ def test_repeated_orders_store_nothing_more():
     assert member.batch(*batch) == replies and len(member.seat.disk) == records
 
 
-def test_a_snapshot_keeps_one_state_and_few_entries():
+def test_a_snapshot_keeps_the_last_whole_state_and_what_follows(monkeypatch):
+    monkeypatch.setattr("lightning.log.deltas.WHOLE_EVERY", 8)
     world = World().open()
-    for _ in range(5):
+    while world.state.height < 9:
         world.commit()
     member = world.members[0]
     world.nodes.snapshot(member.name)
     snapshot = read(member.seat.disk[-2])
     kinds = [member.seat.disk[height].kind for height in unpacked(snapshot.standing)]
-    # The older entry says for which exit lock the member has made its nonce.
-    assert (kinds.count("channel-state"), kinds.count("channel-entry")) == (1, 2)
+    assert (kinds.count("channel-state"), kinds.count("channel-entry")) == (2, 1)
 
 
 def test_a_sleeper_catches_up_and_vouches_again():
