@@ -81,9 +81,9 @@ def _not_running() -> PeerError:
 class _FallbackConnection(ClientConnection):
     """A client connection for when this device's coordinator is stopped. On failure, it says to start that process."""
 
-    def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
+    def wait(self, until: Callable[[], bool], timeout_s: float, *, any_release: bool = False) -> bool:
         """Wait until `until()` is True. If no coordinator connects, raise PeerError naming the stopped one."""
         try:
-            return super().wait(until, timeout_s)
+            return super().wait(until, timeout_s, any_release=any_release)
         except PeerError:
             raise _not_running() from None

@@ -3,6 +3,7 @@
 import json
 from contextlib import nullcontext
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -19,6 +20,7 @@ from assent.cli.commands import run
 from assent.node import Node
 from cluster.admin.node_handler import NodeHandler
 from cluster.errors import PeerError, StateError
+from cluster.process.device_connection import PersonConnection
 
 ALL = {"vault", "successor", "channels", "shop"}
 DAY_MS = 86_400_000
@@ -152,3 +154,27 @@ def test_a_node_without_a_share_of_the_channel_wallet_freezes_it_at_its_members(
         world.restart(name)
     world.run(ms=40_000)
     assert frozen(world, "node1") == {"vault", "channels"}
+
+
+@pytest.mark.parametrize("any_release", [False, True])
+def test_only_a_freeze_waits_for_a_coordinator_of_another_release(any_release):
+    seconds, connection = [0], object.__new__(PersonConnection)
+
+    def run_until(until):
+        while not until():
+            seconds[0] += 1
+
+    world = PolicedWorld(FRIENDS, people={"ann": ("board",)})
+    restart_as(world, "ann")
+    coordinator = world.roster.coordinators[0]
+    vars(connection).update(
+        _machine=world.person("ann"),
+        _entries={coordinator.identity: coordinator},
+        _endpoints={coordinator.identity: Mock()},
+        _driver=SimpleNamespace(run=run_until),
+        _clock_s=lambda: seconds[0],
+        _link_delay_s=0,
+        meanwhile=None,
+    )
+    with nullcontext() if any_release else pytest.raises(PeerError):
+        assert connection.wait(lambda: seconds[0] == 5, 15, any_release=any_release)
