@@ -8,6 +8,9 @@ _ADVICE = "upgrade Assent if it cannot read version"
 
 
 def upgraded_json(data: bytes) -> bytes:
-    """Return a valid JSON object without that field."""
-    fields = json.decode(data, type=dict[str, Raw])
+    """Return a JSON object without that field. The caller refuses what is malformed."""
+    try:
+        fields = json.decode(data, type=dict[str, Raw])
+    except (ValueError, RecursionError):
+        return data
     return json.encode(fields) if fields.pop(_ADVICE, None) is not None else data

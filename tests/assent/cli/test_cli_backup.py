@@ -161,7 +161,7 @@ def test_a_recovery_trusts_no_day_in_the_file(
     [line] = [line for line in shown.splitlines() if '"made"' in line]
     day = line.split('"')[3]
     assert abs(made_ms_in(shown.encode()) - home.world.now.wall_ms) < 2 * 86_400_000
-    older = shown.replace(f",\n{line}", "")
+    older = json.dumps({name: value for name, value in json.loads(shown).items() if name != "made"})
     assert read_backup(older.encode())[0] == read_backup(shown.encode())[0]
     assert made_ms_in(older.encode()) == 0
 
