@@ -31,7 +31,7 @@ class Closing:
 
     @property
     def awaited(self) -> list[bytes]:
-        """The coordinators that have yet to acknowledge a request and are not known to run another release."""
+        """The coordinators that have yet to acknowledge a request, also one that runs another release."""
         return [coordinator for coordinator, request_ids in self._unconfirmed.items() if request_ids]
 
     def due(self, coordinator: bytes, now_ms: int) -> dict[bytes, int]:
@@ -47,10 +47,6 @@ class Closing:
         )
         window.sent(request_id, len(sent.letter), now_ms)
         self._unconfirmed[coordinator][request_id] = now_ms + FIRST_PAUSE_MS
-
-    def skip(self, coordinator: bytes) -> None:
-        """Stop waiting for a coordinator of another release."""
-        del self._unconfirmed[coordinator]
 
     def receive(self, message: Message) -> None:
         """Note a coordinator's receipt, and ignore any other message."""

@@ -80,7 +80,8 @@ class Exchanges:
             self._closing_windows.send(closings, coordinator, turn)
         for exchange in self._until_ms:
             for coordinator in exchange.awaited:
-                if self._greetings.is_refused(coordinator):
+                # A withdrawal must reach that coordinator once it is upgraded.
+                if self._greetings.is_refused(coordinator) and not isinstance(exchange, Closing):
                     exchange.skip(coordinator)
                 elif not self._greetings.has_greeted(coordinator):
                     silent[coordinator] = None

@@ -16,7 +16,7 @@ from cluster.protocol.members.board import Board
 from cluster.protocol.messages.codec import BadMessage, check_signature, header_of
 from cluster.protocol.messages.hello import release_in
 from cluster.protocol.messages.kinds import Header, Kind
-from cluster.protocol.messages.release import RELEASE, mismatch_text
+from cluster.protocol.messages.release import RELEASE, UNNUMBERED, mismatch_text
 
 FREEZE_KINDS = frozenset({Kind.FREEZE, Kind.FREEZE_RELAY, Kind.FREEZE_RECEIPT, Kind.RUNNING_FREEZES})
 """The kinds that every release reads alike, so that a theft can be stopped in the middle of an upgrade."""
@@ -77,6 +77,9 @@ class ReleaseGate:
     def _may_send(self, outgoing: Outgoing, until_greeted: Container[Kind]) -> bool:
         if outgoing.addressee in self.admitted:
             return True
+        is_node = self._board.roster.node(outgoing.addressee) is not None
+        if is_node and self.refused.get(outgoing.addressee, RELEASE) <= UNNUMBERED:
+            return False  # it would count itself connected, and end a cooldown without the vetoes
         kind = header_of(outgoing.letter).kind
         return kind in _SENT_TO_ANY_RELEASE or not (
             outgoing.addressee in self.refused or kind in until_greeted

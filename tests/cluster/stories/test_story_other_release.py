@@ -1,8 +1,11 @@
 """A machine of another release is refused and named, and is welcome again once it is upgraded."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec import msgpack
 from worlds.changing import OWNER_ALONE, ChangingWorld, looser
+from worlds.members import MemberWorld
 from worlds.other_release import greet_as, restart_as
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import payment
@@ -17,6 +20,8 @@ from assent._device.monitoring import checks
 from assent._device.monitoring.readings import Reading, Role
 from cluster.admin.member_views import members_shown
 from cluster.admin.node_handler import NodeHandler
+from cluster.features.pairing.process.pending_coordinator import _PendingCoordinator
+from cluster.protocol.members.board import Board
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.release import RELEASE, mismatch_text
 
@@ -203,3 +208,50 @@ def test_the_signed_header_alone_states_the_release(world, sender, addressee):
     [line] = getattr(members, "sync", members).mismatches().values()
     assert line == f"{addressee} runs 0.{RELEASE} and {sender} runs 0.99; upgrade {addressee}"
     assert len(world.seats[addressee].disk) == stored
+
+
+def test_a_withdrawal_during_a_refusal_arrives_after_the_upgrade():
+    world = PolicedWorld(FRIENDS.replace("then: approve", "then: {wait: {delay: 1h}}"))
+    wallet = world.make_wallet()
+    request_id = world.request(wallet, payment(wallet)).subject.request_id
+    world.run(ms=3_000)
+    restart_as(world, "coord")
+    withdrawal = world.client.close_requests(wallet.wallet_id, [request_id], world.now, world.entropy())
+    world.perform("client", withdrawal)
+    world.run(ms=6_000)
+    upgrade(world, "coord")
+    world.run(ms=30_000)
+    world.advance(3_600_000)
+    world.run(ms=30_000)
+    assert not [record for seat in world.seats.values() for record in seat.disk if record.kind == "signed"]
+
+
+def test_a_node_that_would_not_refuse_the_coordinator_hears_nothing_from_it(world):
+    restart_as(world, "node2", release=10)
+    heard = []
+    world.hook = lambda sent: heard.append(sent.addressee) or [sent]
+    world.run(ms=60_000)
+    assert "node1" in heard and "node2" not in heard
+
+
+def test_a_new_coordinator_gets_its_link_from_a_node_that_has_it():
+    world = MemberWorld(
+        BY_ANN.partition("change:")[0] + "change: {people: {treasurer: 2}, cooldown: 48h}\n",
+        people=dict.fromkeys(("ann", "ben"), ("treasurer",)),
+    )
+    world.make_wallet()
+    second = world.newcomer("second", "coordinator", replaces="coord")
+    world.vote(world.propose_members("node0", world.edits(second)), "node1")
+    world.settle(6_000)
+    assert world.epochs() == {2}
+    me, node, mail = world.key("second"), world.node("node0"), []
+    plan = SimpleNamespace(board=lambda key: Board(world.roster.first, key))
+    keys = SimpleNamespace(identity=lambda: world.seats["second"].identity)
+    pending = _PendingCoordinator(SimpleNamespace(plan=plan, proposal=None), keys, None)
+    for _ in range(30):
+        world.advance(1_000)
+        sent, mail = [*mail, *node.tick(world.now, world.entropy()).send], []
+        for out in (out for out in sent if out.addressee == me):
+            for back in pending.receive(node.me, out.letter, out.signature, world.now, world.entropy()).send:
+                mail += node.receive(me, back.letter, back.signature, world.now, world.entropy()).send
+    assert pending.is_admitted

@@ -28,11 +28,14 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.carrying import members_for
 from cluster.protocol.members.exchange import Offer, accept, assembled
 from cluster.protocol.messages.codec import BadMessage, MessageSigner, encode, open_message
-from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.hello import RELEASE_ID, Hello
+from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Kind
 from cluster.protocol.messages.members import Members
 from cluster.protocol.messages.unsigned import UNSIGNED, Carried, read_unsigned
 from cluster.protocol.records.log import Head
 from cluster.protocol.records.members import LinkRecord
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.scheme_table import SCHEMES
 
 __all__ = ["carry_until_admitted"]
 
@@ -77,10 +80,17 @@ class _PendingCoordinator:
             theirs = None if heard is None else heard.inventory
             reply = members_for(self.board, theirs, with_statements=self.board.may_vote(sender))
             if request is None:
+                self._greet(sender, turn)  # a node reads nothing before that
                 turn.send(Kind.MEMBERS, sender, reply)
             else:
                 self._links.send(sender, encode(Carried(reply)), UNSIGNED)
         return turn.step(None)
+
+    def _greet(self, peer: bytes, turn: Turn) -> None:
+        hello = Hello(
+            PROTOCOL_VERSION, SCHEMES, digest(encode(self.board.roster.first)), 0, NO_ID, turn.now.wall_ms, ()
+        )
+        turn.send(Kind.HELLO, peer, hello, session_id=RELEASE_ID)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         return Turn(now, entropy, Head(), self._signer, apply=lambda entry, wallet_id: None)
