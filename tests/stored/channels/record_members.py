@@ -26,8 +26,8 @@ ITEMS = (
     *(Summary, ShownEntry, Ask, Answer, Pieces, AskPieces, Addresses, ChainTalk, Retired),
     *(orders.CatchUp, orders.Publish, orders.ShowRevocation),
 )
-REPLIES = orders.Refused, orders.ExitOpening, Nonces, ClaimParts
-"""What answers an `Ask`. The other replies go only to coordinators."""
+REPLIES = orders.ExitOpening, Nonces, ClaimParts
+"""What answers an `Ask`, besides a refusal with its tag and reason. The other replies go only to coordinators."""
 
 VARIANTS = 24
 """More than the members of any union or enum."""
@@ -38,7 +38,8 @@ SENDER = TestIdentity("member")
 def examples(kind):
     """Return distinct values of a type, which together have every field and every member of each union."""
     if kind is Answer:
-        return [Answer(bytes(32), reply) for each in REPLIES for reply in examples(each)]
+        replies = [orders.Refused("a", "a"), *(reply for each in REPLIES for reply in examples(each))]
+        return [Answer(bytes(32), reply) for reply in replies]
     if kind is Addresses:  # an endpoint has a pattern
         [signed] = example(inspect.type_info(kind), 1).signed
         return [Addresses((replace(signed, address=replace(signed.address, endpoint="tcp://a:1")),))]

@@ -221,6 +221,8 @@ class Exchange:
             reply = Refused(NOT_READY, "this member does not want that exit, or still leaves it to the host")
         else:
             reply = self._obey(sender, ask.order, turn)
+        if isinstance(reply, Refused):  # these rules have no field for advice between members
+            reply = Refused(reply.tag, reply.reason)
         self._fellows.send(sender, turn, Answer(ask.session, reply))
 
     def _take_answer(self, sender: Fellow, answer: Answer, turn: Turn) -> None:
