@@ -1,3 +1,4 @@
+# tier: all
 """A client learns from the coordinators and from its node which of its own requests its log lacks."""
 
 from __future__ import annotations
