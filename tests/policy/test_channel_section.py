@@ -7,12 +7,12 @@ import pytest
 from profiles.shipped import shipped, texts
 
 from assent.cli.commands import run
+from assent_migrations.previous_policies import PREVIOUS_POLICIES
 from cluster.features.channels.signer.policy import (
     channel_policy_lines,
     first_channel_policy,
     first_channel_texts,
 )
-from cluster.features.pairing.protocol.set_ups import PREVIOUS_POLICIES
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.policy_changes import rule_of
