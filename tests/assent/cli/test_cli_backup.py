@@ -156,7 +156,7 @@ def test_a_backup_stands_for_the_file_of_the_roster(
 def test_a_recovery_trusts_no_day_in_the_file(
     home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A stolen device can write a late one, which hides coins. Without any, the file has the format of release 1."""
+    """A stolen device can write a late one, which hides coins."""
     shown = told("node0", "show", "--wallet", "vault")["backup"]
     [line] = [line for line in shown.splitlines() if '"made"' in line]
     day = line.split('"')[3]
