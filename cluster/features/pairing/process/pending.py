@@ -97,7 +97,7 @@ def still_pending(datadir: DataDir, why: str = "") -> Waiting:
             "this device has not finished joining; ask for a new invitation, and run `assent join` with it",
             code="member-pending",
         )
-    change = pending.plan.proposal_id.hex()[:8]
+    change = pending.proposal_id.hex()[:8]
     state = "waits for approvals or a delay" if pending.proposal else "may not have been proposed"
     return Waiting(
         f"this device is not a member yet{f' ({why})' if why else ''}: change {change} {state}, fingerprint: "

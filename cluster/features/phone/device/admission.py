@@ -190,7 +190,7 @@ async def check_admitted(world: PhoneHost, journal: Journal, where: str) -> Fact
             return {"admitted": True}
     return {
         "admitted": False,
-        "id": pending.plan.proposal_id.hex(),
+        "id": pending.proposal_id.hex(),
         **change_shown(pending.plan, waiting.me),
         "words": list(pending.fingerprint()),
         "is_unreachable": is_unreachable,
