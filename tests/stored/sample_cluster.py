@@ -13,7 +13,7 @@ from worlds.spends import STRANGER
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from assent.node import Node
-from cluster.errors import Refused, Waiting
+from cluster.errors import NoQuorum, Refused, Waiting
 from cluster.process.party import unseal_seed
 from cluster.protocol.members.statements import Edits, Member
 from cluster.protocol.wallets.backup import read_backup
@@ -109,12 +109,18 @@ def _wallet(cluster: WarmCluster, name: str) -> dict[str, Any]:
     }
 
 
+def _left_waiting(ask: Callable[[], Done]) -> Done:
+    """Resume a request until the nodes' verdicts arrive within its short timeout, and return that run."""
+    asked = until("the nodes answer", lambda: (done := ask()).code != NoQuorum.exit_code and done)
+    assert asked.code == Waiting.exit_code, asked
+    return asked
+
+
 def _proof(cluster: WarmCluster) -> dict[str, Any]:
     """A text that two owners approved, and the wallet signed."""
     address = cluster.run(CLIENT, "address", "--wallet", "savings", "--index", "0").need()["address"]
     words = ("prove", address, "--message", PROVEN_TEXT)
-    asked = cluster.run(CLIENT, *words, "--timeout", "2s", passphrase=True)
-    assert asked.code == Waiting.exit_code, asked
+    _left_waiting(lambda: cluster.run(CLIENT, *words, "--timeout", "2s", passphrase=True))
     for node in ("home", "phone"):
         until(f"{node} asks its owner", lambda node=node: cluster.pending(node))
         [request] = cluster.pending(node)
@@ -145,8 +151,7 @@ def _requests(cluster: WarmCluster) -> dict[str, Any]:
     }
     refused = sign("theft", "savings", STRANGER, 40_000_000)
     assert refused.code == Refused.exit_code, refused
-    asked = sign("car", "savings", friend, 5_000_000, timeout="5s")
-    assert asked.code == Waiting.exit_code, asked
+    asked = _left_waiting(lambda: sign("car", "savings", friend, 5_000_000, timeout="5s"))
     for node in cluster.nodes:
         until(f"{node} asks its owner", lambda node=node: cluster.pending(node))
     return signed | {"refused": {"exit": refused.code}, "asked": {"exit": asked.code}}
