@@ -38,7 +38,7 @@ from assent._device.checks.checklist import Check, open_checks
 from assent._device.checks.leaf_checks import leaf_problems
 from assent._device.checks.policy_checks import copy_problems, rescue_problems
 from assent._device.directory.anchors import is_on_data_disk
-from assent._device.monitoring.readings import read_parties, stopped_parts
+from assent._device.monitoring.readings import releases_at_service, stopped_parts
 from assent._device.phone.app_failure import OPEN_THE_PORT, app_failure
 from assent._device.policies.checks import policy_problems
 from assent._device.policies.profile_files import wall_ms
@@ -163,10 +163,8 @@ def _check_members(datadir: DataDir, config: Config) -> Iterator[Problem]:
         }
         yield (Reminder if is_stale else Problem)(ProblemCode(code), text, do)
     if config.is_client_or_viewer:  # only its service is connected
-        [service] = read_parties([datadir], needs_service=False)
-        yield from (
-            Problem(ProblemCode(code), text, do) for code, text, do, _ in release_news(service.other_releases)
-        )
+        for news in release_news(releases_at_service(datadir)):
+            yield Problem(ProblemCode(news.code), news.text, news.do)
 
 
 def _check_hold(client: DataDir) -> Iterator[Problem]:

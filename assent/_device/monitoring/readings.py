@@ -36,6 +36,7 @@ __all__ = [
     "client_store_of",
     "device_parties",
     "read_parties",
+    "releases_at_service",
 ]
 
 
@@ -235,6 +236,14 @@ def stopped_parts(client: DataDir) -> list[str]:
     except ClusterError:
         return []
     return [f"{part.consequence}: {why}" for part, why in status.stopped.items()]
+
+
+def releases_at_service(client: DataDir) -> tuple[str, ...]:
+    """Return a line for each machine that a running wallet service knows to run another release."""
+    try:
+        return _service_status(client).other_releases
+    except ClusterError:
+        return ()
 
 
 def _service_status(datadir: DataDir) -> ServiceStatus:

@@ -397,7 +397,7 @@ def test_a_persons_freeze_that_the_evil_one_keeps_holds_everywhere() -> None:
     seen, step = world.person("ann").freeze(wallet, DAY_MS, world.now, world.entropy())
     world.perform("ann", step)
     assert world.run(lambda: not seen.missing(world.roster), ms=3_000)
-    assert len(seen.tally(wallet).holding) == 3
+    assert sum(receipt.left_ms > 0 for receipt in seen.receipts.values()) == 3
 
 
 def test_what_the_evil_one_hides_the_honest_one_shows() -> None:
