@@ -145,7 +145,7 @@ class Client(InquiringDevice):
         message = SignedMessage(outgoing.letter, outgoing.signature)
         turn.store(RequestRecord(now.wall_ms, message), subject.wallet.wallet_id)
         self.signing[subject.request_id] = SigningView(ClientRequest(subject, message, now.wall_ms + life_ms))
-        self.signing[subject.request_id].backoff.sent(now.monotonic_ms, len(message.letter))
+        self._note_sent(self.signing[subject.request_id].backoff, now, len(message.letter))
         return subject.request_id, self._said(turn)
 
     def propose(
@@ -166,7 +166,7 @@ class Client(InquiringDevice):
         message = SignedMessage(outgoing.letter, outgoing.signature)
         turn.store(CharterRecord(now.wall_ms, message, encoded), charter.wallet_id)
         self.keygen[subject] = KeygenView(charter, message)
-        self.keygen[subject].backoff.sent(now.monotonic_ms)
+        self._note_sent(self.keygen[subject].backoff, now)
         return subject, self._said(turn)
 
     def cosign(self, request_id: bytes, additions: Cosigned, now: Now, entropy: bytes) -> Step:
@@ -193,7 +193,7 @@ class Client(InquiringDevice):
         self.drills[drill] = DrillView(
             wallet, SignedMessage(outgoing.letter, outgoing.signature), drill, body
         )
-        self.drills[drill].backoff.sent(now.monotonic_ms)
+        self._note_sent(self.drills[drill].backoff, now)
         return drill, self._said(turn)
 
     def start_trial(self, read: Subject, now: Now, entropy: bytes) -> tuple[DryRunVerdicts, Step]:
@@ -259,6 +259,11 @@ class Client(InquiringDevice):
         return super().clocks_ahead_ms(now) | nodes
 
     # Internals.
+
+    def _note_sent(self, backoff: Backoff, now: Now, size: int = 0) -> None:
+        """Begin the pause before a resend, unless the request is withheld. That one is due at the greeting."""
+        if self.coordinator in self.members.gate.admitted:
+            backoff.sent(now.monotonic_ms, size)
 
     def _follow_shares(self) -> None:
         self.book.follow(self.roster)

@@ -1,5 +1,6 @@
 """A machine of another release is refused and named, and is welcome again once it is upgraded."""
 
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -21,7 +22,9 @@ from assent._device.monitoring.readings import Reading, Role
 from cluster.admin.member_views import members_shown
 from cluster.admin.node_handler import NodeHandler
 from cluster.features.pairing.process.pending_coordinator import _PendingCoordinator
+from cluster.protocol.machine.pacing import FIRST_PAUSE_MS
 from cluster.protocol.members.board import Board
+from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.release import RELEASE, mismatch_text
 
@@ -255,3 +258,22 @@ def test_a_new_coordinator_gets_its_link_from_a_node_that_has_it():
             for back in pending.receive(node.me, out.letter, out.signature, world.now, world.entropy()).send:
                 mail += node.receive(me, back.letter, back.signature, world.now, world.entropy()).send
     assert pending.is_admitted
+
+
+@pytest.mark.parametrize("kind", [Kind.REQUEST, Kind.KEYGEN_REQUEST, Kind.DRILL_REQUEST])
+def test_a_withheld_request_is_sent_as_soon_as_the_coordinator_greets(world, kind):
+    """Every command starts a client, and asks before that has been greeted."""
+    world.restart("client")
+    client, started_ms = world.client, world.now.monotonic_ms
+    begin = {
+        Kind.REQUEST: partial(client.request, world.wallet, payment(world.wallet), ""),
+        Kind.KEYGEN_REQUEST: partial(client.propose, world.charter(1, "second")),
+        Kind.DRILL_REQUEST: partial(client.drill, world.wallet, bytes(32)),
+    }[kind]
+    _, step = begin(world.now, world.entropy())
+    assert not step.send
+    kinds = set()
+    world.hook = lambda sent: kinds.add(header_of(sent.letter).kind) or [sent]
+    world.perform("client", step)
+    assert world.run(lambda: kind in kinds)
+    assert world.now.monotonic_ms - started_ms < FIRST_PAUSE_MS
