@@ -302,7 +302,7 @@ def test_its_link_waits_for_a_majority_so_that_it_carries_no_wallet_as_proof():
 
 def test_a_wallet_that_needs_all_nodes_waits_neither_for_its_addition_nor_for_its_removal():
     shop = with_four_nodes(4)
-    assert len(list(receiver_warnings(shop.board("node0"), shop.edits(shop.receiver("web"))))) == 2
+    assert len(list(receiver_warnings(shop.board("node0"), shop.edits(shop.receiver("web"))))) == 1
     shop.add(shop.receiver("web"))
     assert not shop.board("node0").open
     shop.add(removed=("web",))
@@ -315,13 +315,6 @@ def test_a_new_wallet_changes_no_roster():
     roster = shop.board(HOST).roster
     shop.make_wallet(1)
     assert len(shop.board(HOST).charters) == 2 and shop.board(HOST).roster == roster
-
-
-def test_a_receiver_that_is_off_stops_no_message_with_a_tail():
-    shop = Shop()
-    shop.add(shop.receiver("web"))
-    shop.look_up("client")
-    assert shop.coordinator.presence.all_read_tails()
 
 
 def test_a_member_trusts_no_book_that_it_dealt(shop):

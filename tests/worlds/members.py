@@ -65,9 +65,13 @@ class MemberWorld(PolicedWorld):
                 self.perform(
                     voter, self.person(voter).answer_members(proposal_id, yes, self.now, self.entropy())
                 )
-            else:
+            elif not (yes and self._is_settled(voter, proposal_id)):
                 self.answer(voter, MembersAnswered(proposal_id, yes))
             self.settle()
+
+    def _is_settled(self, node: str, proposal_id: bytes) -> bool:
+        """Return True if the earlier voters were enough, so that this owner is no longer asked."""
+        return bool(self.board(node).linked(proposal_id)) and proposal_id not in self.board(node).open
 
     def suspend(self, member: str, *nodes: str) -> None:
         """Make these nodes' owners suspend a member."""

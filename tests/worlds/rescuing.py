@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Sequence
 
 from msgspec import msgpack
+from worlds.evil import admit
 from worlds.policed import PolicedWorld
 from worlds.spends import RESCUE, STRANGER, sweep
 
@@ -175,6 +176,7 @@ def said_by(world: RescueWorld, gatherer: str, node: str, kind: Kind, body: obje
     )
     public = world.seats[node].identity.public
     signed = message_signer.send(kind, public, body, expires_at_ms=world.now.wall_ms + 60_000, **more)  # type: ignore[arg-type]
+    admit(world.node(node), message_signer.public)
     step = world.node(node).receive(
         message_signer.public, signed.letter, signed.signature, world.now, world.entropy()
     )
@@ -185,6 +187,7 @@ def said_by(world: RescueWorld, gatherer: str, node: str, kind: Kind, body: obje
 def kinds(step: Step) -> set[Kind]:
     return {Kind(msgpack.decode(out.letter)[0][1]) for out in step.send} - {
         Kind.HELLO,
+        Kind.CATCH_UP,
         Kind.CLOCK_ASK,
         Kind.HELD_LIST,
         Kind.HEARTBEAT,

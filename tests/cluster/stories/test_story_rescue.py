@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from worlds.evil import EvilCoordinator, signed_by
+from worlds.evil import EvilCoordinator, admit, signed_by
 from worlds.members import MemberWorld
 from worlds.rescuing import HOUR_MS, POLICY, Rescue, RescueWorld, gathered, kinds, lost, said_by
 from worlds.spends import RESCUE, STRANGER, payment, sweep
@@ -143,6 +143,7 @@ def test_the_recovery_coordinator_hears_nothing_but_its_rescue() -> None:
     ):
         message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
         signed = message_signer.send(kind, rescue.public, body, expires_at_ms=world.now.wall_ms + 60_000)
+        admit(rescue.machine, message_signer.public)
         step = rescue.machine.receive(
             message_signer.public, signed.letter, signed.signature, world.now, world.entropy()
         )
