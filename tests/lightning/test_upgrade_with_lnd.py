@@ -69,8 +69,6 @@ def set_up_channels(devices, btcd):
     for name in MEMBERS:
         devices.told(name, "chain", "use", btcd.where, "--node")
     devices.run_devices(*MEMBERS)
-    for name in MEMBERS:  # the phone and the signer are off, so too few peers tell the time
-        devices.told(name, "clock", "confirm", passphrase=True)
     setup = devices.begin("home", "channel", "setup")
     approvals = []
     for name in MEMBERS:
@@ -154,6 +152,8 @@ def test_a_cluster_of_the_last_release_is_upgraded_and_pays_in_every_way(btcd, t
         world = ChannelCluster(devices, btcd, listens="")
         set_up_channels(devices, btcd)
         channel = open_channel(world, lnd)
+        for name in MEMBERS:  # the phone and the signer are off, so too few peers tell the time
+            devices.told(name, "clock", "confirm", passphrase=True)
         pay_both_ways(world, lnd, channel, world.invoice(RECEIVED_SATS))
         assert round_trip(devices, "--drill")["drill"] == {"savings": True}
         unpaid = world.invoice(RECEIVED_SATS)
