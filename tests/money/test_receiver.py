@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 from worlds import unstored
 from worlds.channel_members import HOST, fresh
+from worlds.evil import admit
 from worlds.receivers import Shop, example_of
 from worlds.spends import STRANGER, payment
 
@@ -61,6 +62,7 @@ def replies(shop, sender, kind, body, to=HOST, **ids):
     """Send a message as it is, and return all that the machine sends in that step."""
     signed = shop.signed(sender, kind, to, body, **ids)
     machine = shop.seats[to].machine
+    admit(machine, shop.key(sender))
     step = machine.receive(shop.key(sender), signed.letter, signed.signature, shop.now, shop.entropy())
     shop.perform(to, step)
     return step

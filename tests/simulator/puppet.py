@@ -7,6 +7,7 @@ from random import Random
 import msgspec
 from simulator.simulated import Simulated
 from simulator.weather import Network, kinds_of
+from worlds.evil import deliver_greeted
 from worlds.wire import Envelope
 
 from cluster.protocol.messages.codec import BadMessage, MessageSigner, header_of, open_message
@@ -144,7 +145,7 @@ class Puppet:
             request_id=request_id,
             expires_at_ms=world.now.wall_ms + 60_000,
         )
-        world.deliver(Envelope("coord", node, signed.letter, signed.signature))
+        deliver_greeted(world, Envelope("coord", node, signed.letter, signed.signature))
 
 
 def _about(envelope: Envelope) -> bytes:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hypothesis import strategies as st
-from worlds.evil import EvilCoordinator
+from worlds.evil import EvilCoordinator, deliver_greeted
 from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import Crash, ScriptedJudge, World
@@ -125,7 +125,7 @@ class Chaos:
             request_id=self.views[which % len(self.views)].subject.request_id,
             expires_at_ms=world.now.wall_ms + 60_000,
         )
-        world.deliver(Envelope("coord", to, signed.letter, signed.signature))
+        deliver_greeted(world, Envelope("coord", to, signed.letter, signed.signature))
 
 
 def step() -> st.SearchStrategy[tuple[Any, ...]]:

@@ -140,6 +140,13 @@ def admit(machine: object, peer: bytes) -> None:
     getattr(machine.members, "sync", machine.members).gate.admitted.add(peer)
 
 
+def deliver_greeted(world: World, envelope: Envelope) -> None:
+    """Deliver an attacker's message past the release gate, so that the checks behind it are tested."""
+    if (machine := world.seats[envelope.addressee].machine) is not None:
+        admit(machine, world.seats[envelope.sender].identity.public)
+    world.deliver(envelope)
+
+
 def resigned(world: World, envelope: Envelope, **changes: object) -> Envelope:
     """Return the message with changed body fields, re-signed by its sender as a compromised node could."""
     seat = world.seats[envelope.sender]

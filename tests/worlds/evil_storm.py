@@ -19,6 +19,7 @@ from typing import Any
 
 import msgspec
 from worlds.chaos import NODES, Chaos
+from worlds.evil import deliver_greeted
 from worlds.hostile import NASTY
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
@@ -221,7 +222,7 @@ class Storm(Chaos):
     def hand(self, envelope: Envelope) -> None:
         """Deliver a message to its addressee if that is a node, and otherwise to a random node."""
         node = envelope.addressee if envelope.addressee in NODES else self.any_node()
-        self.world.deliver(Envelope("coord", node, envelope.letter, envelope.signature))
+        deliver_greeted(self.world, Envelope("coord", node, envelope.letter, envelope.signature))
 
 
 def held_bytes(machine: object, *without: type) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from worlds.evil import deliver_greeted
 from worlds.wire import Envelope
 from worlds.world import World
 
@@ -58,4 +59,4 @@ class Forger:
         body = Members((), tuple(links), tuple(statements), wants_reply=False)
         addressee, until_ms = self.world.seats[target].identity.public, self.world.now.wall_ms + 60_000
         signed = self._coordinator.send(Kind.MEMBERS, addressee, body, expires_at_ms=until_ms)
-        self.world.deliver(Envelope("coord", target, signed.letter, signed.signature))
+        deliver_greeted(self.world, Envelope("coord", target, signed.letter, signed.signature))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
+from worlds.evil import deliver_greeted
 from worlds.losing import asks, codes, lose
 from worlds.outside import Outsiderly
 from worlds.spends import payment
@@ -84,7 +85,7 @@ def claim(world: World, view: SigningView, parts: tuple[SignerPart, ...]) -> Non
         session_id=view.subject.session_id(signers),
         expires_at_ms=world.now.wall_ms + 60_000,
     )
-    world.deliver(Envelope(name, "coord", signed.letter, signed.signature))
+    deliver_greeted(world, Envelope(name, "coord", signed.letter, signed.signature))
 
 
 def with_made_up_nonces(world: World, subject: Subject) -> tuple[SignerPart, ...]:

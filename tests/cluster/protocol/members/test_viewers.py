@@ -3,6 +3,7 @@
 import os
 
 import pytest
+from worlds.evil import deliver_greeted
 from worlds.members import MemberWorld
 from worlds.paper_money import POLICY
 from worlds.spends import STRANGER, payment
@@ -54,7 +55,7 @@ def signed_by(world, seat, kind, target, body, **ids):
 
 
 def deliver(world, seat, target, outgoing):
-    world.deliver(Envelope(seat, target, outgoing.letter, outgoing.signature))
+    deliver_greeted(world, Envelope(seat, target, outgoing.letter, outgoing.signature))
 
 
 def test_a_viewer_gets_only_the_wallets_in_which_it_counts(world):
