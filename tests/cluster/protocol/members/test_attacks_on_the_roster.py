@@ -12,8 +12,8 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.members.exchange import is_countdown
 from cluster.protocol.members.history import History
 from cluster.protocol.members.statements import MAX_SERIAL, Answer, Edits, statement_id
-from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.kinds import KINDS, Kind
+from cluster.protocol.messages.codec import encode, stored_message
+from cluster.protocol.messages.kinds import KINDS, Decision, Kind, SignedMessage
 from cluster.protocol.messages.members import WalletProof
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import RosterError
@@ -452,9 +452,11 @@ def test_a_removed_clients_open_request_is_never_signed_and_its_messages_are_not
     for name in world.node_names:
         forger.deliver(name, [link])
     world.settle(6_000)
-    assert {world.node(n).ticket(view.subject.request_id).judgement.codes for n in world.node_names} == {
-        ("request-not-member",)
-    }
+    for name in world.node_names:
+        said = (stored_message(SignedMessage(out.letter, out.signature)) for out in world.seats[name].said)
+        verdicts = [message.body for message in said if message.header.kind is Kind.VERDICT]
+        assert verdicts[-1].codes == ("request-not-member",)
+        assert world.node(name).ticket(view.subject.request_id).judgement.decision is Decision.REFUSE
     before = len(world.seats["coord"].disk)
     assert not world.is_signed(world.ask("clerk", sats=8_000))
     assert not any(record.kind == "request" for record in world.seats["coord"].disk[before:])
