@@ -89,6 +89,7 @@ class Changing(Cluster, NodeWorld):
 
     def admit_node(self, seat, policy=FRIENDS, source=HOST, has_backend=True):
         """Start a successor with its predecessor's policy, but for the budget, which a new node has used up."""
+        self.has_backend = has_backend
         super().admit_node(seat, policy, source)
         profiles, at_ms = self.node(seat).policies.profiles, self.now.wall_ms
         text = self.node("node0").policies.profiles.kept[self.wallet.wallet_id].text
@@ -97,7 +98,6 @@ class Changing(Cluster, NodeWorld):
             Texts(text.replace(ANY_INVOICE, "")), self.wallet.wallet_id, at_ms=at_ms, policy_ms=at_ms
         )
         self.write(seat, note(record, self.wallet.wallet_id))
-        self.has_backend = has_backend
         self.restart(seat)
 
     has_backend = True
