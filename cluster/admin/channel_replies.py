@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.protocol.messages.concerns import Concern
+from cluster.protocol.messages.types import Concern
 
 
 class MemberChannel(Struct, frozen=True):

@@ -15,8 +15,8 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.machine.window import Window
 from cluster.protocol.messages.closing import WITHDRAWN, CloseReceipt, CloseRelay
 from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.hello import CatchUpQuery, Prefixes, may_include
 from cluster.protocol.messages.kinds import Decision, Header, Hello, Kind, Verdict
-from cluster.protocol.messages.pending_ids import CatchUpQuery, Prefixes, may_include
 from cluster.protocol.records.journal import ClosingRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster

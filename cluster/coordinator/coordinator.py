@@ -59,7 +59,7 @@ from cluster.protocol.messages.codec import (
     MessageVerifier,
     open_message,
 )
-from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID
+from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID, CatchUpQuery
 from cluster.protocol.messages.kinds import (
     DRILL_KINDS,
     KEYGEN_KINDS,
@@ -73,7 +73,6 @@ from cluster.protocol.messages.kinds import (
     Kind,
 )
 from cluster.protocol.messages.members import MAX_REFUSED, OtherRelease, WalletProof
-from cluster.protocol.messages.pending_ids import CatchUpQuery
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.clocks import BootRecord
 from cluster.protocol.records.log import Body, Head

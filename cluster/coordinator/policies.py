@@ -17,6 +17,7 @@ from cluster.coordinator.presence import Presence
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, header_of, stored_message
+from cluster.protocol.messages.hello import may_include
 from cluster.protocol.messages.kinds import (
     ChangeList,
     Kind,
@@ -29,7 +30,6 @@ from cluster.protocol.messages.kinds import (
     StatusQuery,
 )
 from cluster.protocol.messages.offline import ROUND_TRIP_MS
-from cluster.protocol.messages.pending_ids import may_include
 from cluster.protocol.messages.policies import CANCELLABLE_MS, MAX_ANNOUNCED, OpenChange
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ConsentRecord

@@ -20,8 +20,8 @@ from assent._client.syncing.state import open_wallet
 from assent.cli.commands import run
 from assent.cli.known_wallet import known_wallet
 from assent.events import ignore
+from assent_migrations.old_payments import restore_old_requests
 from assent_migrations.payments import steps
-from assent_migrations.payments.noticing import restore_old_requests
 from assent_migrations.payments.rows import OLD_TABLES
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store

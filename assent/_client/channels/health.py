@@ -39,7 +39,7 @@ from cluster.features.channels.protocol.receivable import Receivable, Sale
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, EXIT_HELD, Status
 from cluster.features.channels.protocol.unstored import route_field
 from cluster.process.device_connection import ClientConnection
-from cluster.protocol.messages.concerns import Concern
+from cluster.protocol.messages.types import Concern
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.duties import our_commitment

@@ -20,7 +20,7 @@ from assent._client.payment_state.swaps import restore_swaps
 from assent._client.payment_state.upkeep import refresh
 from assent._client.swap_proofs import with_swap_proofs
 from assent.events import Progress, ignore
-from assent_migrations.payments.noticing import record_old_payments, restore_old_requests
+from assent_migrations.old_payments import record_old_payments, restore_old_requests
 from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.devices.activity import ListedRequest
 from cluster.devices.client_wallets import Proposed

@@ -7,7 +7,7 @@ from assent._client.deliveries.recorded import settle_webhooks
 from assent._client.payment_state.ledger import Ledger
 from assent._client.tokens.tokens import read_tokens
 from assent.events import Progress, ignore
-from assent_migrations.payments.noticing import record_old_payments
+from assent_migrations.old_payments import record_old_payments
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys

@@ -10,7 +10,6 @@ from pathlib import Path
 from cluster.errors import StateError, one_line
 from cluster.io.settings.strict_yaml import MAX_FILE_BYTES, POLICY_TOO_LARGE, SettingsError, parse_settings
 from cluster.io.settings.user_files import read_user_file
-from cluster.protocol.inputs.text import SAVE_AS_UTF_8
 from policy.profile.tree import Node
 
 __all__ = ["load_settings", "read_policy_text", "read_settings_text"]
@@ -38,5 +37,7 @@ def read_settings_text(path: Path, *, too_large: str = "") -> str:
     try:
         return raw.decode("utf-8")
     except UnicodeDecodeError as fault:
+        from cluster.protocol.inputs.text import SAVE_AS_UTF_8
+
         line = raw.count(b"\n", 0, fault.start) + 1
         raise SettingsError(name, line, "", SAVE_AS_UTF_8) from None

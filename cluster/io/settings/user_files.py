@@ -14,7 +14,6 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.protocol.inputs.text import SAVE_AS_UTF_8, has_too_many_lines
 
 __all__ = ["STANDARD_INPUT", "read_user_file", "unwrapped"]
 
@@ -58,14 +57,22 @@ def read_user_file(path: Path, *, max_bytes: int) -> bytes:
 def unwrapped(data: bytes, name: str) -> bytes:
     """Strip a byte order mark, enclosing quotes, code fences and `> ` prefixes. Raise StateError for UTF-16."""
     if _UTF_16.match(data):
+        from cluster.protocol.inputs.text import SAVE_AS_UTF_8
+
         raise StateError(f"{name}: {SAVE_AS_UTF_8}", code="file-not-utf-8")
     data = data.removeprefix(BOM_UTF8)
-    if _MAIL_QUOTED.match(data) and not has_too_many_lines(data) and not _NOT_QUOTED.search(data):
+    if _MAIL_QUOTED.match(data) and _is_all_quoted(data):
         data = _QUOTE_MARKS.sub(b"", data)
     for wrapper in (_FENCED, *_IN_QUOTES):
         if wrapped := wrapper.fullmatch(data):
             data = wrapped[1]
     return data
+
+
+def _is_all_quoted(data: bytes) -> bool:
+    from cluster.protocol.inputs.text import has_too_many_lines
+
+    return not has_too_many_lines(data) and not _NOT_QUOTED.search(data)
 
 
 def _file(path: Path, size: int) -> bytes:

@@ -15,7 +15,6 @@ from msgspec import Struct
 from cluster.io.presence import exists
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.schema import TRACE_SOURCES
-from cluster.protocol.inputs.text import Kept
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord
 from taproot import CHANGE, Coin, OutPoint, WalletPath, address_to_script, script_to_address
@@ -324,6 +323,8 @@ class Labels:
         An import erases no label. It does not rename an address either, because users pay to addresses by label.
         `attempts` returns the txids that share the label of a transaction.
         """
+        from cluster.protocol.inputs.text import Kept
+
         named, frozen = self.of("addr"), self.frozen()
         taken, left_out, warnings, records = list[_Record](), Kept[LineNote](), Kept[LineNote](), 0
         thawed = Kept[LineNote]()  # apart, so that no other warnings can displace these

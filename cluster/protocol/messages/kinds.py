@@ -48,7 +48,7 @@ from cluster.protocol.messages.held import (
     HeldWallet,
     HeldWalletId,
 )
-from cluster.protocol.messages.hello import Hello, WalletState
+from cluster.protocol.messages.hello import CatchUpQuery, Hello, WalletState
 from cluster.protocol.messages.instructions import Instruction
 from cluster.protocol.messages.intent import Intent
 from cluster.protocol.messages.keygen import (
@@ -87,7 +87,6 @@ from cluster.protocol.messages.payees import (
     PayeeReport,
     Payees,
 )
-from cluster.protocol.messages.pending_ids import CatchUpQuery
 from cluster.protocol.messages.people import (
     ApproverReply,
     OpenList,

@@ -48,3 +48,13 @@ TaskSignatures = Annotated[
 
 Ack = Annotated[bytes, Meta(min_length=64, max_length=128)]
 """A member's acknowledgement of a finished wallet: scheme-specific data followed by a BIP 340 signature."""
+
+
+class Concern(Struct, frozen=True):
+    """A warning for a node's owner: what is wrong, and what helps or "". As a string, it is both in one line."""
+
+    text: str
+    do: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.text}; {self.do}" if self.do else self.text

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.protocol.messages.concerns import Concern
+from cluster.protocol.messages.types import Concern
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.charter import Charter

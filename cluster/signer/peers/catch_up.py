@@ -11,9 +11,8 @@ from dataclasses import dataclass
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.hello import RELEASE_ID, Hello
+from cluster.protocol.messages.hello import RELEASE_ID, CatchUpQuery, Hello, prefixes_of
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
-from cluster.protocol.messages.pending_ids import CatchUpQuery, prefixes_of
 from cluster.protocol.records.clocks import CutOffRecord
 from cluster.protocol.records.log import Body
 from cluster.signer.judge.timekeeper import CLOCK_EVERY_MS

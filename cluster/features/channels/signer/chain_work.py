@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cluster.features.channels.protocol.reports import Relay
-from cluster.protocol.messages.concerns import Concern
+from cluster.protocol.messages.types import Concern
 from lightning import publishing
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import Held

@@ -13,7 +13,7 @@ from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.revocations import check_current
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.concerns import Concern
+from cluster.protocol.messages.types import Concern
 from cluster.signer.judge.judgement import Judge
 from lightning.log.certificates import sign_verdict
 from lightning.log.closing_duty import reason_to_close

@@ -43,8 +43,7 @@ from cluster.features.channels.signer.stakes import Stakes
 from cluster.features.channels.signer.unstored import UnstoredState
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.concerns import Concern
-from cluster.protocol.messages.types import SignedMessage
+from cluster.protocol.messages.types import Concern, SignedMessage
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog
 from cluster.signer.judge.judgement import Judge

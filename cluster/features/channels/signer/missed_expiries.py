@@ -16,7 +16,7 @@ from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.own_closes import ASLEEP_MS
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.concerns import Concern
+from cluster.protocol.messages.types import Concern
 from lightning.htlc_deadlines import GRACE_BLOCKS, payment_expiries
 from lightning.log.failing import paying_channels
 from lightning.log.state import State

@@ -9,7 +9,7 @@ from functools import cached_property
 from cluster.features.channels.protocol.fair_shares import claims_to_report, fair_share
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.quiet_channels import QuietChannels
-from cluster.protocol.messages.concerns import Concern
+from cluster.protocol.messages.types import Concern
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of

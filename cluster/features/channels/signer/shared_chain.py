@@ -27,9 +27,9 @@ from cluster.features.channels.signer.shown_views import COORDINATOR, ShownViews
 from cluster.protocol.machine.step import Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.blocks import ChainQuery, ChainUnavailable, HeadersQuery
-from cluster.protocol.messages.concerns import Concern
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.oracles import AttestationsAnswer, AttestationsQuery
+from cluster.protocol.messages.types import Concern
 from cluster.protocol.oracles.freshness import Lag
 from cluster.protocol.oracles.independence import blinding_fault, silencing_fault
 from lightning.sightings import Trace

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.pending_ids import MAX_LISTED, CatchUpQuery, may_include, prefixes_of
+from cluster.protocol.messages.hello import MAX_LISTED, CatchUpQuery, may_include, prefixes_of
 
 
 @pytest.mark.parametrize("count", [0, 1, MAX_LISTED, MAX_LISTED + 1])

@@ -3,7 +3,7 @@
 
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.features.channels.admin import findings
-from cluster.protocol.messages.concerns import Concern
+from cluster.protocol.messages.types import Concern
 
 
 def finding(code, **figures):
