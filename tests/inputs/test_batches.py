@@ -158,6 +158,9 @@ def test_row_19_names_survive_each_encoding(saved, encoding):
         pytest.param(
             "@A,1sat\n" + ",\r" * MAX_LINES, "invalid-batch", "more than 1,100,000 lines", id="many"
         ),
+        ('[\n {"address": "@A"}]', "invalid-batch", "this is JSON"),
+        ("address,amount\nDvořák,1500sat\n", "invalid-address", "`Dvořák` is not"),
+        (f"address,amount\n{ADA[:-1]}\u0430,1500sat\n", "invalid-address", "\\u0430` is not"),
         ("PK\x03\x04", "invalid-batch", "save it as CSV"),
         ("address,amount\n", "invalid-batch", "has no payees"),
         ("name,address,amount\nAda,@A,1500sat\nBen;@B;1500sat\n", "invalid-address", "line 3"),
@@ -185,6 +188,10 @@ def test_no_name_is_garbled_by_a_guess_at_the_encoding(saved, name, encoding):
     assert "line 2 is not UTF-8 text; save it as UTF-8 (in Excel: CSV UTF-8)" in refusal(
         path, "invalid-batch"
     )
+
+
+def test_utf_16_is_refused_like_any_other_encoding(saved):
+    assert "save it as UTF-8" in refusal(saved("@A,1500sat\n", "utf-16"), "invalid-batch")
 
 
 def test_a_column_that_is_not_read_is_named(saved):

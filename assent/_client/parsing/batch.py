@@ -9,7 +9,7 @@ from decimal import Decimal
 from itertools import islice
 from pathlib import Path
 
-from cluster.errors import UsageError
+from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import read_destination
@@ -69,7 +69,13 @@ def too_many_payees(count: str, limit: int = MAX_PAYEES, reason: str = "") -> Us
 
 def read_batch(path: Path, network: Network) -> tuple[list[Entry], list[str]]:
     """Return the entries of a CSV file, and warnings. Raise UsageError for the first invalid or ambiguous row."""
-    return parse_batch(read_user_file(path, max_bytes=_MAX_BYTES), str(path), network)
+    try:
+        data = read_user_file(path, max_bytes=_MAX_BYTES)
+    except StateError as error:
+        if error.code != "file-not-utf-8":
+            raise
+        raise UsageError(str(error), code="invalid-batch") from None
+    return parse_batch(data, str(path), network)
 
 
 def parse_batch(data: bytes, path: str, network: Network) -> tuple[list[Entry], list[str]]:

@@ -29,6 +29,7 @@ __all__ = [
     "with_invoice",
 ]
 
+_SHORTEST_ADDRESS = 26
 _SILENT_PAYMENT = re.compile(r"(sp|tsp|sprt)1[0-9a-z]{50,}", re.IGNORECASE)
 _LIGHTNING_ADDRESS = re.compile(r"[^@\s]+@[^@\s.]+\.[^@\s]+")
 _LIKE_ADDRESS = re.compile(
@@ -171,7 +172,10 @@ def _script(address: str, network: Network, where: str) -> bytes:
 
 
 def _address_problem(text: str, network: Network) -> str:
-    quoted = f"`{shown_in_ascii(text, 100)}`"
+    is_name = " " in text or len(text) < _SHORTEST_ADDRESS
+    quoted = (
+        f"`{shown(text, 100) if is_name else shown_in_ascii(text, 100)}`"  # a look-alike letter must show
+    )
     if not text:
         return "the address is missing"
     if _SILENT_PAYMENT.fullmatch(text):

@@ -21,6 +21,7 @@ __all__ = ["Row", "Table", "read_table", "words_of"]
 
 _DELIMITERS = ",;\t|"
 _MAX_TITLE_ROWS = 50
+_JSON = re.compile(rb'\s*+\[?\s*+\{\s*+"')
 _SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[,;\t ]*', re.IGNORECASE)
 _COMMENT = re.compile(r"\s*#(?![0-9]+ *[,;\t|])")
 """Matches a comment line. A first cell such as `#101` is the row's number instead."""
@@ -98,6 +99,8 @@ def read_table(data: bytes) -> Table:
     """Find the delimiter, the header and the address column of a CSV file. Raise TextError if that fails."""
     if data.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
         raise TextError("this is a spreadsheet's own format; save it as CSV")
+    if _JSON.match(data):
+        raise TextError("this is JSON; save it as CSV")
     declared = _SEPARATOR_LINE.fullmatch(next(lines_of(data), "").rstrip("\r\n"))
     delimiter = declared[1] if declared else max(_DELIMITERS, key=lambda each: _fit(data, each))
     data = _without_blank_end(data, delimiter)
