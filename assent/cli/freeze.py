@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 import click
 from msgspec import to_builtins
 
 from assent._client.parsing.values import duration_s
-from assent._client.rescue.freezes import OwnerFreeze, freeze_as_approver, freeze_as_owner, wallets_to_thaw
+from assent._client.rescue.freezes import (
+    ApproverFreeze,
+    OwnerFreeze,
+    freeze_as_approver,
+    freeze_as_owner,
+    wallets_to_thaw,
+)
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import Output
 from assent.cli.owner import confirm, owner_signer
@@ -16,8 +23,8 @@ from assent.cli.people import as_person
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.replies import FreezeState
-from cluster.admin.status_replies import Hold, Receipt
-from cluster.errors import UsageError
+from cluster.admin.status_replies import FrozenEverywhere, Hold, Receipt
+from cluster.errors import ClusterError, UsageError
 from cluster.process.config import read_config
 from cluster.protocol.wallets.channel_wallet import is_channel_scheme
 from policy.reading.alarms import MAX_FREEZE_MS
@@ -70,8 +77,15 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
     if read_config(datadir).role == "person":
         _freeze_as_approver(call, wallet, duration_ms)
         return
-    result = freeze_as_owner(Node(datadir), [wallet], duration_ms if everywhere else 0)
+    node = Node(datadir)
+    result = freeze_as_owner(node, [wallet], duration_ms if everywhere else 0)
     _print_wallets(call.output, result, everywhere=everywhere)
+    spreads = [each.frozen_everywhere for each in result.wallets if everywhere and each.frozen_everywhere]
+    if unfrozen := _unfrozen(spreads):
+        with suppress(
+            ClusterError
+        ):  # a running node of another release takes the freeze, but gives no status
+            _warn_of_releases(call.output, node.status().other_releases, unfrozen)
     _warn_of_others(call.output, result.not_frozen)
     _print_result(call.output, result.checked(), "frozen", [each.name for each in result.wallets])
 
@@ -117,6 +131,22 @@ def _print_wallets(output: Output, result: OwnerFreeze, *, everywhere: bool) -> 
         _print_holds(output, wallet.name, wallet.frozen_by)
 
 
+def _unfrozen(spreads: Sequence[FrozenEverywhere | ApproverFreeze]) -> list[str]:
+    silent = {node for spread in spreads for node in spread.not_heard_of}
+    refusing = {node for spread in spreads for node, receipt in spread.taken.items() if not receipt.left_ms}
+    return sorted(silent | refusing)
+
+
+def _warn_of_releases(output: Output, lines: Sequence[str], unfrozen: Sequence[str]) -> None:
+    for line in lines:
+        output.talk(f"warning: {line}", Level.WARNING)
+    if lines and unfrozen:
+        output.talk(
+            f"warning: a freeze may not reach another release; run `assent freeze` on {', '.join(unfrozen)} now",
+            Level.WARNING,
+        )
+
+
 def _warn_of_others(output: Output, names: Sequence[str]) -> None:
     if names:
         output.talk(
@@ -129,8 +159,7 @@ def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
     with as_person(call) as (connection, roster):
         results = freeze_as_approver(connection, roster, [wallet], duration_ms)
         known = {each.charter.name for each in connection.person.wallets.values()}
-        for line in connection.person.members.mismatches().values():
-            call.output.talk(f"warning: {line}", Level.WARNING)
+        other_releases = tuple(connection.person.members.mismatches().values())
     names = [result.wallet for result in results]
     for result in results:
         if len(results) > 1:
@@ -142,6 +171,7 @@ def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
                 "or ask the owners of the other nodes to run `assent freeze`",
                 Level.WARNING,
             )
+    _warn_of_releases(call.output, other_releases, _unfrozen(results))
     _warn_of_others(call.output, sorted(known.difference(names)))
     facts = {key: getattr(results[0], key) for key in ("wallet", "taken", "not_heard_of", "stopped", "liars")}
     lines = (f"{'frozen' if result.stopped else 'NOT STOPPED'}: {result.wallet}" for result in results)

@@ -72,6 +72,15 @@ def test_a_freeze_everywhere_that_is_used_up_for_one_wallet_holds_up_no_other(ho
     assert frozen(home.world) == frozen(home.world, "node1") == ALL
 
 
+@pytest.mark.parametrize("older", [["node2"], ["coord", "node2"]])
+def test_an_owner_is_told_to_freeze_at_a_node_that_another_release_keeps_from_it(home, capsys, older):
+    restart_as(home.world, *older, release=15)
+    assert run(["freeze", "--everywhere", *AT_NODE]) == 0
+    *_, line, advice = capsys.readouterr().err.splitlines()
+    assert f"{older[0]} runs 0.15 or earlier and" in line
+    assert "run `assent freeze` on" in advice and "node2" in advice
+
+
 def approve_through(world, wait, monkeypatch):
     connection = SimpleNamespace(
         person=world.person("ann"),

@@ -24,7 +24,7 @@ export default {
   "members.version": "Version of this list",
   "members.id": "Code of this list",
   "members.releases": "Your devices run different releases",
-  "members.releases.text": "They sign nothing together until you upgrade. Nothing is lost, and you can still freeze.",
+  "members.releases.text": "They sign nothing together until you upgrade. Nothing is lost. A freeze may miss a device: freeze on each one that does not confirm it.",
   "members.split": "Your devices disagree for good about who the members are. One of them may be stolen. Suspend it on every device, and move your money to a wallet outside this set-up.",
   "members.rival": "Two changes were made at the same time, and this device confirmed the one that lost. Confirm the present list only if no device is stolen, and every device with a key share shows the code {id}.",
   "members.rival.command": "`assent member list` shows that code in its first lines.",
