@@ -13,7 +13,7 @@ from cluster.admin.status_replies import EvidenceShown
 from cluster.errors import ConfigError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.config import read_role
 from cluster.process.control_socket import control_call
 
 __all__ = ["Process", "Signer"]
@@ -61,7 +61,7 @@ class Process:
         return request.parse_reply(self._send(request.to_json(), timeout_s))
 
     def _send(self, request: dict[str, object], timeout_s: float = 30.0) -> dict[str, object]:
-        role = read_config(self.datadir).role
+        role = read_role(self.datadir)
         if role not in {"node", "coordinator"}:
             raise ConfigError(
                 f"{self.datadir.path}: this is a {role}'s data directory; run this command on a node",

@@ -130,6 +130,16 @@ class Call(Struct, frozen=True):
             require_member(datadir, self.keep_passphrase, self.output.report)
         return datadir
 
+    def locate_running(self, *, may_be_pending: bool = False) -> DataDir:
+        """Like `locate`, but accept a newer release's directory while a process runs on it. Write nothing there."""
+        from cluster.process.control_socket import process_at
+
+        datadir = find_datadir(self.datadir, self.network, any_release=True)
+        parties = (datadir, datadir.beside("coordinator"), datadir.beside("client"))
+        if not datadir.is_readable() and any(process_at(party.control_socket) for party in parties):
+            return datadir
+        return self.locate(may_be_pending=may_be_pending)
+
     def keep_passphrase(self, datadir: DataDir) -> Seed:
         """Like `unlock`, but the rest of this command does not read the passphrase again."""
         passphrase, seed = self.open_seed(datadir)

@@ -157,7 +157,7 @@ def stop(call: Call) -> None:
     Examples:
       assent stop
     """
-    datadir = find_lone_oracle(call.datadir, call.network) or call.locate(may_be_pending=True)
+    datadir = find_lone_oracle(call.datadir, call.network) or call.locate_running(may_be_pending=True)
     roles = stop_device(datadir)
     if "client" in roles:
         from assent._device.channels.checks import loop_problems

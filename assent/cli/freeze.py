@@ -25,7 +25,7 @@ from assent.node import Node
 from cluster.admin.replies import FreezeState
 from cluster.admin.status_replies import FrozenEverywhere, Hold, Receipt
 from cluster.errors import ClusterError, UsageError
-from cluster.process.config import read_config
+from cluster.process.config import read_role
 from cluster.protocol.wallets.channel_wallet import is_channel_scheme
 from policy.reading.alarms import MAX_FREEZE_MS
 
@@ -73,8 +73,8 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
     duration_ms = duration_s(length, "--for") * 1000
     if not 0 < duration_ms <= MAX_FREEZE_MS:
         raise UsageError(f"--for: {length} is too long; a freeze lasts at most 30d", code="duration-too-long")
-    datadir = call.locate()
-    if read_config(datadir).role == "person":
+    datadir = call.locate_running()
+    if read_role(datadir) == "person":
         _freeze_as_approver(call, wallet, duration_ms)
         return
     node = Node(datadir)

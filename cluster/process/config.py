@@ -22,6 +22,7 @@ from policy.profile.tree import (
     Fields,
     Node,
     ProfileError,
+    Scalar,
     need_flag,
     need_items,
     need_number,
@@ -35,7 +36,16 @@ if TYPE_CHECKING:
     from cluster.io.walletdb.backend_config import BackendConfig
     from cluster.process.gateway_config import GatewayConfig
 
-__all__ = ["COMPANION_ROLES", "FIRST_ROLES", "ROLES", "Config", "parse_config", "read_config", "write_config"]
+__all__ = [
+    "COMPANION_ROLES",
+    "FIRST_ROLES",
+    "ROLES",
+    "Config",
+    "parse_config",
+    "read_config",
+    "read_role",
+    "write_config",
+]
 
 FIRST_ROLES = ("node", "coordinator", "client", "person")
 """The roles that the first roster can have. A viewer is added to a cluster later."""
@@ -225,6 +235,16 @@ def read_config(datadir: DataDir) -> Config:
             code="wrong-network",
         )
     return config
+
+
+def read_role(datadir: DataDir) -> str:
+    """Return the role in config.yaml, also of a newer release, whose other settings may be unknown here."""
+    if not datadir.is_readable():
+        tree = parse_settings(read_settings_text(datadir.config_file), str(datadir.config_file))
+        for entry in tree.entries if isinstance(tree, Group) else ():
+            if entry.key == "role" and isinstance(entry.node, Scalar) and entry.node.value in ROLES:
+                return str(entry.node.value)
+    return read_config(datadir).role
 
 
 def parse_config(text: str, file: str) -> Config:

@@ -4,6 +4,7 @@ import asyncio
 import json
 import sqlite3
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 from msgspec import msgpack
@@ -11,6 +12,7 @@ from stored.archives import STORED, unpack
 from worlds.phone_owner import SocketWorld
 
 from assent.__main__ import run
+from assent._device.processes import processes
 from cluster.errors import ClusterError, StateError
 from cluster.features.phone.device.backup import read_parcel
 from cluster.features.phone.device.device import device_of
@@ -35,6 +37,15 @@ def files_in(datadir):
     return {file: file.read_bytes() for file in datadir.root.parents[3].rglob("*") if file.is_file()}
 
 
+def make_newer(home):
+    parties = (home, home.beside("client"), home.beside("coordinator"))
+    for datadir in parties:
+        datadir.release_file.write_text(f"0.{NEWER}\n")
+        with datadir.config_file.open("a") as config:
+            config.write("a_later_setting: true\n")
+    return parties
+
+
 def assert_refused(datadir, capsys, command):
     before, passphrase = files_in(datadir), datadir.root.parents[3] / "home.passphrase"
     words = command.replace("PASS", f"--passphrase-file {passphrase}").split()
@@ -51,6 +62,8 @@ def assert_refused(datadir, capsys, command):
         "node run PASS",
         "coordinator run PASS",
         "status",
+        "freeze",
+        "stop",
         "balance",
         "address",
         "node log",
@@ -58,11 +71,23 @@ def assert_refused(datadir, capsys, command):
     ],
 )
 def test_a_newer_data_directory_is_refused(home, capsys, command):
-    for datadir in (home, home.beside("client"), home.beside("coordinator")):
-        datadir.release_file.write_text(f"0.{NEWER}\n")
-        with datadir.config_file.open("a") as config:
-            config.write("a_later_setting: true\n")
+    make_newer(home)
     assert_refused(home, capsys, command)
+
+
+def test_the_running_processes_of_a_newer_release_are_stopped(home, monkeypatch):
+    parties = make_newer(home)
+    running = {party.control_socket: pid for pid, party in enumerate(parties, 1)}
+    before, stopped = files_in(home), set()
+
+    def process_at(path):
+        return 0 if running.get(path) in stopped else running.get(path, 0)
+
+    monkeypatch.setattr("cluster.process.control_socket.process_at", process_at)
+    monkeypatch.setattr(processes, "process_at", process_at)
+    monkeypatch.setattr(processes, "os", SimpleNamespace(kill=lambda pid, _: stopped.add(pid)))
+    assert run(["stop", "--datadir", str(home.root)]) == 0
+    assert stopped == {1, 2, 3} and files_in(home) == before
 
 
 def test_a_newer_log_is_refused_without_its_directorys_mark(home, capsys):

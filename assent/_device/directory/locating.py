@@ -28,13 +28,16 @@ SUCCESSOR, RETIRED = "successor", "retired"
 """The subdirectories of a node's new seed phrase before it counts, and of its old one afterwards."""
 
 
-def find_datadir(root: Path | None, network: str | None, role: str = "") -> DataDir:
+def find_datadir(
+    root: Path | None, network: str | None, role: str = "", *, any_release: bool = False
+) -> DataDir:
     """Find and return the data directory that a command should use.
 
     Args:
         root: the `--datadir` value, or None for the default location.
         network: the network's name. May be None if `root` holds only one network.
         role: `coordinator` or `client`, to select that subdirectory on a device that ran `assent start`.
+        any_release: accept a newer release's directory too, to stop or freeze the processes that run on it.
 
     Raises:
         StateError: there is no data directory.
@@ -44,7 +47,7 @@ def find_datadir(root: Path | None, network: str | None, role: str = "") -> Data
         finish_exchange(DataDir.locate(root, name))
     _refuse_oracle(root, network)
     datadir = DataDir.locate(root, network or _only_network(root))
-    datadir.open()
+    datadir.open(any_release=any_release)
     companion = datadir.beside(role)
     if not role or not exists(companion.config_file):
         return datadir

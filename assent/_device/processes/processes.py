@@ -19,7 +19,7 @@ from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.config import read_config, read_role
 from cluster.process.control_socket import process_at
 
 __all__ = [
@@ -122,7 +122,7 @@ def is_service_running(datadir: DataDir) -> bool | None:
 
 def parties_of(datadir: DataDir) -> dict[str, DataDir]:
     """Return the data directory of each of the device's processes by role. That of the wallet service is `client`."""
-    role = read_config(datadir).role
+    role = read_role(datadir)
     if role == "person":
         raise ConfigError(
             f"{datadir.path}: this is an approver's data directory, and an approver runs no process",

@@ -23,5 +23,6 @@ def stop_retired(datadir: DataDir) -> bool:
         return False
     with suppress(ProcessLookupError):
         os.kill(pid, signal.SIGTERM)
-    retired.lock(STOP_S).release()
+    if retired.is_readable():
+        retired.lock(STOP_S).release()
     return True

@@ -219,14 +219,26 @@ class DataDir:
                 code="not-writable",
             ) from None
 
-    def open(self) -> None:
-        """Raise StateError unless the directory exists, is private, and is not a newer release's."""
+    def open(self, *, any_release: bool = False) -> None:
+        """Raise StateError unless the directory exists, is private, and is not a newer release's.
+
+        `any_release` drops the last check, for a caller that only reaches the running processes.
+        """
         if not is_dir(self.path):
             raise StateError(
                 f"{self.path}: no data directory here; create one with `assent init`", code="no-datadir"
             )
         check_private_directory(self.path)
-        self._checked_release()
+        if not any_release:
+            self._checked_release()
+
+    def is_readable(self) -> bool:
+        """Return False if `release_file` names a newer release or is damaged."""
+        try:
+            self._checked_release()
+        except StateError:
+            return False
+        return True
 
     def _checked_release(self) -> int:
         """Return the release in `release_file`, or 0 without one. Raise StateError if it is newer or unreadable."""

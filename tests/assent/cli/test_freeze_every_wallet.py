@@ -21,6 +21,7 @@ from assent.node import Node
 from cluster.admin.node_handler import NodeHandler
 from cluster.errors import PeerError, StateError
 from cluster.process.device_connection import PersonConnection
+from cluster.protocol.messages.release import RELEASE
 
 ALL = {"vault", "successor", "channels", "shop"}
 DAY_MS = 86_400_000
@@ -81,6 +82,16 @@ def test_an_owner_is_told_to_freeze_at_a_node_that_another_release_keeps_from_it
     assert "run `assent freeze` on" in advice and "node2" in advice
 
 
+def test_a_running_node_of_a_newer_release_is_frozen_and_its_directory_left_alone(home):
+    home.datadir.release_file.write_text(f"0.{RELEASE + 1}\n")
+    with home.datadir.config_file.open("a") as config:
+        config.write("a_later_setting: true\n")
+    before = {file: file.read_bytes() for file in home.datadir.root.rglob("*") if file.is_file()}
+    assert run(["freeze", "--everywhere", *AT_NODE]) == 0
+    assert frozen(home.world) == ALL
+    assert {file: file.read_bytes() for file in home.datadir.root.rglob("*") if file.is_file()} == before
+
+
 def approve_through(world, wait, monkeypatch):
     connection = SimpleNamespace(
         person=world.person("ann"),
@@ -89,7 +100,7 @@ def approve_through(world, wait, monkeypatch):
         wait=wait,
     )
     monkeypatch.setattr(freezes, "now", lambda: world.now)
-    monkeypatch.setattr("assent.cli.freeze.read_config", lambda datadir: SimpleNamespace(role="person"))
+    monkeypatch.setattr("assent.cli.freeze.read_role", lambda datadir: "person")
     monkeypatch.setattr("assent.cli.freeze.as_person", lambda call: nullcontext((connection, world.roster)))
 
 
