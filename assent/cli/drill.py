@@ -20,7 +20,7 @@ __all__ = ["drill"]
 _OUTCOMES = {
     "signs": "signs, and its copy of the wallet matches",
     "silent": "NO ANSWER; its owner must start it with `assent run` (on a phone: open the app; if air-gapped: "
-    "`assent offline export --drill` here), or upgrade it if `assent status` says so",
+    "`assent offline export --drill` here)",
     "drill-failed": "DID NOT SIGN; its owner must check its log (on a phone: open the app)",
     "drill-copy": "HAS A DIFFERENT COPY of this wallet than this client; its owner must investigate now",
     "drill-locked": "is a phone whose key share is locked; its owner must first choose “Take part in a drill”",
@@ -76,7 +76,7 @@ def drill(call: Call, *, wallet: str, backup: Path | None, timeout: str) -> None
         output.styled(f"wallet {result.wallet}: {summary}", level),
     )
     if not result.passed:
-        failed = ", ".join(node.node for node in result.nodes if not node.signs)
+        failed = ", ".join(node.node for node in result.nodes if not (node.signs or node.lacked_quorum))
         raise NoQuorum(
             f"the drill (test signature) failed for {failed}; fix this while the other nodes still work",
             code="drill-failed",
@@ -86,4 +86,8 @@ def drill(call: Call, *, wallet: str, backup: Path | None, timeout: str) -> None
 def _describe(node: NodeOutcome) -> str:
     if node.clock_off_ms:
         return f"its clock is {format_skew(node.clock_off_ms)}; its owner must correct it"
+    if node.lacked_quorum:
+        return "is ready, but was not asked to sign, because too few other nodes are"
+    if node.other_release and not node.signs:
+        return f"NO ANSWER; {node.other_release}"
     return _OUTCOMES.get(node.outcome, node.outcome)

@@ -208,6 +208,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "": "What a node would decide.",
         **_VERDICT,
         "room_for_another": "True if the same payment a second time would get no stricter decision.",
+        "other_release": "Names both releases if the node runs another and so did not answer. Otherwise empty.",
     },
     "Health": {
         "": "The result of a health check.",

@@ -31,7 +31,7 @@ from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.approvals import read_verdict
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.drills import proven
+from cluster.protocol.requests.drills import next_signers, proven
 from cluster.protocol.requests.subject import Signed, Subject, check_parts
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.wallets.charter import Charter
@@ -296,6 +296,15 @@ class DrillView:
             return "signs"
         code = self.said.get(node, "silent")
         return "drill-failed" if code == "drill-ready" else code
+
+    def unasked(self) -> frozenset[bytes]:
+        """Return the nodes that were ready to sign, if they were too few to be asked."""
+        nodes = frozenset(node for node, code in self.said.items() if code == "drill-ready")
+        members = self.wallet.charter.members
+        ready = frozenset(index for index, member in enumerate(members) if member.identity in nodes)
+        if self.proven or next_signers(self.wallet.routes[""], ready, frozenset()):
+            return frozenset()
+        return nodes
 
     @property
     def whole(self) -> bool:

@@ -11,10 +11,14 @@ from cluster.protocol.requests.subject import Subject
 
 @dataclass(slots=True)
 class DryRunVerdicts:
-    """A payment's dry run and each node's signed reply to it, by identity key."""
+    """A payment's dry run and each node's signed reply to it, by identity key.
+
+    `other_releases` has the line that names both releases for each machine that was refused when the wait ended.
+    """
 
     subject: Subject
     said: dict[bytes, DryRunReply] = field(default_factory=dict)
+    other_releases: dict[bytes, str] = field(default_factory=dict)
 
     @property
     def nodes(self) -> tuple[bytes, ...]:

@@ -38,12 +38,16 @@ class NodeOutcome:
     """One node's result in a drill (test signature).
 
     `outcome` is `signs` on success, and otherwise a failure code. `clock_off_ms` is normally 0. If the node's
-    clock is so wrong that its messages are ignored, it is the clock's offset in milliseconds.
+    clock is so wrong that its messages are ignored, it is the clock's offset in milliseconds. `other_release` is
+    the line that names both releases, if the node runs another. `lacked_quorum` is True if it was ready, but too few
+    others were.
     """
 
     node: str
     outcome: str
     clock_off_ms: int
+    other_release: str
+    lacked_quorum: bool
 
     @property
     def signs(self) -> bool:
@@ -83,20 +87,28 @@ def run_drill(client: ClientSession, wallet_name: str, backup: Path | None, time
         connection.wait(lambda: view.over or bool(view.rejected), timeout_s)
         fault, endpoint, wall_ms = connection.client.trouble, connection.where, now().wall_ms
         is_heard = connection.client.cluster.heard
+        mismatches = connection.client.members.mismatches()
         clocks = {
             identity: node.clock_off_ms(wall_ms) for identity, node in connection.client.cluster.nodes.items()
         }
     if view.rejected:
         raise Refused(f"the coordinator rejected the drill ({view.rejected})", code="drill-rejected")
     roster, identities = client.party.need_roster(), [member.identity for member in wallet.charter.members]
+    unasked = view.unasked()
     nodes = tuple(
-        NodeOutcome(roster.name_of(node), view.word(node), clocks.get(node, 0)) for node in identities
+        NodeOutcome(
+            roster.name_of(node),
+            view.word(node),
+            clocks.get(node, 0),
+            mismatches.get(node, ""),
+            node in unasked,
+        )
+        for node in identities
     )
     store_drilled(client.party.datadir, wallet, (node for node in identities if view.word(node) == "signs"))
     if not view.over:
-        raise _timeout(
-            endpoint, fault, [node.node for node in nodes if node.outcome == "silent"], is_heard=is_heard
-        )
+        silent = [node for node in nodes if node.outcome == "silent"]
+        raise _timeout(endpoint, fault, silent, is_heard=is_heard)
     return DrillResult(wallet.charter.name, view.whole, nodes)
 
 
@@ -107,12 +119,15 @@ def _intact_copy(client: ClientSession, entry: Proposed, path: Path) -> Backup:
     return copy
 
 
-def _timeout(endpoint: str, fault: str, silent: Sequence[str], *, is_heard: bool) -> PeerError:
+def _timeout(endpoint: str, fault: str, silent: Sequence[NodeOutcome], *, is_heard: bool) -> PeerError:
     problem = f"{endpoint} did not finish the drill in time{f' ({fault})' if fault else ''}"
     if not is_heard:
         advice = "check that the coordinator runs (`assent run`)"
+    elif lines := [node.other_release for node in silent if node.other_release]:
+        advice = "; ".join(lines)
     elif silent:
-        advice = f"no result yet from {', '.join(silent)}; start each with `assent run`, or raise --timeout"
+        names = ", ".join(node.node for node in silent)
+        advice = f"no result yet from {names}; start each with `assent run`, or raise --timeout"
     else:
         advice = "raise --timeout"
     return PeerError(f"{problem}; {advice}", code="drill-timeout")

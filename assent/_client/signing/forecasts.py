@@ -25,20 +25,25 @@ class Forecast(Struct, frozen=True):
     """One node's answer to a dry run: the verdict that it would give if the payment were real.
 
     `decision` is None if the node did not answer. `room_for_another` is True if making the same payment a
-    second time would not get a stricter verdict, for example by exceeding a spending limit.
+    second time would not get a stricter verdict, for example by exceeding a spending limit. `other_release`
+    names both releases if the node did not answer because it runs another, and is otherwise empty.
     """
 
     node: str
     decision: str | None
     codes: tuple[str, ...]
     room_for_another: bool | None
+    other_release: str = ""
 
 
 def forecast(client: ClientSession, subject: Subject) -> tuple[tuple[Forecast, ...], str]:
     """Return each node's answer to a dry run of `subject`, and the error message if they could not be asked."""
     trial, trouble = dry_run(client, subject)
     roster = client.party.need_roster()
-    forecasts = tuple(_forecast(roster.name_of(node), trial.said.get(node)) for node in trial.nodes)
+    forecasts = tuple(
+        _forecast(roster.name_of(node), trial.said.get(node), trial.other_releases.get(node, ""))
+        for node in trial.nodes
+    )
     return forecasts, trouble
 
 
@@ -52,6 +57,7 @@ def dry_run(
             trial, step = connection.client.start_trial(subject, now(), os.urandom(32))
             connection.send(step)
             connection.wait(lambda: _all_answered(connection, trial, awaited or trial.nodes), _ANSWER_S)
+            trial.other_releases.update(connection.client.members.mismatches())
     except (AuthenticationError, PeerError) as error:
         trouble = str(error)
     return trial, trouble
@@ -64,8 +70,8 @@ def _all_answered(connection: ClientConnection, trial: DryRunVerdicts, nodes: Co
     return trial.said.keys() >= expected
 
 
-def _forecast(node: str, answer: DryRunReply | None) -> Forecast:
+def _forecast(node: str, answer: DryRunReply | None, other_release: str) -> Forecast:
     if answer is None:
-        return Forecast(node, None, (), None)
+        return Forecast(node, None, (), None, other_release)
     codes = (*reason_codes(answer.codes), *map(person_code, people_in(answer.codes)))
     return Forecast(node, Decision(answer.decision).name.lower(), codes, answer.again)

@@ -77,7 +77,8 @@ def _outcome(preview: Preview) -> str:
 
 def _print_forecast(output: Output, forecast: Forecast) -> None:
     if forecast.decision is None:
-        output.talk(f"  {forecast.node}: no answer (it is offline, or declines dry runs)")
+        reason = forecast.other_release or "it is offline, or declines dry runs"
+        output.talk(f"  {forecast.node}: no answer ({reason})")
         return
     decision = Decision[forecast.decision.upper()]
     text = with_codes(decided(decision, forecast.codes), forecast.codes)

@@ -127,6 +127,7 @@ def test_a_node_that_signs_wrongly_is_found_and_the_others_are_drilled() -> None
     view = drill(world, wallet)
     assert world.run(lambda: view.over, ms=120_000)
     assert words(world, view) == {"node0": "signs", "node1": "drill-failed", "node2": "signs"}
+    assert not view.unasked()
 
 
 # What the policy says.
