@@ -19,6 +19,7 @@ from cluster.features.channels.process.member_watch import MemberWatch
 from cluster.io.presence import exists
 from cluster.io.storage.archive import Archive
 from cluster.io.transport import BothLinks, NodeEndpoint, NodeLinks
+from cluster.io.transport.connector import LinkState
 from cluster.main.loading_node import always_asking_judge, anchor_of, node_of, policy_judge
 from cluster.main.node_watches import FollowWhenAsked, carrier_watch, link_watch, polling_watches
 from cluster.process.backup_files import CHANGES_BACKUPS, refresh_backups
@@ -169,7 +170,7 @@ class _NodeProcess:
 
         def status() -> dict[str, object]:
             return {
-                "links": {node.roster.name_of(key): end.state.value for key, end in endpoints.items()},
+                "links": _link_states(node, endpoints),
                 "state_store": mirror.facts(party.store.height),
                 **oracle_status(),
                 "machine_copies_heard": copies.listens,
@@ -254,6 +255,15 @@ class _NodeProcess:
         if is_new := config != self._config:
             self._config = config
         return SettingsTaken(is_new), None
+
+
+def _link_states(node: Node, endpoints: Mapping[bytes, NodeEndpoint]) -> dict[str, str]:
+    """Return the state of each coordinator's connection. One to another release is up, but counts as refused."""
+    states = {key: endpoint.state for key, endpoint in endpoints.items()}
+    for key in node.members.sync.gate.refused:
+        if states.get(key) is LinkState.CONNECTED:
+            states[key] = LinkState.REFUSED
+    return {node.roster.name_of(key): state.value for key, state in states.items()}
 
 
 def _open_invitation(

@@ -285,7 +285,13 @@ def _status_once_connected(node: Node) -> NodeStatus:
 
 def _check_links(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
     for name, state in status.links.items():
-        if state != LinkState.CONNECTED.value:
+        if state == LinkState.REFUSED.value and status.other_releases:
+            yield Problem(
+                ProblemCode.COORDINATOR_UNREACHABLE,
+                f"the connection to coordinator {name} is refused, so its payment requests do not arrive here",
+                "; ".join(status.other_releases),
+            )
+        elif state != LinkState.CONNECTED.value:
             yield Problem(
                 ProblemCode.COORDINATOR_UNREACHABLE,
                 f"coordinator {name} cannot be reached ({state}), so its payment requests do not arrive here",

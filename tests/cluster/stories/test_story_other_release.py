@@ -17,11 +17,14 @@ from worlds.world import World
 from assent._client.members.news import member_news
 from assent._client.signing.errors import outcome_error
 from assent._client.signing.verdicts import Verdicts
+from assent._device.checks.doctor import _check_links
 from assent._device.monitoring import checks
 from assent._device.monitoring.readings import Reading, Role
 from cluster.admin.member_views import members_shown
 from cluster.admin.node_handler import NodeHandler
 from cluster.features.pairing.process.pending_coordinator import _PendingCoordinator
+from cluster.io.transport.connector import LinkState
+from cluster.main.serving_node import _link_states
 from cluster.protocol.machine.pacing import FIRST_PAUSE_MS
 from cluster.protocol.members.board import Board
 from cluster.protocol.messages.codec import header_of
@@ -168,6 +171,18 @@ def test_nobody_obeys_a_coordinator_of_another_release(world):
 
     upgrade(world, "coord")
     assert is_signed(world, view) and not news_at(world, "node0") and world.node("node0").routers
+
+
+def test_a_link_to_a_coordinator_of_another_release_shows_as_refused(world):
+    endpoints = {world.roster.coordinators[0].identity: SimpleNamespace(state=LinkState.CONNECTED)}
+    restart_as(world, "coord")
+    status = SimpleNamespace(
+        links=_link_states(world.node("node0"), endpoints), other_releases=news_at(world, "node0")
+    )
+    assert status.links == {"coord": "refused"}
+    assert [problem.do for problem in _check_links(None, status)] == [mismatch_text("coord", NEWER, "node0")]
+    upgrade(world, "coord")
+    assert _link_states(world.node("node0"), endpoints) == {"coord": "connected"}
 
 
 @pytest.mark.parametrize(("other", "faults"), [("coord", ["coordinator-unreachable"]), ("node2", [])])
