@@ -89,9 +89,8 @@ def unwrap(data: bytes) -> Content:
     release, kind = body[len(MAGIC) : len(MAGIC) + 2]
     if release != RELEASE:
         writer = "the air-gapped signer" if kind % 2 else "the online device"
-        raise UsageError(
-            f"{mismatch_text(writer, release, 'this device')}, and export a new bundle", code="other-release"
-        )
+        advice = ", and export a new bundle" if release > RELEASE else " or, if it is upgraded, export again"
+        raise UsageError(mismatch_text(writer, release, "this device") + advice, code="other-release")
     try:
         return decode(body[len(MAGIC) + 2 :], _KINDS[kind])
     except (ValueError, IndexError):

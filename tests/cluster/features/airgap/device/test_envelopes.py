@@ -69,3 +69,4 @@ def test_another_release_is_named_whatever_its_content(release, kind, writer, ol
         unwrap(with_checksum(MAGIC + bytes([release, kind]) + b"any content"))
     for part in (writer, f"this device runs 0.{RELEASE}", f"upgrade {older}"):
         assert part in str(refusal.value)
+    assert ("or, if it is upgraded, export again" in str(refusal.value)) == (release < RELEASE)
