@@ -266,7 +266,9 @@ def _lines(facts: NodeStatus) -> list[str]:
         rows += [alarm(f"    FROZEN: {wallet.frozen}")] if wallet.frozen else []
         everywhere = wallet.frozen_everywhere
         if everywhere is not None and everywhere.not_heard_of:
-            rows.append(f"    frozen everywhere, but no answer of {', '.join(everywhere.not_heard_of)}")
+            rows.append(
+                f"    asked others to freeze it; no answer yet from {', '.join(everywhere.not_heard_of)}"
+            )
     for policy in facts.policies:
         scope = f", wallet {policy.wallet}" if policy.wallet else ""
         rows.append(f"  policy {policy.digest[:16]} in force, version {policy.version}{scope}")

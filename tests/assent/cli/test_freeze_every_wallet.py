@@ -92,6 +92,21 @@ def test_a_running_node_of_a_newer_release_is_frozen_and_its_directory_left_alon
     assert {file: file.read_bytes() for file in home.datadir.root.rglob("*") if file.is_file()} == before
 
 
+def test_a_thawed_node_does_not_call_its_wallet_frozen_everywhere(home, capsys):
+    home.world.stop("node2")
+    assert run(["freeze", "--everywhere", *AT_NODE]) == run(["thaw", *AT_NODE, *PASS]) == 0
+    capsys.readouterr()
+    assert run(["status", *AT_NODE]) == 0
+    shown = capsys.readouterr().out
+    assert "frozen" not in shown.lower() and "no answer yet from" in shown
+
+
+def test_a_thaw_leaves_another_nodes_freeze_of_all_wallets(home):
+    freeze_as_a_phone(home.world, "node1")
+    assert run(["freeze", "--everywhere", *AT_NODE]) == run(["thaw", *AT_NODE, *PASS]) == 0
+    assert frozen(home.world) == ALL
+
+
 def approve_through(world, wait, monkeypatch):
     connection = SimpleNamespace(
         person=world.person("ann"),
