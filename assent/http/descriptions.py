@@ -215,6 +215,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "ok": "True if all is well.",
         "reasons": "What is wrong.",
         "client_store": "Present if the client has a state store.",
+        "other_releases": "Never present over HTTP. `assent health` names each machine of another release.",
     },
     "StoreHealth": {
         "": "The role of this copy of the client.",
