@@ -114,11 +114,13 @@ class PaperNode(PaperChain):
 def a_home(
     root: Path, *leaves: LeafPlan, policy: str = POLICY, coordinators: tuple[str, ...] = ("coord",)
 ) -> Home:
-    """Create a client with a wallet, and the simulated nodes that sign for it."""
+    """Create a client with a wallet, and the simulated nodes that sign for it, with their clocks confirmed."""
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(root)
         patch.setattr(World, "leaves", leaves)
         home = Home.make(root, policy, coordinators)
+        judges = home.world.watch.judges.values()
+        assert home.world.run(lambda: not any(judge.inner.clock_in_doubt for judge in judges))
         home.lay_down_client()
         return home
 
