@@ -15,6 +15,7 @@ from unittest.mock import patch
 import pytest
 from simulator import __main__ as command
 from simulator import ranges, reshares
+from simulator.losses import Losses
 from simulator.outcome import FAULTS, least_requests
 from simulator.plants import PLANTS, Plant
 from simulator.ranges import Told, seeds_of, tell
@@ -164,9 +165,25 @@ def test_a_disk_that_dies_just_after_a_new_lineage_is_not_replaced_within_that_s
 
 
 def test_a_node_that_loses_a_lineage_before_any_peer_knows_it_may_sign_in_the_one_before() -> None:
-    outcome = run_seed(200_033)
+    probe = Story.probe
+
+    def lose_a_lineage_and_probe(story):
+        world, losses = story.world, story.losses
+        name = next(name for name in losses._honest() if name not in world.anchors)
+        losses.first[name] = len(world.commits[name]) - 1  # the disk goes back to this commit
+        below = len(world.seats[name].disk) + 1
+        with patch.object(world, "hook", lambda _: ()):
+            world.restart(name)
+            world.answer(name, QuarantineEnded())
+        assert losses._put_back(name, False, below)
+        story.heal()
+        probe(story)
+
+    with patch.object(Story, "probe", lose_a_lineage_and_probe), patch.object(Losses, "strike"):
+        outcome = run_seed(200_033)
     assert outcome.faulty == ""
     assert any("it may have signed with" in line for line in outcome.report.lines)
+    assert all(outcome.losses.expects(gap) for result in outcome.report.results for gap in result.gaps)
 
 
 def test_an_audit_that_takes_an_orderly_restore_for_a_fork_is_found() -> None:
