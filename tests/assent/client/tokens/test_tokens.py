@@ -174,7 +174,9 @@ def test_an_unlocked_terminal_cannot_sign_a_token(home, client, monkeypatch):
         assert code_of(client.create, keys=lent) == "passphrase-required"
         unsigned = replace(client.create().record, id=bytes(16), instruction=None)
         with opened(client.datadir) as party:
-            as_for_a_payment = sign_instruction(lent, cluster_id, bytes(32), tokens._digest(party, unsigned))
+            as_for_a_payment = sign_instruction(
+                lent, cluster_id, bytes(32), tokens._digest(party, unsigned, encode)
+            )
         assert code_of(_connection, lent, unsigned, bytes(32)) == "passphrase-required"
     client.append(replace(unsigned, instruction=as_for_a_payment))
     assert len(list_tokens(client.datadir)) == 1
