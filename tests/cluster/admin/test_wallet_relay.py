@@ -18,6 +18,7 @@ from cluster.errors import AuthenticationError, PeerError, StateError, UsageErro
 from cluster.process.service_calls import ServiceCalls
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests.phone_requests import PhoneRequest, read_phone_request
 from cluster.protocol.requests.wallet_payloads import ConfirmDraft, GetOverview
@@ -141,7 +142,7 @@ def test_the_node_signs_nothing_but_a_wallet_request(relay):
 def test_nothing_is_sent_to_a_coordinator_that_may_not_read_it(relay, is_older, code):
     at = relay()
     world = at.world
-    greet_as(world, "coord") if is_older else world.stop("coord")
+    greet_as(world, "coord", release=RELEASE - 1) if is_older else world.stop("coord")
     world.restart("node1")
     world.run(ms=200)
     node = world.node("node1")
