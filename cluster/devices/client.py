@@ -364,6 +364,7 @@ class Client(InquiringDevice):
                 if message.header.sender == self.coordinator:
                     self.cluster.heard = self.cluster.greeted = True
                 check_versions(hello)
+                self.courier.greeted(message.header, turn)
                 self._exchanges.receive(message, turn)
             case Activity(entries=[entry]) if view is not None:
                 view.votes.add(entry, view.subject, self.roster, turn.now.wall_ms)

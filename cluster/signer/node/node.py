@@ -410,7 +410,8 @@ class Node(Handlers):
             self.beats.clocks.receive(sender, opened.body.clock_ms, turn.now)
         self._verifier.check(opened.header, turn.now.wall_ms)
         if isinstance(opened.body, Hello) and opened.header.request_id == GREET_BACK:
-            return self._send_hello(sender, turn)  # it would drop anything that came before this
+            self._send_hello(sender, turn)  # it would drop anything that came before this
+            return self.courier.greeted(opened.header, turn)
         self.rejections.sync.heard(opened.header, turn.now.monotonic_ms)
         self.notes.heard(opened.header, turn.now.monotonic_ms)
         self.members.sync.heard(opened.header, turn.now.monotonic_ms)

@@ -10,7 +10,8 @@ from worlds.spends import STRANGER
 from cluster.errors import NoQuorum, StateError, UsageError, Waiting
 from cluster.features.airgap.device.errors import bundle_error
 from cluster.features.airgap.encodings.bbqr import frames
-from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.offline import BundleAsk, Outcome
 from cluster.protocol.records.log import Anchored
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed, Freeze
@@ -82,6 +83,21 @@ def test_a_node_that_is_cut_off_finishes_it_when_it_is_back(world):
     assert "node0, node1" in str(bundle_error(told, world.roster, is_import=True))
     world.hook = honest
     assert world.is_paid(view)
+
+
+@pytest.mark.parametrize("asker", ["client", "node0"])
+def test_a_coordinator_that_restarted_unnoticed_is_asked_once_more(world, asker):
+    asks = []
+
+    def count_asks(one):
+        asks.extend([one] if one.kind is Kind.BUNDLE_ASK else [])
+        return [one]
+
+    world.restart("coord")
+    world.hook = count_asks
+    assert world.errand(BundleAsk((world.key("node2"),)), asker).outcome is Outcome.READY
+    world.run(ms=6_000)
+    assert len(asks) == 2
 
 
 def test_lost_nonces_mean_another_export(world):
