@@ -23,10 +23,12 @@ from lightning.wire.gossip import NodeAnnouncement
 
 def test_no_htlc_is_committed_to_a_quiet_peer_until_it_answers_a_ping():
     cluster = Cluster().open()
+    cluster.wait(lambda: not any(cluster.node(name).judge.clock_in_doubt for name in cluster.node_names))
     cluster.run(ms=peers.QUIET_MS + 1_000)
     cluster.answers_pings, order = False, cluster.order(cluster.peer_invoice(5_000_000)[0])
     cluster.ask_news(PayInvoices((order[1],)))
     cluster.wait_for(lambda shown: shown.trouble, ms=20_000)
+    assert [held.is_approved for held in cluster.hosted().parts.records.state.payments] == [True]
     assert cluster.channel.our_next_htlc_id == 0 and "ping" in cluster.shown().trouble.reason
     cluster.tell_host(ports.Received(cluster.connection, wire.Pong(bytes(1))))
     assert cluster.settle_orders(order)[0].preimage
