@@ -214,5 +214,6 @@ def _print_receipts(output: Output, receipts: Mapping[str, Receipt], unanswered:
 
 
 def _hours(duration_ms: int) -> str:
-    hours, minutes = divmod(duration_ms // 60_000, 60)
+    """Round to the nearest minute, since a node that gets a freeze twice reports a moment less the second time."""
+    hours, minutes = divmod(round(duration_ms / 60_000), 60)
     return f"{hours}h{minutes:02}min"
