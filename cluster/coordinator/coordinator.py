@@ -389,6 +389,7 @@ class Coordinator:
             self._greet(sender, turn)  # it reads nothing before that
             self._rest.disturb()
             self._freezes.greeted(sender, turn)
+            self.heads.greeted(sender, turn)
             self.keygen.greeted(sender, turn)
             self.signing.greeted(sender, turn)
             self.people.greeted(sender)

@@ -41,7 +41,7 @@ from cluster.protocol.requests.subject import Subject
 from cluster.signer.node.node import HELLO_EVERY_MS
 from cluster.signer.node.owner_commands import Freeze, QuarantineEnded
 from cluster.signer.peers.answer_rate import LIVES_ANSWERED
-from cluster.signer.peers.heads import ANSWER_EVERY_MS, OBJECTION_MS, REBUILT_MS, ROLLBACK
+from cluster.signer.peers.heads import ANSWER_EVERY_MS, ASK_EVERY_MS, OBJECTION_MS, REBUILT_MS, ROLLBACK
 from cluster.signer.peers.lives import ROLLED_BACK, TWO_LIVES
 
 COPIES = int(os.environ.get("ASSENT_ROLLBACK_COPIES", "100"))
@@ -213,6 +213,19 @@ class Silent:
 
     def __call__(self, envelope: Envelope) -> list[Envelope]:
         return [] if self._dropped(envelope) else [envelope]
+
+
+def test_a_peer_that_greets_just_after_the_query_answers_it_before_it_is_repeated() -> None:
+    world, _, disk = lived(2)
+    for name in ("node0", "node2"):
+        world.stop(name)
+    world.restart("coord")
+    put_back(world, "node0", disk)
+    world.run(ms=ASK_EVERY_MS // 4)
+    assert not world.node("node0").heads.settled
+    world.restart("node2")
+    world.run(ms=ASK_EVERY_MS // 4)
+    assert world.node("node0").heads.settled
 
 
 def test_a_coordinator_that_withholds_the_answers_keeps_the_node_from_approving() -> None:
