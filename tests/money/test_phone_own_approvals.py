@@ -7,6 +7,7 @@ from faults.test_phone_says_yes_without_the_invoice import ASKS, anchored, phone
 from money.test_phone_remembers import rent, seed_of
 from msgspec.structs import replace
 from worlds.btcd import MINER
+from worlds.evil import admit
 from worlds.paper_money import a_home
 from worlds.spends import STRANGER, payment
 
@@ -57,6 +58,7 @@ def request_arrives(home, paying, psbt):
         request_id=request_id,
         expires_at_ms=2**50,
     )
+    admit(node.node, world.coordinator.me)
     asyncio.run(node.receive(propose.signature + propose.letter))
     asyncio.run(paying.apply_approvals())
     return node.node.ticket(request_id)

@@ -93,7 +93,8 @@ class ServedPocket(Pocket):
         patch.setattr(time, "monotonic_ns", lambda: world.now.monotonic_ms * 1_000_000)
         patch.setattr(time, "clock_gettime_ns", lambda _: time.monotonic_ns())
         patch.setattr("assent._client.datadir.file_watch._open_inotify", lambda libc: -1)
-        patch.setattr(time, "sleep", lambda seconds: world.advance(round(seconds * 1000)))
+        # A wait for less than half a millisecond must end too.
+        patch.setattr(time, "sleep", lambda seconds: world.advance(round(seconds * 1000) or 1))
 
     @contextmanager
     def serving(self) -> Iterator[None]:

@@ -156,6 +156,10 @@ class SeatedPhone:
         return self.does(self.phone.ask({"do": verb, **fields}, SECRET if proven else None))
 
     @property
+    def members(self):
+        return self.phone._running.node.members
+
+    @property
     def is_unlocked(self) -> bool:
         return self.phone._running._vault.is_open
 
