@@ -411,6 +411,8 @@ class Node(Handlers):
         self._verifier.check(opened.header, turn.now.wall_ms)
         if isinstance(opened.body, Hello) and opened.header.request_id == GREET_BACK:
             self._send_hello(sender, turn)  # it would drop anything that came before this
+            if not self._is_rescue_only(sender):
+                self.policies.heard.reconnected(turn)
             return self.courier.greeted(opened.header, turn)
         self.rejections.sync.heard(opened.header, turn.now.monotonic_ms)
         self.notes.heard(opened.header, turn.now.monotonic_ms)

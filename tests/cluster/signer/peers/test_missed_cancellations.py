@@ -166,6 +166,23 @@ def test_a_cancellation_that_only_a_node_holds_reaches_the_coordinator_before_th
     assert world.node("node0").policies.own.ended[change_id].code == "cancelled"
 
 
+@pytest.mark.parametrize("off_ms", [60_000, 9 * DAY_MS])
+def test_a_cancellation_reaches_a_coordinator_that_has_just_restarted(off_ms):
+    world = ChangingWorld(WITH_NODES)
+    world.run(ms=25_000)
+    change_id = world.loosen(policy=WITH_NODES).terms.id
+    world.decide("node1", change_id, True)
+    world.stop("node0")
+    world.wait(off_ms)
+    world.restart("coord")
+    world.decide("node2", change_id, False)
+    world.run(ms=6_000)
+    world.stop("node2")
+    world.wait(3 * DAY_MS)
+    come_back(world, "node0")
+    assert world.node("node0").policies.own.ended[change_id].code == "cancelled"
+
+
 def test_a_restored_node_learns_that_it_had_ended_its_change():
     world = ChangingWorld()
     change_id = world.loosen().terms.id
