@@ -390,6 +390,7 @@ class Coordinator:
             self._rest.disturb()
             self._freezes.greeted(sender, turn)
             self.heads.greeted(sender, turn)
+            self._drills.greeted(sender, turn)
             self.keygen.greeted(sender, turn)
             self.signing.greeted(sender, turn)
             self.people.greeted(sender)

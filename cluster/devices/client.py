@@ -172,9 +172,9 @@ class Client(InquiringDevice):
     def cosign(self, request_id: bytes, additions: Cosigned, now: Now, entropy: bytes) -> Step:
         """Submit the signatures that external cosigners added to a partly signed request."""
         turn = self._turn(now, entropy)
-        wallet_id = self.signing[request_id].subject.wallet.wallet_id
+        topic = Topic(self.signing[request_id].subject.wallet.wallet_id, request_id)
         for coordinator in self._turning.all:
-            turn.send(Kind.COSIGNED, coordinator, additions, wallet_id=wallet_id, request_id=request_id)
+            self._sent_once.send(topic, Kind.COSIGNED, coordinator, additions, turn)
         return self._said(turn)
 
     def drill(self, wallet: Wallet, copy: bytes, now: Now, entropy: bytes) -> tuple[bytes, Step]:
@@ -202,13 +202,9 @@ class Client(InquiringDevice):
         nonce = turn.random()
         subject = read.as_in(self.roster).asked_with(nonce)
         intent = None if subject.intent is None else subject.intent.signed
-        turn.send(
-            Kind.TRIAL,
-            self.coordinator,
-            Request(subject.psbt, subject.note, nonce, intent, subject.route.name),
-            wallet_id=subject.wallet.wallet_id,
-            request_id=subject.request_id,
-        )
+        topic = Topic(subject.wallet.wallet_id, subject.request_id)
+        body = Request(subject.psbt, subject.note, nonce, intent, subject.route.name)
+        self._sent_once.send(topic, Kind.TRIAL, self.coordinator, body, turn)
         trial = self.trials[subject.request_id] = DryRunVerdicts(subject)
         return trial, self._said(turn)
 

@@ -13,7 +13,7 @@ from typing import ClassVar, NotRequired, TypedDict, Unpack
 from msgspec.structs import replace
 
 from cluster.devices.failover import Failover
-from cluster.devices.greetings import Greetings
+from cluster.devices.greetings import Greetings, SentOnce
 from cluster.devices.payee_exchange import PayeeExchange
 from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
@@ -86,6 +86,7 @@ class Device(ABC):
             self.board, with_statements=lambda coordinator: is_approver, peers_only_reply=is_approver
         )
         self._greetings = Greetings(self.members.gate)
+        self._sent_once = SentOnce()
         self.payees = PayeeExchange(me, self._greetings)
 
     @property
@@ -135,6 +136,7 @@ class Device(ABC):
             has_restarted = self._greetings.heard(opened.header)
             if has_restarted:
                 self._greet(turn, sender)
+            self._sent_once.heard(opened.header, turn)
             if is_new or has_restarted:
                 self._said_at_ms = None  # to resend at once what was withheld or dropped
             if (

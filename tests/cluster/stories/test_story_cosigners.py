@@ -91,6 +91,14 @@ def test_both_rounds_of_the_nodes_run_at_once(core: Outsiderly) -> None:
     assert complaints(world) == []
 
 
+def test_its_signatures_reach_a_coordinator_that_has_just_restarted(core: Outsiderly) -> None:
+    world, wallet = shared(core)
+    view = asked(world, wallet, core)
+    world.restart("coord")
+    hands_in(world, view, core.sign(view.subject, view.parts))
+    assert world.run(lambda: view.final is not None, ms=6_000)
+
+
 def test_without_its_nonces_nobody_is_asked(core: Outsiderly) -> None:
     world, wallet = shared(core)
     with pytest.raises(BadRequest) as refused:
