@@ -32,7 +32,7 @@ from cluster.protocol.keys.seed import Secrets
 from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
 from cluster.protocol.members.board import RECORD_KINDS, Board
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.kinds import Decision, SignedMessage
+from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.listed import MemoryLog
@@ -283,6 +283,10 @@ class World:
         self._by_key = {seat.identity.public: name for name, seat in self.seats.items()}
         for name in self.seats:
             self.restart(name)
+        # All greet first, so that the coordinator relays each node's first clock query to all the others.
+        self._wire = sorted(
+            (at, n - self._count * (sent.kind is Kind.HELLO), sent) for at, n, sent in self._wire
+        )
 
     # Construction.
 
