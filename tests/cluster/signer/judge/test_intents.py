@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 import pytest
-from worlds.evil import signed_by
+from worlds.evil import admit, signed_by
 from worlds.quorums import DAY_MS, HOUR_MS, Quorums, coin
 from worlds.spends import STRANGER
 from worlds.world import TestIdentity
@@ -200,6 +200,7 @@ class TestMessages:
         complaints = q.world.node("node0").complaints.counts
         assert {code for _, code in complaints} >= {"letter-role"}
         q.world.restart("coord")
+        admit(q.world.coordinator, q.client.public)
         addressed = msgspec.structs.replace(message.header, addressee=q.world.seats["coord"].identity.public)
         sealed = seal_message(addressed, message.body, q.client)
         q.world.coordinator.receive(
