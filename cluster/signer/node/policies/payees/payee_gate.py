@@ -11,7 +11,7 @@ from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import NodeJoined
@@ -34,6 +34,8 @@ class PayeeGate(Part):
         self._load = load
         self.handler: PayeeHandler | None = None
         self._restorations: list[Body] = []
+        self._is_newly_restored = False
+        """True from a recovery with an unconfirmed date until the next start."""
         self._tightenings: dict[bytes, PolicyRecord] = {}
         """The last policy of each wallet id that the owner set at once. It ends older proposals of amounts."""
         self._previous: Body | None = None
@@ -55,6 +57,12 @@ class PayeeGate(Part):
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
+        if isinstance(entry, RecoveredRecord):
+            self._is_newly_restored = not entry.confirmed
+        elif isinstance(entry, BootRecord) and self._is_newly_restored:
+            # The clock may have been slow at the recovery, and proposals can arrive before peers confirm it.
+            self.apply(RecoveredRecord(entry.at_ms, confirmed=False), NO_WALLET)
+            self._is_newly_restored = False
         if self.handler is not None or isinstance(entry, PayeeStatement):
             self.opened().apply(entry, wallet_id)
         elif isinstance(entry, RecoveredRecord | NodeJoined):
