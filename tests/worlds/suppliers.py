@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from worlds.evil import admit
 from worlds.members import MemberWorld
 from worlds.spends import payment
 
@@ -174,6 +175,7 @@ class SupplierWorld(Proposing, MemberWorld):
         """Make the coordinator hand these dossiers to some nodes, or to all."""
         for name in to or self.node_names:
             sent = self.signed("coord", Kind.PAYEES, Payees((), (), dossiers, False), to=self.key(name))
+            admit(self.node(name), self.key("coord"))
             step = self.node(name).receive(
                 self.key("coord"), sent.letter, sent.signature, self.now, self.entropy()
             )
