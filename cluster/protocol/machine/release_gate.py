@@ -78,7 +78,7 @@ class ReleaseGate:
         if outgoing.addressee in self.admitted:
             return True
         is_node = self._board.roster.node(outgoing.addressee) is not None
-        if is_node and self.refused.get(outgoing.addressee, RELEASE) <= UNNUMBERED:
+        if is_node and self.refused.get(outgoing.addressee, RELEASE) < UNNUMBERED:  # 0.15 greets with 10
             return False  # it would count itself connected, and end a cooldown without the vetoes
         kind = header_of(outgoing.letter).kind
         return kind in _SENT_TO_ANY_RELEASE or not (

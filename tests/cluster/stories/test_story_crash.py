@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import pytest
+from worlds.evil import admit
 from worlds.repeats import ALL, few
 from worlds.spends import payment
 from worlds.values import replace
@@ -190,6 +191,7 @@ def test_a_stored_answer_is_repeated_byte_for_byte_after_a_restart(prepared: Pre
     stored = [e for e in (read(r) for r in world.seats["node0"].disk) if isinstance(e, SignedRecord)]
     world.stop("node0")
     world.restart("node0")
+    admit(world.node("node0"), world.coordinator.me)
     world.deliver(orders[0])
     sent = [o for o in world.seats["node0"].said if stored[0].psigs[0] in o.letter]
     assert len(sent) >= 2

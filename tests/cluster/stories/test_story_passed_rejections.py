@@ -3,7 +3,7 @@
 import pytest
 from btclib_wallet.psbt import Psbt
 from worlds.company import DAY_MS
-from worlds.evil import EvilCoordinator
+from worlds.evil import EvilCoordinator, admit
 from worlds.losing import codes, lose
 from worlds.nodes import NodeWorld
 from worlds.refusing import OTHER, PEOPLE, READY, Office, draft
@@ -495,6 +495,7 @@ def test_an_approver_whom_no_policy_asks_cannot_stall_a_rescue_without_the_coord
         expires_at_ms=now_ms + HOUR_MS,
     )
     sent = world.seats["eve"].identity.public, rejection.letter, rejection.signature
+    admit(rescue.machine, sent[0])
     rescue.carry(rescue.machine.receive(*sent, world.now, world.entropy()))
     assert rescue.machine.rejections.store.by_topic
     for name in ("node0", "node1"):

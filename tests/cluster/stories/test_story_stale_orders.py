@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 import pytest
-from worlds.evil import EvilCoordinator, signed_by
+from worlds.evil import EvilCoordinator, admit, signed_by
 from worlds.spends import payment
 from worlds.values import replace
 from worlds.wire import Envelope, honest
@@ -106,6 +106,7 @@ class Parted:
 
         self.world.hook = without_it
         self.world.restart("coord")
+        admit(self.world.coordinator, self.world.seats[self.late].identity.public)
         assert self.world.run(lambda: self.view.final is not None and bool(finals), ms=30_000)
         self.world.stop("coord")
         self.world.hook = honest
