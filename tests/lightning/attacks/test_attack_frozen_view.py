@@ -138,7 +138,7 @@ def test_a_member_of_an_unfinished_wallet_says_that_it_is_behind_only_if_it_has_
         world.advance(5 * 60_000 - 6_000)
     world.run(ms=6_000)
     assert world.small.claiming.is_behind
-    assert any("blocks ahead" in line for line in world.small.chain.concerns()) == has_channel
+    assert any("blocks ahead" in str(line) for line in world.small.chain.concerns()) == has_channel
 
 
 def test_a_fellow_that_keeps_starting_again_makes_a_member_send_nothing_to_the_others(make):

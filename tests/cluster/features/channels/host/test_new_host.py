@@ -281,7 +281,7 @@ def test_the_oracles_of_the_new_hosts_device_count_in_place_of_the_old_ones():
         ports = SimpleNamespace(offer=SimpleNamespace(has_backend=True), open_headers=None)
         chain = SharedChain(member.membership, member.claiming, SimpleNamespace(oracle_rule=rule), ports)
         chain.follower = print
-        return any("hide blocks" in line for line in chain.concerns())
+        return any("hide blocks" in str(line) for line in chain.concerns())
 
     assert (is_warned(HOST), is_warned(OTHER)) == (True, False)
     cluster.hand_to(OTHER)
