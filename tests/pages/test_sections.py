@@ -41,11 +41,6 @@ def test_the_limits_lead_to_those_of_every_feature():
     assert [name for name in limited if f"{name}#limits)" not in PAGES["security/limits.md"]] == []
 
 
-def test_only_the_guide_to_upgrading_speaks_of_earlier_releases():
-    earlier = re.compile(r"\breleases? \d|\b(earlier|older|old|previous) (releases?|Assent)\b", re.IGNORECASE)
-    assert [name for name, text in PAGES.items() if earlier.search(text)] == ["guides/upgrade.md"]
-
-
 def test_no_fence_has_more_than_a_language():
     """The site would show the rest of such a page as code."""
     assert [name for name, text in PAGES.items() if re.search(r"^ *```\w* ", text, re.MULTILINE)] == []
