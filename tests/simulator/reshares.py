@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from random import Random
 
@@ -61,7 +61,7 @@ class Story:
                 self._turn()
         if self.attacker is not None:
             self.attacker.give_up()
-        faulty = next(self._violations(), "")
+        faulty = next(violations(self.owners, self.liars), "")
         payments, chain = self.owners.payments, self.world.chain_at("coord")
         self.world.faults["share link"] += len(chain.links) if chain else 0
         return Ending(
@@ -101,21 +101,23 @@ class Story:
         world.cut = set(random.sample((*world.node_names, *world.coordinator_names), random.choice((0, 1))))
         world.faults["bad network"] += world.weather is storm or bool(world.cut)
 
-    def _violations(self) -> Iterator[str]:
-        world = self.world
-        stall = Settling(self.owners, self.liars).finish()
-        yield from broken_keys(world, set())
-        is_split, is_excepted = rival_finals(world, self.liars)
-        if is_split and not is_excepted:
-            yield "two rival share epochs are final"
-        elif is_split:
-            world.faults["a node that was wrongly called lost has a line of its own"] += 1
-        elif stall:
-            yield stall
-        else:
-            yield from unpaid(self.owners)
-        yield from world.accusations(self.liars)
-        yield from breaches(world, self.liars)
+
+def violations(owners: NodeOwners, liars: Collection[str] = ()) -> Iterator[str]:
+    """Let all be well again, and yield what is wrong at the end of the history."""
+    world = owners.world
+    stall = Settling(owners, liars).finish()
+    yield from broken_keys(world, set())
+    is_split, is_excepted = rival_finals(world, liars)
+    if is_split and not is_excepted:
+        yield "two rival share epochs are final"
+    elif is_split:
+        world.faults["a node that was wrongly called lost has a line of its own"] += 1
+    elif stall:
+        yield stall
+    else:
+        yield from unpaid(owners)
+    yield from world.accusations(liars)
+    yield from breaches(world, liars)
 
 
 def run_seed(seed: int) -> Ending:

@@ -1,15 +1,20 @@
 """Seeds in which nodes change pass, are reproducible, and fail when bugs are injected."""
 
+from functools import partial
+
 import pytest
 from simulator.ranges import tell
-from simulator.reshares import FIRST_SEED, RIVALS_EVERY, run_seed
+from simulator.reshares import FIRST_SEED, RIVALS_EVERY, run_seed, violations
 from worlds.histories import HistoryWorld, Shape
 from worlds.node_owners import NodeOwners
-from worlds.settling import Settling
+from worlds.settling import QUIET_MS, Settling
 from worlds.share_checks import broken_keys
 
+from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import ShareChain
+from cluster.protocol.members.statements import link_id
 from cluster.signer.node.members.dealing import DealingHandler
+from cluster.signer.node.owner_commands import MembersAnswered
 
 SEEDS = range(FIRST_SEED, FIRST_SEED + 8)
 RIVAL_SEEDS = range(FIRST_SEED + 9, FIRST_SEED + 20, RIVALS_EVERY)
@@ -45,10 +50,47 @@ def test_of_two_rival_share_epochs_only_one_becomes_final():
     )
 
 
+def propose_rivals(owners):
+    """Have node2 call node1 stolen, and node0 renew it, with a link that will outrank the other. Return both ids."""
+    world = owners.world
+
+    def proposed(name, way):
+        assert owners.replace(name, {"node1": way})
+        return world.board(name).proposals[world.key(name)].id
+
+    first = world.board("coord").history.current
+    rank = partial(link_id, first.id, first.number + 1)
+    while True:
+        theft, renewal = proposed("node2", Exit.STOLEN), proposed("node0", Exit.RENEWED)
+        if rank(renewal) > rank(theft):
+            return theft, renewal
+        for name, change in (("node2", theft), ("node0", renewal)):  # withdraw both, to get other ids
+            assert owners.tell(name, MembersAnswered(change, False))
+
+
+def hide_link(world, change, envelope):
+    """Once node2 has signed a change, let nothing from it or the spare coordinator reach the others."""
+    vote, apart = world.board("node2").votes(change).get(world.key("node2")), {"node2", "spare"}
+    has_signed = vote is None or vote.body.endorsement is not None  # a link ends the vote
+    return [] if has_signed and envelope.sender in apart and envelope.addressee not in apart else [envelope]
+
+
 def test_a_refresh_ends_a_change_whose_dealer_a_rival_has_called_stolen():
-    ending = run_seed(FIRST_SEED + 121)
-    assert ending.faulty == ""
-    assert ending.faults["repair: a rival has called a chosen dealer lost or stolen"] == 1
+    world = HistoryWorld(Shape(coordinators=2))
+    owners = NodeOwners(world)
+    theft, renewal = propose_rivals(owners)
+    world.run(ms=200)
+    world.weather = partial(hide_link, world, theft)
+    assert owners.tell("node0", MembersAnswered(theft, True))
+    assert world.run(lambda: world.board("node2").linked(theft), ms=QUIET_MS)
+    for name in ("node0", "node1"):
+        assert owners.tell(name, MembersAnswered(renewal, True))
+    world.run(ms=QUIET_MS)  # both deal, and the successor does not run yet
+    world.calm()
+    assert world.run(lambda: not world.board("coord").hears(world.key("node1")), ms=QUIET_MS)
+    owners.pay()
+    assert list(violations(owners)) == []
+    assert world.faults["repair: a rival has called a chosen dealer lost or stolen"] == 1
 
 
 def test_a_planted_bug_that_makes_two_rivals_final_is_found(monkeypatch):
