@@ -181,6 +181,11 @@ class Device(ABC):
         """Retry unanswered queries and unacknowledged messages, and fail over if that is due."""
         return self._end(self._turn(now, entropy))
 
+    def repeat_now(self, now: Now, entropy: bytes) -> Step:
+        """Act as `tick`, without the pause. This sends what was withheld before a greeting that has since come."""
+        self._said_at_ms = None
+        return self.tick(now, entropy)
+
     # Hooks for subclasses.
 
     @abstractmethod

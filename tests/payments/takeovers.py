@@ -54,7 +54,13 @@ class TakeoverHistory(ProgramHistory):
         self._confirmed = -1
         self._stored = self._backup = self._copy()
         self.computers[0]._datadir.store_role_file.touch(0o600)
-        setting.patch.setattr("assent._client.stored_log.uploader.uploader_of", lambda _: self)
+        # A module that is first imported under the patch would keep it for ever.
+        for module in (
+            "cli.stored_client",
+            "_client.payments.results.confirming",
+            "_client.stored_log.uploader",
+        ):
+            setting.patch.setattr(f"assent.{module}.uploader_of", lambda _: self)
         setting.patch.setattr("assent._client.payments.results.unkept._last_mark", lambda _: self._mark)
 
     def keep(self, height: int, *, fresh: bool = False) -> None:

@@ -306,5 +306,7 @@ def send_stored(progress: Progress, connection: ClientConnection, requests: Sequ
     connection.client.signing.update({request.id: request.view for request in requests})
     if steps := [request.step for request in requests if request.step is not None]:
         connection.send(*steps)
+    if not all(step.send for step in steps):  # stored before the coordinator's greeting
+        connection.send(connection.client.repeat_now(now(), os.urandom(32)))
     for request in requests:
         progress(RequestResumed(request.id) if request.step is None else RequestSent(request.id))

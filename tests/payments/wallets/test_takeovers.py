@@ -11,6 +11,7 @@ from payments.computer import Crash
 from payments.wallets.machines import SAVINGS, SUCCESSOR
 from payments.wallets.stored_history import StoredStart
 from payments.wallets.stored_machines import HOME, OFFICE
+from worlds.channel_members import OTHER
 from worlds.repeats import few
 
 import assent
@@ -143,6 +144,7 @@ def test_a_command_does_not_send_the_unstored_request_of_an_earlier_one(history)
 
 
 def test_a_command_sends_an_earlier_ones_cancellation_without_the_store(history, monkeypatch):
+    history.cluster.restart(OTHER)  # the client turns to it when the first does not know the request
     history.take("pay")
     with monkeypatch.context() as patch:
         patch.setattr("assent._client.signing.signing.send_stored", Mock(side_effect=Crash))
@@ -346,6 +348,8 @@ def service_with_three_requests(history):
         worker = WalletWorker(client, wallet, requests, ServiceConfig())
         for _ in range(3):
             worker.step()
+        history.cluster.run(ms=100)
+        requests._poll()  # the coordinator's greeting
         assert len(requests.news(wallet.ledger.wallet_id)) == 3
         assert not history.oracle.requests
         yield worker, requests
