@@ -133,6 +133,9 @@ class Connection:
     def give_up(self, request_id: bytes, now, entropy: bytes) -> Step:
         return self._storing(ClosedRecord(now.wall_ms, request_id, self.signing[request_id].state))
 
+    def repeat_now(self, now, entropy: bytes) -> Step:
+        return Step()  # `wait` delivers every unsent request
+
     def send_closes(self, wallet_id: bytes, request_ids: Sequence[bytes], *_: object) -> tuple[object, Step]:
         for request_id in request_ids if self.heard else ():
             self._coordinator.expiries_ms.pop(request_id, None)
