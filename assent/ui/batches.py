@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Self
 
-from assent._client.parsing.batch import Entry
+from assent._client.parsing.entries import Entry
 from assent._client.parsing.payees import Payee, uploaded_payees
 from assent._client.signing.forbidden import name_row
 from assent.ui.acts import Batch

@@ -7,7 +7,7 @@ import pytest
 from inputs.user_inputs import user_input
 from worlds.pairings import raises_code
 
-from assent._client.parsing.batch import MAX_PAYEES
+from assent._client.parsing.entries import MAX_PAYEES
 from assent._client.parsing.payees import read_payees
 from cluster.errors import ConfigError, UsageError
 from cluster.io.settings import payee_files

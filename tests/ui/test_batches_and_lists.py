@@ -9,7 +9,7 @@ from worlds.counter import Counter
 from worlds.paper_money import Pocket, a_home
 from worlds.waiting import eventually
 
-from assent._client.parsing.batch import MAX_PAYEES
+from assent._client.parsing.entries import MAX_PAYEES
 from assent.ui import own_service
 from assent.ui.dashboard import Dashboard
 from assent.ui.node_seat import NodeSeat

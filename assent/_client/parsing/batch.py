@@ -4,67 +4,38 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
-from decimal import Decimal
+from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
+from assent._client.parsing.batch_columns import (
+    BITCOIN_NAME,
+    COUNTER_HEADERS,
+    OTHER_CURRENCY,
+    Columns,
+    split_unit,
+)
+from assent._client.parsing.entries import MAX_PAYEES, Entry, too_many_payees
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import read_destination
-from cluster.protocol.inputs.sources import Source, linked_source
+from cluster.protocol.inputs.sources import linked_source
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.protocol.inputs.tables import Row, Table, read_table, words_of
 from cluster.protocol.inputs.text import MAX_WARNINGS, Kept, TextError
 from cluster.protocol.inputs.unread_addresses import unread_warnings
 from policy.profile.wording import sats, shown
-from taproot import MAX_OUTPUTS, Invoice, Network
-
-__all__ = ["MAX_PAYEES", "Entry", "parse_batch", "read_batch", "too_many_payees"]
-
-MAX_PAYEES = MAX_OUTPUTS - 1
-"""The most payees in one payment: the outputs that a node accepts in a request, less the change."""
+from taproot import Network
 
 _MAX_BYTES = 16 * 1024 * 1024
-_CLEAR_HEADERS = {"amount", "betrag", "montant"}
-_AMOUNT_HEADERS = ({"amount"}, {"betrag", "montant"}, {"value"}, {""})
-"""Names of an amount column without its unit, best first. `BTC value` and `sats` may also be exchange rates."""
-_COUNTER_HEADERS = ("#", "no", "no.", "nr", "nr.", "id", "date")
-_NAME_HEADERS = ("name", "payee", "recipient", "label", "full name", "employee", "beneficiary")
-_UNIT_HEADERS = ("unit", "currency")
 _SPLIT_NUMBER = re.compile(r"[0-9]+(\.[0-9]{3})*,[0-9][0-9.]* ?[A-Za-z]*")
-_OTHER_CURRENCY = re.compile(r"[$€£¥]|(?<![A-Za-z])(?!BTC|SAT)[A-Z]{3}(?![A-Za-z])")
-_BITCOIN_NAME = re.compile("btc|xbt|bitcoin|₿|(?<![a-z])(m?sat|bits?)", re.IGNORECASE)
-_DEBT = re.compile(r"[^0-9(−–-]*([0-9][0-9.,' ]*)[^0-9−–-]*")
-"""Matches a number that is not negative, with any name of a currency."""
 _SUM = re.compile(
     r"[^\w#]*(?:(?:[A-Z]{3}|[a-z]{3}|[^\W\d]{1,2})\W*)?[0-9][0-9.,'’\s]*+\W*+(?:[A-Z]{2} )?[^\W\d]{0,8}\W*"
 )
 """Matches a number with any sign or name of a currency, such as `100`, `R$ 5,00`, `Rs. 900` or `80 US dollars`."""
 _ROW_NUMBER = re.compile("#[0-9]+")
 _THOUSANDS = re.compile(r"[0-9]{1,3},[0-9]{3}(?![0-9])")
-
-
-@dataclass(frozen=True, slots=True)
-class Entry:
-    """A payee as it was typed or listed. `where` names its place in messages, and `sats` is None if not given."""
-
-    where: str
-    script: bytes
-    sats: int | None
-    name: str
-    invoice: Invoice | None = None
-    line: int = 0
-    source: Source | None = None
-
-
-def too_many_payees(count: str, limit: int = MAX_PAYEES, reason: str = "") -> UsageError:
-    """Return the error for a payment with `count` payees, where at most `limit` fit."""
-    return UsageError(
-        f"{count} payees are too many: one payment holds at most {limit:,}{reason}; split the list",
-        code="batch-too-large",
-    )
 
 
 def read_batch(path: Path, network: Network) -> tuple[list[Entry], list[str]]:
@@ -134,91 +105,6 @@ def _payee_rows(table: Table) -> list[Row]:
     return rows
 
 
-def _is_converted(foreign: str, in_bitcoin: list[str]) -> bool:
-    """Return False if nothing is owed in the other currency, or if its number was only copied."""
-    readings = _readings(foreign)
-    return any(readings) and all(readings.isdisjoint(_readings(cell)) for cell in in_bitcoin)
-
-
-def _readings(cell: str) -> set[Decimal]:
-    """Return the values that a cell has with a decimal point and with a decimal comma."""
-    number = re.sub("[' ]", "", match[1]) if (match := _DEBT.fullmatch(cell)) else ""
-    spellings = (number.replace(",", ""), number.replace(".", "").replace(",", "."))
-    return {Decimal(text) for text in spellings if re.fullmatch(r"(0|[1-9][0-9]*)(\.[0-9]*)?", text)}
-
-
-@dataclass(frozen=True, slots=True)
-class _Columns:
-    """The columns of a batch besides the address. `amounts` maps each amount column to its header's unit.
-
-    `in_bitcoin` does the same for the columns with a header such as `amount (BTC)`. Unless a header clearly names
-    the amounts, `rivals` has the other columns that could hold them.
-    """
-
-    amounts: dict[int, str]
-    name: int | None
-    units: tuple[int, ...] = ()
-    in_bitcoin: dict[int, str] = field(default_factory=dict)
-    rivals: tuple[int, ...] = ()
-
-    @classmethod
-    def of_header(cls, header: Row) -> _Columns:
-        names = [words_of(cell) for cell in header.cells]
-        parsed = {at: _split_unit(name) for at, name in enumerate(names) if name}
-        choices = (
-            {at: unit for at, (rest, unit) in parsed.items() if rest in known} for known in _AMOUNT_HEADERS
-        )
-        amounts: dict[int, str] = next(filter(None, choices), {})
-        spelled = enumerate(_split_unit(name.replace("bitcoin", "btc")) for name in names)
-        is_clear = all(parsed[at][0] in _CLEAR_HEADERS for at in amounts)
-        others = (at for at, cell in enumerate(header.cells) if cell.lower() not in _COUNTER_HEADERS)
-        return cls(
-            amounts,
-            next((names.index(name) for name in _NAME_HEADERS if name in names), None),
-            tuple(at for known in _UNIT_HEADERS for at, name in enumerate(names) if name == known),
-            {at: unit for at, (rest, unit) in spelled if unit and rest in _CLEAR_HEADERS},
-            () if is_clear else tuple(at for at in others if at not in amounts),
-        )
-
-    def unit(self, row: Row) -> str:
-        """Return the unit that a row names. Another currency in any of these columns outranks bitcoin."""
-        named = [row.cell(at) for at in self.units] or [""]
-        return next((unit for unit in named if unit and not _BITCOIN_NAME.search(unit)), named[0])
-
-    def foreign_amounts(self, row: Row) -> list[int]:
-        """Return the row's columns with an amount of another currency, if it has one in bitcoin beside them."""
-        is_other_currency = bool(self.unit(row)) and not _BITCOIN_NAME.search(self.unit(row))
-        beside = list(filter(None, map(row.cell, self.in_bitcoin)))
-        cells = {at: row.cell(at) for at in self.amounts if at not in self.in_bitcoin and row.cell(at)}
-        foreign = [
-            at
-            for at, cell in cells.items()
-            if (is_other_currency or _OTHER_CURRENCY.search(cell)) and not _BITCOIN_NAME.search(cell)
-            if beside and _is_converted(cell, beside)
-        ]
-        return foreign if len(foreign) == len(cells) else []
-
-    def only_bitcoin(self) -> _Columns:
-        """Return these columns without the amounts of another currency, and without the column that names it."""
-        return replace(self, amounts=self.in_bitcoin, units=(), rivals=())
-
-    @classmethod
-    def of_row(cls, row: Row, address_column: int) -> _Columns:
-        """Tell the columns of a row without a header from their contents."""
-        cells = {at: cell for at, cell in enumerate(row.cells) if cell and at != address_column}
-        numeric = [at for at, cell in cells.items() if re.match(r"[^\w#]*[0-9]", cell)]
-        amounts = dict.fromkeys([at for at, cell in cells.items() if is_amount(cell)] or numeric, "")
-        name = min(cells.keys() - amounts - set(numeric), default=None)
-        return cls(amounts, name, rivals=tuple(at for at in cells if at not in amounts))
-
-
-def _split_unit(name: str) -> tuple[str, str]:
-    """Split a header such as `amount in btc` into `amount` and `btc`."""
-    words = [word for word in name.split() if word != "in"]
-    unit = next(filter(unit_of, words), "")
-    return " ".join(word for word in words if word != unit), unit
-
-
 @dataclass(slots=True)
 class _BatchReader:
     """Turns the rows of a table into entries, in order, and checks each against the rows above it."""
@@ -231,16 +117,16 @@ class _BatchReader:
     _left_out: Kept[str] = field(default_factory=Kept)
     _lines: dict[tuple[str, ...], int] = field(default_factory=dict)
     _subtotal_from: int = 0
-    _named_columns: _Columns | None = None
+    _named_columns: Columns | None = None
     _has_foreign_amounts: bool = False
     _blamed: Row | None = None
 
     def __post_init__(self) -> None:
         if self.table.header is not None:
-            self._named_columns = _Columns.of_header(self.table.header)
+            self._named_columns = Columns.of_header(self.table.header)
 
     def read(self, row: Row) -> None:
-        columns = self._named_columns or _Columns.of_row(row, self.table.address_column)
+        columns = self._named_columns or Columns.of_row(row, self.table.address_column)
         amount_cells = [row.cell(at) for at in columns.amounts if row.cell(at)]
         if row.is_comment and not row.has_address:
             return
@@ -274,7 +160,7 @@ class _BatchReader:
         }
         filled = {at for row in payees for at, cell in enumerate(row.cells) if cell} - used
         names = [name for at in sorted(filled) if (name := header.cell(at))]
-        if unread := [name for name in names if name.lower() not in _COUNTER_HEADERS]:
+        if unread := [name for name in names if name.lower() not in COUNTER_HEADERS]:
             listed = ", ".join(f"`{shown(name, 40)}`" for name in unread[:MAX_WARNINGS])
             advice = (
                 "; if the payees' names are there, call that column `name`" if columns.name is None else ""
@@ -298,7 +184,7 @@ class _BatchReader:
         self._blamed = row
         return UsageError(f"{self._where(row)}: {problem}", code="invalid-batch")
 
-    def _payable_columns(self, row: Row, columns: _Columns) -> _Columns:
+    def _payable_columns(self, row: Row, columns: Columns) -> Columns:
         """Return the columns such as `amount (BTC)` if the row's amount is in another currency, and warn once."""
         header, foreign = self.table.header, columns.foreign_amounts(row)
         if header is None:
@@ -317,7 +203,7 @@ class _BatchReader:
         self._has_foreign_amounts = True
         return columns.only_bitcoin()
 
-    def _entry(self, row: Row, columns: _Columns) -> Entry:
+    def _entry(self, row: Row, columns: Columns) -> Entry:
         where, header = self._where(row), self.table.header
         address = self.table.address(row)
         if header is None and not self.entries and not (row.has_address or unspaced_address(address)):
@@ -340,7 +226,7 @@ class _BatchReader:
             linked_source(address, self.network),
         )
 
-    def _amounts(self, row: Row, columns: _Columns) -> Iterator[tuple[str, int]]:
+    def _amounts(self, row: Row, columns: Columns) -> Iterator[tuple[str, int]]:
         for at, header_unit in columns.amounts.items():
             if not (cell := row.cell(at)):
                 continue
@@ -361,7 +247,7 @@ class _BatchReader:
         header = self.table.header
         has_extra_cells = header is None or any(row.cells[len(header.cells) :])
         for start in (at - 1, at) if has_extra_cells and at else (at,):
-            joined = f"{_OTHER_CURRENCY.sub('', row.cell(start)).lstrip()},{row.cell(start + 1)}"
+            joined = f"{OTHER_CURRENCY.sub('', row.cell(start)).lstrip()},{row.cell(start + 1)}"
             is_plausible = has_extra_cells or unit_of(unit) == "btc" or _THOUSANDS.match(joined)
             if self.table.delimiter == "," and is_plausible and _SPLIT_NUMBER.fullmatch(joined):
                 raise self._error(
@@ -384,19 +270,19 @@ class _BatchReader:
                 "another column; give it one cell for each header, and quote any cell with a comma",
             )
 
-    def _check_no_rival(self, row: Row, at: int, columns: _Columns) -> None:
+    def _check_no_rival(self, row: Row, at: int, columns: Columns) -> None:
         """Refuse a number that no header calls the amount, if the row has another: it may be a rate or a fee."""
         rival = next(filter(_SUM.fullmatch, map(row.cell, columns.rivals)), None)
         if rival is not None:
             raise self._unclear_amount(row, at, rival)
 
-    def _check_no_rate(self, header: Row, row: Row, columns: _Columns) -> None:
+    def _check_no_rate(self, header: Row, row: Row, columns: Columns) -> None:
         """Say how to rename a column such as `sats`, beside an amount in another currency."""
         cells = [row.cell(at) for at in columns.amounts if row.cell(at) and not columns.amounts[at]]
-        if not cells or any(_BITCOIN_NAME.search(text) for text in (*cells, columns.unit(row))):
+        if not cells or any(BITCOIN_NAME.search(text) for text in (*cells, columns.unit(row))):
             return
         for at, name in enumerate(header.cells):
-            rest, unit = _split_unit(words_of(name).replace("bitcoin", "btc"))
+            rest, unit = split_unit(words_of(name).replace("bitcoin", "btc"))
             if unit and rest in {"", "value"} and row.cell(at):
                 is_bare = is_number(cells[0]) and not columns.unit(row)
                 also = ", and give the other column its currency, as in `amount (EUR)`" if is_bare else ""
@@ -412,7 +298,7 @@ class _BatchReader:
             f"rename it `amount (BTC)` or `amount (sat)`{also}",
         )
 
-    def _check_total(self, row: Row, columns: _Columns) -> None:
+    def _check_total(self, row: Row, columns: Columns) -> None:
         """Check that a total is the sum of all rows above it, or of those since the previous total."""
         total = agreed_sats(self._where(row), dict(self._amounts(row, columns)))
         amounts = [entry.sats or 0 for entry in self.entries]

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from pathlib import Path
 
-from assent._client.parsing.batch import MAX_PAYEES, Entry, parse_batch, read_batch, too_many_payees
+from assent._client.parsing.entries import MAX_PAYEES, Entry, too_many_payees
 from cluster.errors import UsageError
 from cluster.io.settings.user_files import unwrapped
 from cluster.io.walletdb.labels import Labels
@@ -107,7 +107,7 @@ def read_payees(
                 code="invoice-not-alone",
             )
         return PayeeList(invoice=parse_invoice(arguments[0], network).text)
-    listed, warnings = read_batch(batch, network) if batch else ([], [])
+    listed, warnings = _listed_entries(batch, network) if batch else ([], [])
     entries = [*_typed_entries(arguments, network, labels), *listed]
     payees = _checked(entries, network, labels, everything=everything)
     warnings += [
@@ -147,8 +147,16 @@ def _means_source(
     return True
 
 
+def _listed_entries(batch: Path, network: Network) -> tuple[list[Entry], list[str]]:
+    from assent._client.parsing.batch import read_batch  # most payments have no batch
+
+    return read_batch(batch, network)
+
+
 def uploaded_payees(data: bytes, path: str, network: Network) -> tuple[list[Entry], PayeeList]:
     """Parse a CSV file's content as `read_payees` parses `batch`. Return each payee's entry too, in the same order."""
+    from assent._client.parsing.batch import parse_batch
+
     entries, warnings = parse_batch(unwrapped(data, path), path, network)
     payees = _checked(entries, network, None, everything=False)
     return entries, PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)))
