@@ -211,6 +211,19 @@ def test_a_proposal_from_before_a_recovery_or_a_joining_is_refused(record) -> No
     assert world.ends(payee_id, "node0") == {("not-taken", "before-recovery")}
 
 
+def test_a_recovery_under_a_slow_clock_counts_from_the_next_start() -> None:
+    world = SupplierWorld()
+    payee_id, dossier = world.made_up("ann", "ben")
+    world.settle()
+    record = RecoveredRecord(world.now.wall_ms - COOLDOWN_MS, confirmed=False)
+    step = world.node("node0").visited(lambda turn: turn.store(record), world.now, world.entropy())
+    world.perform("node0", step)
+    world.restart("node0")
+    world.settle()
+    world.push(dossier)
+    assert world.ends(payee_id, "node0") == {("not-taken", "before-recovery")}
+
+
 def test_a_node_that_was_off_asks_its_owner_about_a_payee_that_others_have_removed() -> None:
     world = SupplierWorld()
     world.stop("node2")
