@@ -154,6 +154,8 @@ def test_row_19_names_survive_each_encoding(saved, encoding):
         ("address,address,amount\n@A,@B,1500sat\n", "invalid-batch", "line 1: 2 columns"),
         ("whom,how much\n@A,1500sat\n", "invalid-batch", "line 1: has no address"),
         ("name,address,amount\n,,(BTC)\nAda,@A,1\n", "invalid-batch", "line 2: is a row of units"),
+        ("name,address,amount\n,,$\nAda,@A,1\n", "invalid-batch", "line 2: is a row of units"),
+        ("name,address,amount,unit\nAda,,1,BTC\n", "invalid-address", "line 2: the address is missing"),
         pytest.param("@A" + "#" * 20_000 + "&,1sat", "invalid-batch", "line 1 is longer than", id="long"),
         pytest.param(
             "@A,1sat\n" + ",\r" * MAX_LINES, "invalid-batch", "more than 1,100,000 lines", id="many"

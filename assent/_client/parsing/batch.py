@@ -96,6 +96,12 @@ def _number_sign_warnings(path: str, payees: list[Row]) -> list[str]:
     return kept.summed_up(f"{path}: further rows that start with # are paid too")
 
 
+def _has_only_units(row: Row) -> bool:
+    cells = [cell.strip("()[] ") for cell in row.cells]
+    has_unit = any(unit_of(words_of(cell)) or OTHER_CURRENCY.fullmatch(cell) for cell in cells)
+    return has_unit and not any(map(_SUM.fullmatch, cells))
+
+
 def _payee_rows(table: Table) -> list[Row]:
     """Return the rows with an address, or refuse a table with too many before any address is decoded."""
     rows = list(islice((row for row in table.rows() if row.has_address), MAX_PAYEES + 1))
@@ -208,7 +214,7 @@ class _BatchReader:
         address = self.table.address(row)
         if header is None and not self.entries and not (row.has_address or unspaced_address(address)):
             raise self._error(row, "has no address; if it is the header, name the columns address and amount")
-        if not (self.entries or row.has_address) and any(unit_of(words_of(cell)) for cell in row.cells):
+        if not (self.entries or row.has_address) and _has_only_units(row):
             raise self._error(
                 row, "is a row of units; delete it, and put the unit in the header, as in `amount (BTC)`"
             )
