@@ -15,7 +15,7 @@ from cluster.io.settings.payees import with_payee
 from cluster.protocol.messages.codec import BadMessage, stored_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.payees import MAX_WORDS, Demand, PackedDossier, PayeeReply, PayeeReport
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import LIFE_MS
@@ -215,11 +215,9 @@ def test_a_recovery_under_a_slow_clock_counts_from_the_next_start() -> None:
     world = SupplierWorld()
     payee_id, dossier = world.made_up("ann", "ben")
     world.settle()
-    record = RecoveredRecord(world.now.wall_ms - COOLDOWN_MS, confirmed=False)
-    step = world.node("node0").visited(lambda turn: turn.store(record), world.now, world.entropy())
-    world.perform("node0", step)
-    world.restart("node0")
-    world.settle()
+    gate = world.node("node0").policies.payee_gate
+    gate.apply(RecoveredRecord(world.now.wall_ms - COOLDOWN_MS, confirmed=False), NO_WALLET)
+    gate.apply(BootRecord(world.now.wall_ms, bytes(16)), NO_WALLET)
     world.push(dossier)
     assert world.ends(payee_id, "node0") == {("not-taken", "before-recovery")}
 
