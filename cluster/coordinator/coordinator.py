@@ -233,6 +233,9 @@ class Coordinator:
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """Handle a message from the identity key `sender`. An invalid message is recorded as a complaint."""
+        return self.members.gate.deliver(self._receive_one, sender, message, signature, now, entropy)
+
+    def _receive_one(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         turn = self._turn(now, entropy)
         if self.next_roster is not None:  # the handlers would obey removed parties
             return self._end(turn)
@@ -324,7 +327,7 @@ class Coordinator:
         )
         wakes = [wake for wake in ticks if wake is not None]
         self.head = turn.head
-        return self.members.gate.withhold(turn.step(min(wakes, default=None)), until_greeted=KINDS)
+        return self.members.gate.postpone(turn.step(min(wakes, default=None)), turn.now.monotonic_ms)
 
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
         self.members.assemble(self._wallet_proofs, turn)
@@ -370,7 +373,7 @@ class Coordinator:
             raise BadMessage(
                 "letter-role", f"a {role} may not send {opened.header.kind.name} to a coordinator"
             )
-        self._verifier.check(opened.header, turn.now.wall_ms)
+        self._verifier.check(opened.header, turn.now.wall_ms, is_ordered=not is_freeze_only)
         if is_freeze_only:
             self._rest.disturb()
             self._freeze_bridge.carry(opened, turn)
@@ -389,8 +392,6 @@ class Coordinator:
             self._greet(sender, turn)  # it reads nothing before that
             self._rest.disturb()
             self._freezes.greeted(sender, turn)
-            self.heads.greeted(sender, turn)
-            self._drills.greeted(sender, turn)
             self.keygen.greeted(sender, turn)
             self.signing.greeted(sender, turn)
             self.people.greeted(sender)

@@ -89,15 +89,6 @@ class DrillHolder:
             self._psigs(drill, participant, body, turn)
         self._advance(drill, turn)
 
-    def greeted(self, node: bytes, turn: Turn) -> None:
-        """Repeat the open proposals to a node that has started, since it read none before the greeting."""
-        for drill in self._drills.values():
-            participant = drill.wallet.charter.participant(node)
-            is_awaited = participant in self._remaining(drill) and participant not in drill.nonces
-            if is_awaited and drill.final is None and not drill.signers:
-                propose = DrillPropose(drill.request.signed, drill.number)
-                self._send(Kind.DRILL_PROPOSE, node, propose, drill.request, turn)
-
     def tick(self, turn: Turn) -> int | None:
         """Continue each drill (test signature) without the nodes that timed out. Return the next wake-up time."""
         for drill in self._drills.values():

@@ -121,7 +121,6 @@ class HeadForwarder:
     def __init__(self, roster: Roster) -> None:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
         self._newest: dict[bytes, dict[bytes, SignedMessage]] = {}
-        self._queries: dict[bytes, Message] = {}
         self._given: dict[bytes, set[bytes]] = {}
         self._answer_at_ms: dict[bytes, int] = {}
         self._expected_ms = dict.fromkeys(self._nodes, 0)
@@ -175,7 +174,6 @@ class HeadForwarder:
             self._beat(message, turn)
             return
         if isinstance(body, HeadAsk):
-            self._queries[message.header.sender] = message
             addressees = [node for node in self._nodes if node != message.header.sender]
         else:
             assert isinstance(body, HeadReply)
@@ -183,12 +181,6 @@ class HeadForwarder:
         relay = HeadRelay(int(message.header.kind), message.signed)
         for node in addressees:
             turn.send(Kind.HEAD_RELAY, node, relay)
-
-    def greeted(self, node: bytes, turn: Turn) -> None:
-        """Send a node that has started the others' latest rollback queries, since it read none before the greeting."""
-        for asker, query in self._queries.items():
-            if asker != node and query.header.expires_at_ms >= turn.now.wall_ms:
-                turn.send(Kind.HEAD_RELAY, node, HeadRelay(int(Kind.HEAD_ASK), query.signed))
 
 
 def _asker(reply: HeadReply | ClockReply, nodes: tuple[bytes, ...], code: str) -> bytes:

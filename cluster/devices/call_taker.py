@@ -83,6 +83,9 @@ class CallTaker:
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """Handle a greeting or a call. All else is meant for the client's other connections, and is not verified."""
+        return self._gate.deliver(self._receive_one, sender, message, signature, now, entropy)
+
+    def _receive_one(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         turn = Turn(now, entropy, Head(), self._signer)
         with suppress(BadMessage):
             if sender in self._due_ms and header_of(message).kind in _READ_KINDS:

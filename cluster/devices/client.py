@@ -172,9 +172,9 @@ class Client(InquiringDevice):
     def cosign(self, request_id: bytes, additions: Cosigned, now: Now, entropy: bytes) -> Step:
         """Submit the signatures that external cosigners added to a partly signed request."""
         turn = self._turn(now, entropy)
-        topic = Topic(self.signing[request_id].subject.wallet.wallet_id, request_id)
+        wallet_id = self.signing[request_id].subject.wallet.wallet_id
         for coordinator in self._turning.all:
-            self._sent_once.send(topic, Kind.COSIGNED, coordinator, additions, turn)
+            turn.send(Kind.COSIGNED, coordinator, additions, wallet_id=wallet_id, request_id=request_id)
         return self._said(turn)
 
     def drill(self, wallet: Wallet, copy: bytes, now: Now, entropy: bytes) -> tuple[bytes, Step]:
@@ -202,9 +202,13 @@ class Client(InquiringDevice):
         nonce = turn.random()
         subject = read.as_in(self.roster).asked_with(nonce)
         intent = None if subject.intent is None else subject.intent.signed
-        topic = Topic(subject.wallet.wallet_id, subject.request_id)
-        body = Request(subject.psbt, subject.note, nonce, intent, subject.route.name)
-        self._sent_once.send(topic, Kind.TRIAL, self.coordinator, body, turn)
+        turn.send(
+            Kind.TRIAL,
+            self.coordinator,
+            Request(subject.psbt, subject.note, nonce, intent, subject.route.name),
+            wallet_id=subject.wallet.wallet_id,
+            request_id=subject.request_id,
+        )
         trial = self.trials[subject.request_id] = DryRunVerdicts(subject)
         return trial, self._said(turn)
 
@@ -360,7 +364,6 @@ class Client(InquiringDevice):
                 if message.header.sender == self.coordinator:
                     self.cluster.heard = self.cluster.greeted = True
                 check_versions(hello)
-                self.courier.greeted(message.header, turn)
                 self._exchanges.receive(message, turn)
             case Activity(entries=[entry]) if view is not None:
                 view.votes.add(entry, view.subject, self.roster, turn.now.wall_ms)

@@ -13,7 +13,7 @@ from typing import ClassVar, NotRequired, TypedDict, Unpack
 from msgspec.structs import replace
 
 from cluster.devices.failover import Failover
-from cluster.devices.greetings import Greetings, SentOnce
+from cluster.devices.greetings import Greetings
 from cluster.devices.payee_exchange import PayeeExchange
 from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
@@ -86,7 +86,6 @@ class Device(ABC):
             self.board, with_statements=lambda coordinator: is_approver, peers_only_reply=is_approver
         )
         self._greetings = Greetings(self.members.gate)
-        self._sent_once = SentOnce()
         self.payees = PayeeExchange(me, self._greetings)
 
     @property
@@ -118,16 +117,19 @@ class Device(ABC):
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """Handle an incoming message. An invalid one is ignored, and the reason is stored in `trouble`."""
+        return self.members.gate.deliver(self._receive_one, sender, message, signature, now, entropy)
+
+    def _receive_one(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         turn = self._turn(now, entropy)
         try:
             if sender not in self._turning.all:
                 raise BadMessage("letter-stranger", "the sender is not one of this device's coordinators")
             if self.members.gate.is_freeze_only(sender, message):
                 opened = open_message(message, signature, sender)
-                self._verifier.check(opened.header, now.wall_ms)
+                self._verifier.check(opened.header, now.wall_ms, is_ordered=False)
                 self._hear_freeze(opened)
                 return self._end(turn)
-            is_new = sender not in self.members.gate.admitted
+            is_new = sender not in self.members.gate.admitted or sender not in self._heard_at_ms
             self.members.admit(sender, message, signature, turn)
             opened = open_message(message, signature, sender)
             if isinstance(opened.body, Hello):
@@ -136,7 +138,6 @@ class Device(ABC):
             has_restarted = self._greetings.heard(opened.header)
             if has_restarted:
                 self._greet(turn, sender)
-            self._sent_once.heard(opened.header, turn)
             if is_new or has_restarted:
                 self._said_at_ms = None  # to resend at once what was withheld or dropped
             if (

@@ -24,7 +24,7 @@ from cluster.devices.polling import Polling
 from cluster.devices.service_call import ServiceCall
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
-from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.proposing import answer, propose
 from cluster.protocol.members.statements import Edits
@@ -49,7 +49,7 @@ from cluster.protocol.messages.kinds import (
 from cluster.protocol.messages.policy_queries import PolicyQueryRelay
 from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.messages.wallet_relay import WalletRelay, WalletRelayReply
+from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.journal import ApproverReplyRecord, RequestRecord, WalletComplete, WalletRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
@@ -242,9 +242,7 @@ class Person(Device):
         coordinators = tuple(key for key in self._turning.all if not self._greetings.is_refused(key))
         call = ServiceCall(turn.random(), request, coordinators)
         self._calls = dict([*self._calls.items(), (call.question, call)][-MAX_CALLS:])
-        topic, body = Topic(NO_ID, call.question), WalletRelay(request)
-        for coordinator in coordinators:
-            self._sent_once.send(topic, Kind.WALLET_RELAY, coordinator, body, turn)
+        call.ask(turn)
         return call, self._end(turn)
 
     @property

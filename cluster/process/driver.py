@@ -12,7 +12,6 @@ import select
 import signal
 import socket
 import threading
-from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from types import FrameType
@@ -23,6 +22,7 @@ import zmq
 from cluster.io.transport import Arrived, Links, Oversize, Pollable, check_size
 from cluster.process.clock import system_clock
 from cluster.process.control_socket import ControlServer
+from cluster.protocol.machine.held import Held
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Outgoing, Step
 from cluster.protocol.records.log import Record
 
@@ -49,11 +49,6 @@ IDLE_AFTER_MS = 20
 
 IDLE_EVERY_MS = 500
 """How long after a search that found no background work the loop does not wake for another."""
-
-HELD_MESSAGES = 64
-HELD_BYTES = 8 * 1024 * 1024
-HELD_MS = 20_000
-"""The limits on unsent messages queued for one unreachable peer: count, bytes and age."""
 
 Do = Callable[[Callable[[Now, bytes], Step]], object]
 """The type of `Driver.do`, which runs one step of the machine and commits it."""
@@ -101,35 +96,6 @@ class NoTranscript:
 
 Clock = Callable[[], Now]
 """Returns the current wall-clock and monotonic time."""
-
-
-class _Held:
-    """A bounded queue of unsent messages for one peer. It drops expired messages, and the oldest message when full."""
-
-    __slots__ = ("_messages", "_size")
-
-    def __init__(self) -> None:
-        self._messages: deque[tuple[int, Outgoing]] = deque()
-        self._size = 0
-
-    def __bool__(self) -> bool:
-        return bool(self._messages)
-
-    def add(self, outgoing: Outgoing, now_ms: int) -> None:
-        self._messages.append((now_ms + HELD_MS, outgoing))
-        self._size += len(outgoing.letter)
-        while len(self._messages) > HELD_MESSAGES or self._size > HELD_BYTES:
-            self._pop()
-
-    def flush(self, links: Links, now_ms: int) -> None:
-        while self._messages:
-            until, first = self._messages[0]
-            if until > now_ms and not links.send(first.addressee, first.letter, first.signature):
-                return
-            self._pop()
-
-    def _pop(self) -> None:
-        self._size -= len(self._messages.popleft()[1].letter)
 
 
 def _ignore_question(_: ApprovalPrompt) -> None:
@@ -192,7 +158,7 @@ class Driver:
         self._transcript = transcript
         self._idle_in_ms: int | None = 0
         self._idle_from_ms = 0
-        self._held: dict[bytes, _Held] = {}
+        self._held: dict[bytes, Held] = {}
         self._wake_at_ms: int | None = None
         self._polled: tuple[zmq.Poller, tuple[object, ...]] | None = None
         self._started = False
@@ -291,12 +257,12 @@ class Driver:
         if not held and self._links.send(outgoing.addressee, outgoing.letter, outgoing.signature):
             return
         if held is None:
-            held = self._held[outgoing.addressee] = _Held()
+            held = self._held[outgoing.addressee] = Held()
         held.add(outgoing, self._clock().monotonic_ms)
 
     def _flush(self) -> None:
         for addressee in tuple(self._held):
-            self._held[addressee].flush(self._links, self._clock().monotonic_ms)
+            self._held[addressee].flush(self._links.send, self._clock().monotonic_ms)
             if not self._held[addressee]:
                 del self._held[addressee]
 

@@ -6,8 +6,7 @@ from collections.abc import Iterable
 
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message, header_of
-from cluster.protocol.messages.hello import GREET_BACK
-from cluster.protocol.messages.kinds import NO_ID, Header, Kind
+from cluster.protocol.messages.kinds import NO_ID, Kind
 from cluster.protocol.messages.offline import BundleAsk, BundleReply, Outcome
 
 _BEST_FIRST = tuple(Outcome)
@@ -19,8 +18,6 @@ class Courier:
     def __init__(self) -> None:
         self.errand = NO_ID
         self._replies: dict[bytes, BundleReply | None] = {}
-        self._ask: BundleAsk | None = None
-        self._greeted_boots: dict[bytes, bytes] = {}
 
     def ask(self, ask: BundleAsk, coordinators: Iterable[bytes], turn: Turn) -> None:
         """Ask every coordinator for a bundle (file for an air-gapped signer), or submit that signer's answer.
@@ -28,25 +25,11 @@ class Courier:
         An answer goes only to the coordinator that made the bundle, because the online nodes reserved their
         nonces for that coordinator.
         """
-        self.errand, self._ask = turn.random(), ask
+        self.errand = turn.random()
         maker = None if ask.answer is None else header_of(ask.answer.letter).addressee
         self._replies = {identity: None for identity in coordinators if maker in {None, identity}}
         for coordinator in self._replies:
             turn.send(Kind.BUNDLE_ASK, coordinator, ask, session_id=self.errand)
-
-    def greeted(self, header: Header, turn: Turn) -> None:
-        """Ask again a coordinator that lacked this machine's greeting, and so dropped the request.
-
-        It asks for a greeting at each dropped message, but a repeat would begin the work anew. So each boot gets one.
-        """
-        if header.request_id != GREET_BACK:
-            return
-        coordinator = header.sender
-        is_new_boot = self._greeted_boots.get(coordinator) != header.boot_id
-        self._greeted_boots[coordinator] = header.boot_id
-        is_awaited = coordinator in self._replies and self._replies[coordinator] is None
-        if self._ask is not None and is_new_boot and is_awaited and not self.is_done:
-            turn.send(Kind.BUNDLE_ASK, coordinator, self._ask, session_id=self.errand)
 
     def receive(self, message: Message, reply: BundleReply) -> None:
         """Keep a coordinator's reply if it belongs to the current request."""

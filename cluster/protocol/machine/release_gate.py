@@ -2,26 +2,40 @@
 
 Only the signed header decides, so another release may change every body and add kinds. A hostile peer can claim any
 release, so a refusal grants nothing: the peer just counts as switched off. Only freezes pass.
+
+After a restart, messages can come before their sender's greeting. They wait for it, as they would for a connection.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections import defaultdict
+from collections.abc import Callable, Container
 
 from msgspec.structs import replace
 
-from cluster.protocol.machine.step import Notice, Outgoing, Step
+from cluster.protocol.machine.held import Held
+from cluster.protocol.machine.step import Notice, Now, Outgoing, Step, joined
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.board import Board
-from cluster.protocol.messages.codec import BadMessage, check_signature, header_of
+from cluster.protocol.messages.codec import (
+    BadMessage,
+    check_signature,
+    header_of,
+    open_message,
+    verify_signature,
+)
 from cluster.protocol.messages.hello import release_in
-from cluster.protocol.messages.kinds import Header, Kind
+from cluster.protocol.messages.kinds import KINDS, Header, Kind
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED, mismatch_text
+from curve import tagged_hash
 
 FREEZE_KINDS = frozenset({Kind.FREEZE, Kind.FREEZE_RELAY, Kind.FREEZE_RECEIPT, Kind.RUNNING_FREEZES})
 """The kinds that every release reads alike, so that a theft can be stopped in the middle of an upgrade."""
 
 _SENT_TO_ANY_RELEASE = FREEZE_KINDS | {Kind.HELLO, Kind.CHANNEL_FELLOW}
+
+Receive = Callable[[bytes, bytes, bytes, Now, bytes], Step]
+"""Handles one message, given as sender, message, signature, time and entropy."""
 
 
 class NotAdmitted(BadMessage):
@@ -44,6 +58,28 @@ class ReleaseGate:
         self.refused: dict[bytes, int] = {}
         """The peers that run another release, each with that release."""
         self._notified: set[bytes] = set()
+        self._received = defaultdict[bytes, Held](Held)
+        self._unsent = defaultdict[bytes, Held](Held)
+
+    def deliver(
+        self, receive: Receive, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes
+    ) -> Step:
+        """Pass a message to `receive`, which calls `check`. Before a greeting, pass the messages that waited for it."""
+        if sender not in self._received or not self._admits(sender, message, signature):
+            return receive(sender, message, signature, now, entropy)
+        self.admitted.add(sender)
+        # Each step needs entropy of its own, or two would draw the same nonce.
+        steps = [
+            receive(
+                sender,
+                held.letter,
+                held.signature,
+                now,
+                tagged_hash("assent/turn/held", entropy, bytes([at])),
+            )
+            for at, held in enumerate(self._received.pop(sender).unexpired(now.monotonic_ms))
+        ]
+        return joined([*steps, receive(sender, message, signature, now, entropy)])
 
     def check(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
         """Raise NotAdmitted unless a peer's latest `Hello`, which may be this message, states this release."""
@@ -53,7 +89,13 @@ class ReleaseGate:
         if hello is not None:
             self._note(sender, release_in(hello.session_id), turn)
         if sender not in self.admitted:
+            if sender not in self.refused:
+                self._received[sender].add(
+                    Outgoing(self._board.me, message, signature), turn.now.monotonic_ms
+                )
             raise NotAdmitted(self.text(sender), is_greeting=hello is not None)
+        if sender in self._unsent:
+            self._send_postponed(sender, turn)
 
     def is_freeze_only(self, sender: bytes, message: bytes) -> bool:
         """Return True for a message about a freeze from a peer that is not admitted. The caller must verify it.
@@ -74,6 +116,25 @@ class ReleaseGate:
             return step
         return replace(step, send=tuple(out for out in step.send if self._may_send(out, until_greeted)))
 
+    def postpone(self, step: Step, now_ms: int) -> Step:
+        """Act as `withhold` for all kinds, but keep the messages to a peer that has not greeted, until it does."""
+        for outgoing in step.send:
+            peer = outgoing.addressee
+            if peer not in self.admitted and peer not in self.refused and not self._may_send(outgoing, KINDS):
+                self._unsent[peer].add(outgoing, now_ms)
+        return self.withhold(step, until_greeted=KINDS)
+
+    def _send_postponed(self, peer: bytes, turn: Turn) -> None:
+        """Sign each message anew, because a greeting with a higher sequence number may have overtaken it."""
+        for outgoing in self._unsent.pop(peer).unexpired(turn.now.monotonic_ms):
+            own = open_message(outgoing.letter, outgoing.signature, self._board.me)
+            header = own.header
+            life_ms = header.expires_at_ms - turn.now.wall_ms
+            if life_ms > 0:
+                turn.send_about(
+                    header, header.kind, peer, own.body, session_id=header.session_id, life_ms=life_ms
+                )
+
     def _may_send(self, outgoing: Outgoing, until_greeted: Container[Kind]) -> bool:
         if outgoing.addressee in self.admitted:
             return True
@@ -91,6 +152,11 @@ class ReleaseGate:
         if peer not in self.refused:
             return f"{name_of(peer)} has not stated its release yet"
         return mismatch_text(name_of(peer), self.refused[peer], name_of(self._board.me))
+
+    def _admits(self, sender: bytes, message: bytes, signature: bytes) -> bool:
+        hello = self._hello_in(sender, message)
+        is_ours = hello is not None and release_in(hello.session_id) == RELEASE
+        return is_ours and verify_signature(sender, message, signature)
 
     def _hello_in(self, sender: bytes, message: bytes) -> Header | None:
         """Return the header of a `Hello` to this machine. An expired one counts, since a clock may be wrong."""
@@ -110,6 +176,8 @@ class ReleaseGate:
             return
         self.admitted.discard(peer)
         self.refused[peer] = release
+        self._received.pop(peer, None)
+        self._unsent.pop(peer, None)
         if peer not in self._notified:
             self._notified.add(peer)
             turn.notify(Notice(peer, "", self.text(peer), "version-mismatch"))

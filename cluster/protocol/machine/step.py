@@ -6,6 +6,8 @@ transmits `send`. Both are returned together, so a state machine cannot send bef
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec import Struct
 
 from cluster.protocol.records.log import Record
@@ -70,3 +72,14 @@ class Step(Struct, frozen=True):
     ask: tuple[ApprovalPrompt, ...] = ()
     notify: tuple[Notice, ...] = ()
     wake_at_ms: int | None = None
+
+
+def joined(steps: Sequence[Step]) -> Step:
+    """Return one step with the output of several consecutive ones."""
+    return Step(
+        tuple(record for step in steps for record in step.store),
+        tuple(outgoing for step in steps for outgoing in step.send),
+        tuple(prompt for step in steps for prompt in step.ask),
+        tuple(notice for step in steps for notice in step.notify),
+        steps[-1].wake_at_ms,
+    )

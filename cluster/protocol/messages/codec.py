@@ -335,8 +335,11 @@ class MessageVerifier:
         """
         return cls(cluster_id, public, frozenset(peers), frozenset(late), {})
 
-    def check(self, header: Header, wall_ms: int) -> None:
-        """Raise BadMessage if the message is for another cluster or addressee, has expired, or is a replay."""
+    def check(self, header: Header, wall_ms: int, *, is_ordered: bool = True) -> None:
+        """Raise BadMessage if the message is for another cluster or addressee, has expired, or is a replay.
+
+        Without `is_ordered` the sequence number is ignored: a freeze overtakes the messages that wait for a greeting.
+        """
         if header.cluster_id != self.cluster_id:
             raise BadMessage("letter-cluster", "the message belongs to another cluster")
         is_idempotent = header.kind in IDEMPOTENT
@@ -344,7 +347,7 @@ class MessageVerifier:
             raise BadMessage("letter-addressee", "the message is addressed to another party")
         if header.expires_at_ms < wall_ms and header.kind not in self.late:
             raise BadMessage("letter-expired", "the message expired before it arrived; check both clocks")
-        if is_idempotent:
+        if is_idempotent or not is_ordered:
             return
         boots = self._last_sequence.setdefault(header.sender, {})
         if header.sequence <= boots.get(header.boot_id, 0):

@@ -79,6 +79,9 @@ class Node(Handlers):
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """Handle a network message. An invalid message raises nothing, but is counted as a fault of `sender`."""
+        return self.members.sync.gate.deliver(self._receive_one, sender, message, signature, now, entropy)
+
+    def _receive_one(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         turn = self._turn(now, entropy)
         if self.next_roster is not None:  # the handlers would obey removed parties
             return self._step(turn)
@@ -410,10 +413,10 @@ class Node(Handlers):
             self.beats.clocks.receive(sender, opened.body.clock_ms, turn.now)
         self._verifier.check(opened.header, turn.now.wall_ms)
         if isinstance(opened.body, Hello) and opened.header.request_id == GREET_BACK:
-            self._send_hello(sender, turn)  # it would drop anything that came before this
+            self._send_hello(sender, turn)  # it reads nothing before that
             if not self._is_rescue_only(sender):
                 self.policies.heard.reconnected(turn)
-            return self.courier.greeted(opened.header, turn)
+            return None
         self.rejections.sync.heard(opened.header, turn.now.monotonic_ms)
         self.notes.heard(opened.header, turn.now.monotonic_ms)
         self.members.sync.heard(opened.header, turn.now.monotonic_ms)
@@ -433,7 +436,7 @@ class Node(Handlers):
         """Take a freeze through a coordinator of another release, which still counts as switched off."""
         if "coordinator" not in KINDS[message.header.kind].senders:
             raise BadMessage("letter-role", f"a coordinator may not send a {message.header.kind.name}")
-        self._verifier.check(message.header, turn.now.wall_ms)
+        self._verifier.check(message.header, turn.now.wall_ms, is_ordered=False)
         if self._is_rescue_only(message.header.sender):
             self._rescues.check(message)
         self._dispatch(message, turn)

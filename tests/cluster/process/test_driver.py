@@ -23,7 +23,8 @@ from cluster.io.transport import (
     NodeLinks,
 )
 from cluster.process.control_socket import ControlServer, control_call
-from cluster.process.driver import HELD_BYTES, HELD_MESSAGES, HELD_MS, Driver, system_clock
+from cluster.process.driver import Driver, system_clock
+from cluster.protocol.machine.held import HELD_BYTES, HELD_MESSAGES, HELD_MS
 from cluster.protocol.machine.step import ApprovalPrompt, Now, Outgoing, Step
 from cluster.protocol.records.log import NO_WALLET, Record
 
