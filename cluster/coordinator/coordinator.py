@@ -23,6 +23,7 @@ from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.payments import PaymentDesk
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
+from cluster.coordinator.postponed import Postponed
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.queries import QueryHandler
 from cluster.coordinator.rebuilding import RebuildingHandler
@@ -115,6 +116,7 @@ class Coordinator:
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, coordinators, _LATE)
         self.board = Board(roster.first, identity.public)
         self.members = MemberSync(self.board, with_statements=self.board.hears)
+        self._postponed = Postponed(self.members.gate, identity.public)
         self.presence = Presence(SCHEMES, roster, self.members)
         self.keygen = KeygenHandler(roster, self.presence)
         self.signing = SigningHandler(roster, self.presence, self.keygen.wallets, records)
@@ -327,7 +329,7 @@ class Coordinator:
         )
         wakes = [wake for wake in ticks if wake is not None]
         self.head = turn.head
-        return self.members.gate.postpone(turn.step(min(wakes, default=None)), turn.now.monotonic_ms)
+        return self._postponed.keep(turn.step(min(wakes, default=None)), turn.now.monotonic_ms)
 
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
         self.members.assemble(self._wallet_proofs, turn)
@@ -419,6 +421,7 @@ class Coordinator:
             if refusal.is_greeting and self.roster.node(sender):
                 self._freeze_bridge.greeted(sender, turn)
             raise
+        self._postponed.send(sender, turn)
 
     def _note_heard(self, header: Header, turn: Turn) -> None:
         self.members.heard(header, turn.now.monotonic_ms)

@@ -21,11 +21,10 @@ from cluster.protocol.messages.codec import (
     BadMessage,
     check_signature,
     header_of,
-    open_message,
     verify_signature,
 )
 from cluster.protocol.messages.hello import release_in
-from cluster.protocol.messages.kinds import KINDS, Header, Kind
+from cluster.protocol.messages.kinds import Header, Kind
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED, mismatch_text
 from curve import tagged_hash
 
@@ -59,7 +58,6 @@ class ReleaseGate:
         """The peers that run another release, each with that release."""
         self._notified: set[bytes] = set()
         self._received = defaultdict[bytes, Held](Held)
-        self._unsent = defaultdict[bytes, Held](Held)
 
     def deliver(
         self, receive: Receive, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes
@@ -94,8 +92,6 @@ class ReleaseGate:
                     Outgoing(self._board.me, message, signature), turn.now.monotonic_ms
                 )
             raise NotAdmitted(self.text(sender), is_greeting=hello is not None)
-        if sender in self._unsent:
-            self._send_postponed(sender, turn)
 
     def is_freeze_only(self, sender: bytes, message: bytes) -> bool:
         """Return True for a message about a freeze from a peer that is not admitted. The caller must verify it.
@@ -114,28 +110,10 @@ class ReleaseGate:
         """
         if all(outgoing.addressee in self.admitted for outgoing in step.send):
             return step
-        return replace(step, send=tuple(out for out in step.send if self._may_send(out, until_greeted)))
+        return replace(step, send=tuple(out for out in step.send if self.may_send(out, until_greeted)))
 
-    def postpone(self, step: Step, now_ms: int) -> Step:
-        """Act as `withhold` for all kinds, but keep the messages to a peer that has not greeted, until it does."""
-        for outgoing in step.send:
-            peer = outgoing.addressee
-            if peer not in self.admitted and peer not in self.refused and not self._may_send(outgoing, KINDS):
-                self._unsent[peer].add(outgoing, now_ms)
-        return self.withhold(step, until_greeted=KINDS)
-
-    def _send_postponed(self, peer: bytes, turn: Turn) -> None:
-        """Sign each message anew, because a greeting with a higher sequence number may have overtaken it."""
-        for outgoing in self._unsent.pop(peer).unexpired(turn.now.monotonic_ms):
-            own = open_message(outgoing.letter, outgoing.signature, self._board.me)
-            header = own.header
-            life_ms = header.expires_at_ms - turn.now.wall_ms
-            if life_ms > 0:
-                turn.send_about(
-                    header, header.kind, peer, own.body, session_id=header.session_id, life_ms=life_ms
-                )
-
-    def _may_send(self, outgoing: Outgoing, until_greeted: Container[Kind]) -> bool:
+    def may_send(self, outgoing: Outgoing, until_greeted: Container[Kind]) -> bool:
+        """Return False for a message that `withhold` drops."""
         if outgoing.addressee in self.admitted:
             return True
         is_node = self._board.roster.node(outgoing.addressee) is not None
@@ -177,7 +155,6 @@ class ReleaseGate:
         self.admitted.discard(peer)
         self.refused[peer] = release
         self._received.pop(peer, None)
-        self._unsent.pop(peer, None)
         if peer not in self._notified:
             self._notified.add(peer)
             turn.notify(Notice(peer, "", self.text(peer), "version-mismatch"))
