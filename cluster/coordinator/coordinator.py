@@ -249,10 +249,6 @@ class Coordinator:
             self.complaints.reject(sender, bad, turn)
         return self._end(turn)
 
-    def submit(self, message: bytes, signature: bytes, sender: bytes, now: Now, entropy: bytes) -> Step:
-        """Handle a client's signed request that arrived as a file, as if it had come over the network."""
-        return self.receive(sender, message, signature, now, entropy)
-
     def answer_wallet_request(
         self, request: Message, reply: WalletRelayReply, now: Now, entropy: bytes
     ) -> Step:

@@ -89,10 +89,7 @@ class CallTaker:
         turn = Turn(now, entropy, Head(), self._signer)
         with suppress(BadMessage):
             if sender in self._due_ms and header_of(message).kind in _READ_KINDS:
-                was_admitted = sender in self._gate.admitted
                 self._gate.check(sender, message, signature, turn)
-                if not was_admitted:
-                    self._due_ms[sender] = 0
                 opened = open_message(message, signature, sender)
                 self._verifier.check(opened.header, now.wall_ms)
                 self._handle(opened, turn)
@@ -113,6 +110,7 @@ class CallTaker:
     def _handle(self, message: Message, turn: Turn) -> None:
         header, body = message.header, message.body
         if isinstance(body, Hello):
+            self._due_ms[header.sender] = 0
             if header.request_id == GREET_BACK:
                 self.connected(header.sender)
             self.may_lack_links |= self._boot_ids.get(header.sender, header.boot_id) != header.boot_id

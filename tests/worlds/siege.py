@@ -230,13 +230,15 @@ class Siege:
         return self.evil.propose(self.names[role], request)
 
     def _heard[T](self, role: str, tell: Callable[[str, T], list[Message]], what: T) -> str:
-        """Summarise a node's reply, or its new complaints if it does not reply."""
+        """Summarise a node's reply, or else its new complaints, or else why it has dropped messages."""
         disk = self.world.seats[self.names[role]].disk
         height = len(disk)
         answers = tell(role, what)
         if answers:
             return self._word(answers)
         complaints = [entry.code for entry in map(read, disk[height:]) if isinstance(entry, ComplaintRecord)]
+        if not complaints and (dropped := self.world.node(self.names[role]).complaints.dropped):
+            return " ".join(("drops:", *(code for _, code in dropped)))
         return " ".join(("complains:", *complaints))
 
     def said(self, request: SignedMessage) -> str:

@@ -28,7 +28,7 @@ class Held:
         """Append a message."""
         self._messages.append((now_ms + HELD_MS, message))
         self._size += len(message.letter)
-        while len(self._messages) > HELD_MESSAGES or self._size > HELD_BYTES:
+        while len(self._messages) > HELD_MESSAGES or self._size > HELD_BYTES or self._has_expired(now_ms):
             self._pop()
 
     def flush(self, send: Callable[[bytes, bytes, bytes], bool], now_ms: int) -> None:
@@ -42,6 +42,9 @@ class Held:
     def unexpired(self, now_ms: int) -> list[Outgoing]:
         """Return the messages in order."""
         return [message for until_ms, message in self._messages if until_ms > now_ms]
+
+    def _has_expired(self, now_ms: int) -> bool:
+        return bool(self._messages) and self._messages[0][0] <= now_ms
 
     def _pop(self) -> None:
         self._size -= len(self._messages.popleft()[1].letter)

@@ -48,7 +48,7 @@ BOTH: dict[str, str] = {
     "sighash 0x82": "sighash-type",
     "sighash 0x83": "sighash-type",
     "sighash 0xff": "sighash-type",
-    "an unknown client": "complains: request-stranger",
+    "an unknown client": "drops: request-stranger",
     "a person for a client": "complains: request-stranger",
     "a node for a client": "request-stranger",
     "an expired request": "request-expired",

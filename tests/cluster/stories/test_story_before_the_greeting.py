@@ -5,6 +5,8 @@ from contextlib import contextmanager
 import pytest
 from worlds.air_gapped import SafeWorld, needing
 from worlds.changing import ChangingWorld
+from worlds.members import DAY_MS, MemberWorld
+from worlds.nodes import OPEN
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import payment
 from worlds.world import World
@@ -158,6 +160,30 @@ def test_a_node_that_restarts_while_the_others_sign_learns_of_the_payment():
         world.restart("node2")
     world.run(ms=3_000)
     assert [record.kind for record in world.seats["node2"].disk].count("final") == 1
+
+
+@pytest.mark.parametrize("act", ["pay", "dry run", "drill", "new wallet"])
+def test_a_node_accuses_nobody_for_a_message_of_a_client_that_joined_while_it_was_off(act):
+    world = MemberWorld(OPEN)
+    world.wallet = wallet = world.make_wallet()
+    world.stop("node2")
+    shop = world.newcomer("shop", "client")
+    world.vote(world.propose_members("node0", world.edits(shop)), "node1")
+    world.wait(15 * DAY_MS)
+    world.admit_client("shop", shop)
+    if act == "pay":
+        world.request(wallet, payment(wallet))
+    elif act == "dry run":
+        dry_run(world)
+    elif act == "drill":
+        _, step = world.client.drill(wallet, copy_digest(wallet), world.now, world.entropy())
+        world.perform("client", step)
+    else:
+        world.propose(world.charter(1, "second"))
+    world.run(ms=9_000)
+    world.restart("node2")
+    world.run(ms=6_000)
+    assert not complaints(world)
 
 
 def test_an_import_that_no_coordinator_took_is_not_repeated_the_next_day():

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.codec import Message, WrongParty, open_inner
 from cluster.protocol.messages.kinds import MAX_CODES, Decision, DryRunRelay, DryRunReply, Kind, Request
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.bill_questions import FORGOTTEN, QUESTIONS_PER_DRY_RUN, asked_script
@@ -52,7 +52,7 @@ class DryRunHandler:
         inner = open_inner(message.body.letter, Kind.TRIAL)
         header = inner.header
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
-            raise BadMessage("request-stranger", "the dry run is not from an enrolled client")
+            raise WrongParty("request-stranger", "the dry run is not from an enrolled client", header.sender)
         if self._judge.suspensions.fault(header.sender, header.wallet_id):
             return
         wallet = self._wallets.get(header.wallet_id)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, open_inner
 from cluster.protocol.messages.kinds import (
     Busy,
     Gone,
@@ -54,7 +54,9 @@ def may_rescue(judge: Judge, wallet_id: bytes, spend: Spend) -> bool:
 def check_asker(roster: Roster, inner: Message) -> None:
     """Raise BadMessage unless the request is for this cluster and its sender is a client or node in the roster."""
     if roster.role_of(inner.header.sender) not in {"client", "node"}:
-        raise BadMessage("request-stranger", "the request is not from an enrolled client")
+        raise WrongParty(
+            "request-stranger", "the request is not from an enrolled client", inner.header.sender
+        )
     if inner.header.cluster_id != roster.cluster_id:
         raise BadMessage("letter-cluster", "the request belongs to another cluster")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import islice
 
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.codec import Message, WrongParty, open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
 from cluster.protocol.requests.query_limit import QueryLimit
@@ -36,7 +36,7 @@ class SwapHandler:
         header, query = inner.header, inner.body
         assert isinstance(query, SwapsAsk)
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
-            raise BadMessage("request-stranger", "the query is not from an enrolled client")
+            raise WrongParty("request-stranger", "the query is not from an enrolled client", header.sender)
         if self._judge.suspensions.fault(header.sender, header.wallet_id):
             return
         if header.expires_at_ms < turn.now.wall_ms or not self._tries.try_acquire(

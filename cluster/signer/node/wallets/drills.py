@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, open_inner
 from cluster.protocol.messages.drills import (
     MAX_ROUNDS,
     DrillFinal,
@@ -127,7 +127,9 @@ class DrillHandler:
     def _propose(self, message: Message, body: DrillPropose, turn: Turn) -> None:
         inner = open_inner(body.request, Kind.DRILL_REQUEST)
         if self._roster.client(inner.header.sender) is None:
-            raise BadMessage("drill-stranger", "the drill is not from an enrolled client")
+            raise WrongParty(
+                "drill-stranger", "the drill is not from an enrolled client", inner.header.sender
+            )
         if self._judge.suspensions.fault(inner.header.sender, inner.header.wallet_id):
             return
         request = read_request(inner, self._roster.cluster_id, turn.now.wall_ms)

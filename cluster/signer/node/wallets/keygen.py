@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from cluster.protocol.machine.parts import RESTART_NEEDED
 from cluster.protocol.machine.step import ApprovalPrompt
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, open_inner
 from cluster.protocol.messages.hello import MAX_GREETED
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -124,7 +124,7 @@ class KeygenHandler:
         inner = open_inner(request, Kind.KEYGEN_REQUEST)
         client = inner.header.sender
         if self._roster.client(client) is None and not self._roster.has_left(client):
-            raise BadMessage("keygen-stranger", "the proposal is not from an enrolled client")
+            raise WrongParty("keygen-stranger", "the proposal is not from an enrolled client", client)
         if inner.header.cluster_id != self._roster.cluster_id:
             raise BadMessage("letter-cluster", "the proposal belongs to another cluster")
         assert isinstance(inner.body, KeygenRequest)
