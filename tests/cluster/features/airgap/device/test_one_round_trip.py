@@ -86,7 +86,7 @@ def test_a_node_that_is_cut_off_finishes_it_when_it_is_back(world):
 
 
 @pytest.mark.parametrize("asker", ["client", "node0"])
-def test_a_coordinator_that_restarted_unnoticed_is_asked_once_more(world, asker):
+def test_a_coordinator_that_restarted_unnoticed_answers_the_first_ask(world, asker):
     asks = []
 
     def count_asks(one):
@@ -97,7 +97,7 @@ def test_a_coordinator_that_restarted_unnoticed_is_asked_once_more(world, asker)
     world.hook = count_asks
     assert world.errand(BundleAsk((world.key("node2"),)), asker).outcome is Outcome.READY
     world.run(ms=6_000)
-    assert len(asks) == 2
+    assert len(asks) == 1
 
 
 def test_lost_nonces_mean_another_export(world):
