@@ -165,9 +165,10 @@ class ChannelHandler:
         return not kinds <= _ONLY_SIGNING
 
     def greeted(self, coordinator: bytes, boot_id: bytes) -> None:
-        """Make the addresses and reports due for a coordinator that has restarted."""
+        """Make the addresses, the reports and any news of a freeze due for a coordinator that has restarted."""
         if self._boots.get(coordinator) != boot_id:
             self._boots[coordinator] = boot_id
+            self._told_frozen.clear()
             self.addresses.greeted(coordinator)
             for wallet_id in self.members:
                 self._reported.pop((coordinator, wallet_id), None)
