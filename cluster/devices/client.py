@@ -260,9 +260,13 @@ class Client(InquiringDevice):
 
     # Internals.
 
+    @property
+    def _may_request(self) -> bool:
+        return self.coordinator in self.members.gate.admitted
+
     def _note_sent(self, backoff: Backoff, now: Now, size: int = 0) -> None:
         """Begin the pause before a resend, unless the request is withheld. That one is due at the greeting."""
-        if self.coordinator in self.members.gate.admitted:
+        if self._may_request:
             backoff.sent(now.monotonic_ms, size)
 
     def _follow_shares(self) -> None:
@@ -316,6 +320,8 @@ class Client(InquiringDevice):
             plan.backoff.reset()
 
     def _resend(self, turn: Turn) -> list[Outgoing]:
+        if not self._may_request:
+            return []
         return self._ask_about(self._following.take_queued(self.coordinator, turn.now), turn)
 
     def _ask_about(self, views: Sequence[SigningView], turn: Turn) -> list[Outgoing]:
@@ -333,6 +339,9 @@ class Client(InquiringDevice):
         """Poll the coordinator about open requests. Return the messages that it has not confirmed, for resending."""
         wall_ms = turn.now.wall_ms
         self._repeat_inquiries(turn)
+        if not self._may_request:  # a withheld request must not begin its pause
+            self._query("state", turn, self.coordinator)
+            return []
         unheard: list[SignedMessage] = []
         asked = []
         polled = self._following.begin_round(self.coordinator, turn.now)

@@ -290,5 +290,6 @@ def test_a_withheld_request_is_sent_as_soon_as_the_coordinator_greets(world, kin
     kinds = set()
     world.hook = lambda sent: kinds.add(header_of(sent.letter).kind) or [sent]
     world.perform("client", step)
+    world.perform("client", client.repeat_now(world.now, world.entropy()))  # which must not begin a pause
     assert world.run(lambda: kind in kinds)
     assert world.now.monotonic_ms - started_ms < FIRST_PAUSE_MS
