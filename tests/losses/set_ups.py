@@ -116,7 +116,8 @@ def make(set_up: SetUp, root: Path) -> Made:
     (root / "clock").write_bytes(bytes(8))
     devices = Devices(root, set_up.nodes, set_up.treasurers)
     owners = devices.people = {name: Owner(root, name) for name in devices.people}
-    owners[devices.host].starts_as_release_2 = set_up.earlier
+    for owner in owners.values():
+        owner.starts_as_release_2 = set_up.earlier
     rescue = () if set_up.earlier else ("--rescue-to", RESCUE)
     options = ("--set-up", set_up.name, *rescue, *(AMOUNTS if set_up.name == "tiers" else ()))
     phone = Handset(root)

@@ -35,14 +35,15 @@ def install(path):
 
 
 def hand_out_earlier_policies():
-    """Make `assent start`, and the coordinator that it starts, plan with the ready policies of release 2."""
-    from assent._device.joining import server, start
+    """Make `assent start`, its coordinator and `assent join` use the ready policies of release 2."""
+    from assent._device.joining import owner, server, start
     from assent_migrations.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
     from cluster.features.pairing.protocol.set_ups import SET_UPS
 
     SET_UPS.update(EARLIER_SET_UPS)
     texts = {**start.built_in_policy_texts(), **EARLIER_POLICIES}
-    server.built_in_policy_texts = start.built_in_policy_texts = lambda: texts
+    for module in (owner, server, start):
+        module.built_in_policy_texts = lambda: texts
 
 
 if "LOSSES_CLOCK" in os.environ:
