@@ -3,7 +3,7 @@
 
 import pytest
 from worlds.crossing import CrossingWorld
-from worlds.evil import resigned
+from worlds.evil import deliver_greeted, resigned
 from worlds.proofs import convicted, files_of
 
 from cluster.protocol.members.nodes import Exit
@@ -54,7 +54,7 @@ def test_a_node_from_an_old_disk_does_not_accuse_the_coordinator_of_a_later_orde
 
     world.seats["node0"].disk[:] = disk
     world.restart("node0")
-    world.deliver(order)
+    deliver_greeted(world, order)
     assert not world.node("node0").roster.shares and not world.signatures("node0", view)
     assert not files_of(world, "node0") and not world.accusations()
     assert gone_codes(world, "node0") == {"order-epoch"}
