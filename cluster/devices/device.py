@@ -155,9 +155,10 @@ class Device(ABC):
             else:
                 self._handle(opened, turn)
             self._turning.heard(sender, now.monotonic_ms)
-        except NotAdmitted as refusal:
-            self.trouble = self.members.gate.text(sender)
-            if not refusal.is_greeting and sender not in self.members.gate.refused:
+        except NotAdmitted:
+            if sender in self.members.gate.refused:
+                self.trouble = self.members.gate.text(sender)
+            else:
                 self._greet(turn, sender)
         except BadMessage as bad:
             self.trouble = one_line(str(bad))

@@ -82,9 +82,9 @@ class Rescue:
             identity=world.seats[world.gatherer].identity, boot_id=world.entropy()[:16], wallet=wallet,
             features=COORDINATOR_FEATURES,
         )  # fmt: skip
-        self.carry(self.machine.start(world.now, world.entropy()))
         self.subject, step = self.machine.ask(psbt, world.now, world.entropy(), life_ms=24 * HOUR_MS)
         self.carry(step)
+        self.carry(self.machine.start(world.now, world.entropy()))
 
     def carry(self, step: Step) -> None:
         """Deliver a step's messages and all replies, until none are left."""

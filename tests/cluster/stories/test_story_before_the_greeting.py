@@ -127,6 +127,16 @@ def test_a_freeze_that_overtakes_a_waiting_message_does_not_make_it_a_replay(wor
     assert world.run(lambda: len(trial.said) == 3, ms=3_000) and not complaints(world)
 
 
+def test_a_client_notes_no_trouble_for_a_message_that_waits(world):
+    dry_run(world)
+    world.step()  # the coordinator has it
+    with disconnected(world, "client"):
+        world.run(ms=100)
+        world.restart("client")
+    world.run(ms=1_000)
+    assert world.client.trouble == ""
+
+
 def test_an_approvers_call_reaches_a_coordinator_that_has_just_restarted():
     world = ChangingWorld()
     world.restart("coord")
