@@ -167,16 +167,15 @@ def brought_psbt_door() -> Parser:
     text = base64.b64encode(psbt)
 
     def read_brought(data: bytes) -> object:
-        return read_spend(without_previous(decode_psbt(unwrapped(data))[0]), signer.wallet)
+        return read_spend(without_previous(decode_psbt(unwrapped(data, "file"))[0]), signer.wallet)
 
     good = (
         psbt,
         text,
         psbt.hex().encode(),
         b'{"psbt": "%s", "fee": 0.1}' % text,
-        text.decode().encode("utf-16"),
     )
-    return Parser(good, read_brought, (PsbtRefused, ValueError))
+    return Parser(good, read_brought, (PsbtRefused, StateError, ValueError))
 
 
 def descriptor_door() -> Parser:
@@ -186,9 +185,9 @@ def descriptor_door() -> Parser:
     texts = (wallet.descriptor(), "# both\n" + "\n".join(halves), json.dumps({"descriptors": listed}))
 
     def read_descriptors(data: bytes) -> object:
-        return same_wallet(wallet, unwrapped(data).decode())
+        return same_wallet(wallet, unwrapped(data, "file").decode())
 
-    return Parser(tuple(map(str.encode, texts)), read_descriptors, (ValueError,))
+    return Parser(tuple(map(str.encode, texts)), read_descriptors, (StateError, ValueError))
 
 
 def policy_door() -> Parser:

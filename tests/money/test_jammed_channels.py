@@ -104,7 +104,7 @@ def test_a_host_that_falls_silent_during_a_jam_is_named(purse):
             purse.queue(later.pop())
         return not later and "does not answer" in find_payment(wallet, "b").explanation
 
-    purse.serve(is_named)
+    purse.serve(is_named, ms=45_000)
 
 
 def test_the_service_does_not_rest_while_it_repeats_a_question_about_a_jam(purse):

@@ -154,6 +154,7 @@ def test_a_repeat_opens_a_second_channel_only_with_again(host):
     assert host.open()["id"] == first["id"]
     host.confirm()
     assert (host.open()["id"], host.open()["phase"]) == (first["id"], "open")
+    host.pocket.earn(COIN_SATS)  # the open channel needs a confirmed coin for a forced close
     second = host.open("--again")
     assert host.open("--again")["id"] == second["id"] != first["id"]
     assert host.count(OpenChannel) == 2
