@@ -105,10 +105,13 @@ PHONE_HOME = """Promise.all(
     warnings: [], lines: [], expires_at_ms: Date.now() + 60_000,
   }));
   window.resets = 0;
-  const reply = async () => ({
-    open: requests, pending: requests.slice(21 - asking), wallets: [{ name: "daily", stage: "complete" }],
-    resharings: [], alarms: [], changes: [], members: [], payees: [],
-  });
+  const reply = async ({ do: verb, most = Infinity }) => {
+    const listed = verb === "pending" ? requests.slice(21 - asking) : requests;
+    return {
+      open: listed.slice(-most), pending: listed.slice(-most), left_out: listed.slice(0, -most).map(({ id }) => id),
+      wallets: [{ name: "daily", stage: "complete" }], resharings: [], alarms: [], changes: [], members: [], payees: [],
+    };
+  };
   const phone = { act: async () => ({ alarms: [], wallets: [] }), addEventListener() {} };
   const chores = { every() {}, reset() { resets++; } };
   const app = { state: { desk: true }, again() {}, has() {}, ask: reply, phone, chores };
