@@ -273,7 +273,7 @@ class Handlers:
         if not self._is_rescue_only(coordinator):
             self.routers.append(coordinator)
         if self.channel_duties is not None:
-            self.channel_duties.greeted(coordinator, message.header.boot_id)
+            self.channel_duties.greeted(coordinator, message.header.boot_id, turn.now.monotonic_ms)
         self.policies.greeted(message, turn)
         if self.policies.payee_gate is not None:
             self.policies.payee_gate.greeted(message.header, is_rescue_only=self._is_rescue_only(coordinator))

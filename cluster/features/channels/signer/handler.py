@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection
 from functools import partial
 
@@ -19,6 +20,7 @@ from cluster.features.channels.signer.fellows import Fellows
 from cluster.features.channels.signer.member import Member
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.secrets import ChannelSecrets
+from cluster.protocol.machine.pacing import RateLimit
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages import codec
 from cluster.protocol.messages.channels import ChannelPayload
@@ -76,6 +78,7 @@ class ChannelHandler:
         self.exchanges: dict[bytes, Exchange] = {}
         Exchange.register(self.fellows, self.exchanges)
         self._boots: dict[bytes, bytes] = {}
+        self._restarts = defaultdict[bytes, RateLimit](partial(RateLimit, 2, REPORT_EVERY_MS))
         self._told_frozen: set[bytes] = set()
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
@@ -164,11 +167,13 @@ class ChannelHandler:
         turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
         return not kinds <= _ONLY_SIGNING
 
-    def greeted(self, coordinator: bytes, boot_id: bytes) -> None:
+    def greeted(self, coordinator: bytes, boot_id: bytes, now_ms: int) -> None:
         """Make the addresses, the reports and any news of a freeze due for a coordinator that has restarted."""
         if self._boots.get(coordinator) != boot_id:
             self._boots[coordinator] = boot_id
-            self._told_frozen.clear()
+            # A heartbeat goes to all coordinators, and a flood of them would hide the peers' echoes.
+            if self._restarts[coordinator].take(now_ms):
+                self._told_frozen.clear()
             self.addresses.greeted(coordinator)
             for wallet_id in self.members:
                 self._reported.pop((coordinator, wallet_id), None)

@@ -80,7 +80,7 @@ class ChannelDuties(Protocol):
     def needs_anchor(self) -> bool:
         """True if every commit must move the anchor file."""
 
-    def greeted(self, coordinator: bytes, boot_id: bytes) -> None:
+    def greeted(self, coordinator: bytes, boot_id: bytes, now_ms: int) -> None:
         """Make the reports to a coordinator due, if it has restarted."""
 
     def repeat(self, turn: Turn) -> None:

@@ -67,6 +67,18 @@ def test_an_approved_payment_gets_no_htlc_in_a_freeze_and_the_next_pays_right_af
     assert world.settle_orders(world.ordered())[0].preimage
 
 
+def test_a_coordinator_that_claims_many_restarts_gets_few_extra_heartbeats():
+    world = Payers()
+    freeze(world, "node0")
+    node, sent = world.node("node0"), 0
+    for boot in range(20):
+        node.channel_duties.greeted(
+            world.seats[HOST].identity.public, bytes([boot]) * 16, world.now.monotonic_ms
+        )
+        sent += node.channel_duties.is_heartbeat_due()
+    assert 1 <= sent <= 2
+
+
 def test_a_freeze_of_all_wallets_stops_an_approved_payment():
     world = Payers(3, 4)
     order = approved_while_the_peer_is_away(world)
