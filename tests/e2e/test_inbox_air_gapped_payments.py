@@ -90,9 +90,10 @@ def test_a_payment_whose_bundle_is_damaged_or_was_not_kept_can_still_be_refused(
     at.see("The amount: ")
     at.kill()
     [kept] = root_of(devices, "offline").path.glob(f"request-{request}*.bundle")
-    kept.unlink()  # release 13 kept none
+    kept.unlink()
     assert "`assent offline sign` with its bundle" in typed(devices, "offline", "pending")
     assert f"offline export {request}" in typed(devices, "offline", "approve", request, exits=3)
+    kept.touch(0o600)
     kept.write_bytes(Path(safe.there).read_bytes()[:-1])
     assert "damaged" in typed(devices, "offline", "approve", request, exits=2)
     assert f"offline export {request}" in typed(devices, "offline", "refuse", request)

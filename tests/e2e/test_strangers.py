@@ -75,7 +75,11 @@ def until(endpoint: NodeEndpoint, *states: LinkState) -> LinkState:
 
 
 def status(cluster: CrashCluster, name: str) -> dict[str, object]:
-    return dict(cluster.ask(name, {"do": "status"}))
+    shown = dict(cluster.ask(name, {"do": "status"}))
+    shown.get("traffic", {}).pop(
+        "unsent", None
+    )  # a starting coordinator retries its greetings to stopped nodes
+    return shown
 
 
 def test_an_unknown_curve_key_is_refused(cluster: CrashCluster) -> None:

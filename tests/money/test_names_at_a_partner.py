@@ -14,12 +14,12 @@ from cluster.coordinator.catch_up import GATHER_MS
 GROWING = OPEN.replace("48h}", "1s, payees: known}") + "lists: {known: [own]}\n"
 
 
-def add_acme(world, to: str) -> None:
+def add_acme(world, to: str, name: str = "acme") -> None:
     """Replace any earlier payee with one at this address."""
-    for name in world.node_names:
-        world.propose_policy(name, GROWING)
+    for node in world.node_names:
+        world.propose_policy(node, GROWING)
     world.run(ms=500)
-    payee_id = Proposing.propose_payee(world, "node0", to, "acmé")
+    payee_id = Proposing.propose_payee(world, "node0", to, name)
     Proposing.reply(world, payee_id, "node1", "node2")
     world.run(ms=2_000)
 
@@ -37,9 +37,9 @@ def test_a_name_that_has_moved_to_another_address_pays_nothing_until_its_old_lab
             partner, "pay", "acme\u0301", "5_000sat", "--fee", "2sat/vB"
         )  # as macOS writes the accent
         home.world.run(ms=GATHER_MS)  # no cooldown ends before the new coordinator lets the nodes catch up
-        add_acme(home.world, ACME)
+        add_acme(home.world, ACME, "acmé")
         assert ACME in str(pay()["payment"])
-        add_acme(home.world, OTHER)
+        add_acme(home.world, OTHER, "acmé")
         error = pay("--key", "next", fails=2)["error"]
         assert error["code"] == "payee-name-taken"
         assert OTHER in partner.said + str(error)
