@@ -39,6 +39,7 @@ class System(types.ModuleType):
 
 resource.setrlimit, socket.socket.getsockopt, ctypes.CDLL.__getitem__ = setrlimit, getsockopt, call_of
 sys.__class__ = System
+del vars(sys)["platform"]  # warm byte code would read it there, past the property
 del os.O_PATH, os.fdatasync, os.sched_getaffinity, os.eventfd, os.pipe2, time.CLOCK_BOOTTIME
 del socket.AF_NETLINK, socket.SO_PEERCRED, socket.SOCK_NONBLOCK, socket.SOCK_CLOEXEC
 """
