@@ -57,3 +57,14 @@
 
 # The policy engine, the judge and transactions.
 "policy/judging/proofs.py _is_empty: spend.proof is None": Only `judge` in policy/judging/judge.py leads here, and only if `_is_proof` has found a proof in the spend.
+"policy/judging/deciding.py _people: not reasons": It only adds the sentence that a tier has all its approvers.
+
+# Decoding, and choices that refuse nothing.
+"cluster/protocol/members/statements.py read_statement: (current := upgraded(statement.body, Proposal | NodeProposal)) == statement.body": &twice >-
+  Without it, the same bytes are decoded once more, and refused with the same error.
+"cluster/protocol/messages/codec.py decode: (current := upgraded(data, kind)) == data": *twice
+"cluster/protocol/messages/codec.py _body: (current := upgraded_body(data, KINDS[kind].body)) == data": *twice
+"cluster/protocol/roster/serving_client.py default_client: (paired := paired_client(roster)) is not None": >-
+  It picks the client that a device asks by default, and refuses nothing.
+"cluster/features/channels/signer/membership.py fault: self.admits_loss and (lost := self.continuity.fault())": >-
+  The next line refuses with the same tag, in other words.

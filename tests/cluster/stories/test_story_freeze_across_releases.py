@@ -4,8 +4,11 @@ import pytest
 from worlds.members import DAY_MS, HOUR_MS, MemberWorld
 from worlds.other_release import greet_as, restart_as
 from worlds.policed import FRIENDS
+from worlds.refusals import refuses
 from worlds.seated_phone import SeatedPhone
 from worlds.spends import STRANGER, payment
+from worlds.wire import Envelope
+from worlds.world import World
 
 from cluster.errors import PeerError
 from cluster.process.coordinator_watches import for_phones
@@ -143,6 +146,27 @@ def test_a_refused_client_still_cannot_freeze():
     step = world.coordinator.receive(signer.public, word.letter, word.signature, world.now, world.entropy())
     world.perform("coord", step)
     world.run(ms=1_000)
+    assert not frozen(world)
+
+
+def test_a_refused_coordinator_cannot_freeze_in_its_own_name():
+    world = made()
+    restart_as(world, "coord")
+    world.run(ms=1_000)
+    signer = MessageSigner(world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4)
+    body, expires_at_ms = FreezeRequest(bytes(32), DAY_MS), world.now.wall_ms + HOUR_MS
+    word = signer.send(Kind.FREEZE, world.key("node0"), body, expires_at_ms=expires_at_ms)
+    with refuses(world, "node0", "letter-role"):
+        world.deliver(Envelope("coord", "node0", word.letter, word.signature))
+
+
+def test_a_freeze_of_an_unknown_wallet_is_refused_by_name():
+    world = made()
+    unknown = World().make_wallet(name="elsewhere")
+    view, step = world.person("eva").freeze(unknown, DAY_MS, world.now, world.entropy())
+    world.perform("eva", step)
+    world.run(ms=1_000)
+    assert [receipt.code for receipt in view.receipts.values()] == ["freeze-wallet"] * 3
     assert not frozen(world)
 
 

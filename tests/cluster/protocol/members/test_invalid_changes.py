@@ -53,6 +53,7 @@ def board():
         (Edits((replace(TILL, roles=("treasurer",)),)), "a viewer cannot have"),
         (Edits((for_wallet(replace(TILL, kind="client"), WORLD.charter()),)), "must be a viewer"),
         (Edits((for_wallet(TILL, WORLD.charter(), "No name"),)), "name a valid wallet"),
+        (Edits((replace(TILL, receives_for=("shop", b"short")),)), "name a valid wallet"),
         (Edits((WORLD.newcomer("cara", "person", roles=("treasurer",), replaces="ben"),)), "does not remove"),
         (Edits(tuple(WORLD.newcomer(f"v{i}", "viewer") for i in range(MAX_VIEWERS + 1))), "viewers"),
     ],

@@ -17,6 +17,7 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import WalletProof
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.records.members import LinkRecord
+from cluster.protocol.requests.bad_request import NOT_A_MEMBER
 from cluster.protocol.roster.roster import RosterError
 
 POLICY = """\
@@ -222,6 +223,7 @@ def test_an_approver_of_another_wallet_cannot_freeze(divided, who, name):
     world.settle()
     assert {receipt.code for receipt in view.receipts.values()} == {"freeze-not-member"}
     assert not world.node("node2").judge.frozen(wallet.wallet_id)
+    assert world.node("node2").judge.suspensions.fault(world.key(who), wallet.wallet_id) == NOT_A_MEMBER
 
 
 # Former and suspended parties.
@@ -287,3 +289,13 @@ def test_an_approver_is_not_warned_of_a_former_clients_request():
     for _ in range(2):  # the first command learns of the removal
         world.look_up("ann")
     assert world.person("ann").is_loaded and not world.person("ann").unread
+
+
+@OUTSIDERS
+def test_a_freeze_of_all_wallets_spares_one_that_its_author_is_not_in(divided, who, name):
+    world, wallet_id = divided, getattr(divided, name).wallet_id
+    view, step = world.person(who).freeze(None, DAY_MS, world.now, world.entropy())
+    world.perform(who, step)
+    world.settle()
+    assert view.receipts[world.key("node2")].about(wallet_id).code == "freeze-not-member"
+    assert who not in (world.node("node2").judge.frozen(wallet_id) or "")

@@ -293,3 +293,10 @@ def test_the_header_of_an_oversized_message_is_not_parsed() -> None:
     with pytest.raises(BadMessage) as refused:
         header_of(gone().letter.ljust(MAX_MESSAGE_BYTES + 1, b"\0"))
     assert refused.value.code == "letter-oversize"
+
+
+def test_a_body_that_is_not_canonically_encoded_is_refused() -> None:
+    signed = MessageSigner(ALICE, CLUSTER, bytes(16)).send(Kind.GONE, BOB.public, Gone("zz"), expires_at_ms=1)
+    padded = signed.letter.replace(b"\xa2zz", b"\xd9\x02zz")
+    with pytest.raises(BadMessage, match="not canonically encoded"):
+        open_message(padded, ALICE.sign(SIGNATURE_DOMAIN + padded), ALICE.public)

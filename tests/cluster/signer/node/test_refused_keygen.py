@@ -2,6 +2,7 @@
 """Each faulty step of key generation is refused with its own code, and leaves the node without a wallet."""
 
 import pytest
+from msgspec import msgpack
 from msgspec.structs import replace
 from worlds.air_gapped import forged
 from worlds.damage import altered
@@ -101,6 +102,14 @@ def test_a_new_wallet_has_neither_the_id_nor_the_name_of_another(field):
         evil.tell("node0", Kind.KEYGEN_PROPOSE, KeygenPropose(forged(world, request, charter=taken)))
     evil.tell("node0", Kind.KEYGEN_PROPOSE, KeygenPropose(request))
     assert world.node("node0").plan(digest(encode(second))).stage == "proposed"
+
+
+def test_a_new_charter_must_be_in_todays_layout():
+    proposal = Proposal()
+    tailed = msgpack.encode([*msgpack.decode(encode(proposal.charter)), [[1, b"\x00"]]])
+    request = forged(proposal.world, proposal.request, charter=tailed)
+    with refuses(proposal.world, "node0", "keygen-charter"):
+        proposal.tell(Kind.KEYGEN_PROPOSE, KeygenPropose(request))
 
 
 def test_an_owner_cannot_approve_a_wallet_after_rejecting_it():
