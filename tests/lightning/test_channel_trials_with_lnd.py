@@ -67,7 +67,7 @@ def test_reconnections_use_no_exit_lock(world, lnd):
 
 
 def test_a_revoked_commitment_of_lnd_loses_its_main_output(world, lnd, tmp_path):
-    before_sats = world.balance_sats()
+    before_sats = world.coins_sats()
     channel = world.accept_from(lnd, SATS, PUSH_SATS)
     txid, vout = channel["funding_txid"], channel["funding_vout"]
     database = lnd.root / "data" / "graph" / "regtest" / "channel.db"
@@ -89,4 +89,4 @@ def test_a_revoked_commitment_of_lnd_loses_its_main_output(world, lnd, tmp_path)
     world.btcd.mine(DEPTH)
     world.reaches(channel, phase="closed", ending="revoked-commitment")
     assert max(amounts) > SATS - PUSH_SATS - 10_000
-    assert world.balance_sats() == before_sats + PUSH_SATS + max(amounts) - world.fees_sats(*claims)
+    assert world.coins_sats() == before_sats + PUSH_SATS + max(amounts) - world.fees_sats(*claims)

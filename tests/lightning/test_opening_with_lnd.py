@@ -88,4 +88,4 @@ def test_one_command_moves_savings_deals_and_opens(world, lnd):
         assert done.need()["phase"] == "open"
     finally:
         process.kill()
-    assert (len(moves(world)), world.balance_sats()) == (1, 2 * RESERVE_SATS)
+    assert (len(moves(world)), world.coins_sats()) == (1, 2 * RESERVE_SATS)

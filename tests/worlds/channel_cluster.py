@@ -83,6 +83,10 @@ class ChannelCluster:
         """Return what a payment could spend, as the client finds it on the chain."""
         return self.cluster.run(CLIENT, "balance", "--wallet", WALLET).need()["available_sats"]
 
+    def coins_sats(self) -> int:
+        """Return the sum of the confirmed coins, with those that are kept for forced closes."""
+        return self.cluster.run(CLIENT, "balance", "--wallet", WALLET).need()["ready_sats"]
+
     def close(self, channel: Mapping[str, Any], *options: str) -> Mapping[str, Any]:
         return self.run("close", channel["id"], "--yes", "--wait", "0s", *options).need()
 
