@@ -21,7 +21,7 @@ from worlds.ports import free_port
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT
-from cluster.errors import NoQuorum, Waiting
+from cluster.errors import Waiting
 
 LAST_RELEASE = os.environ.get("ASSENT_LAST_RELEASE", "")
 
@@ -131,9 +131,9 @@ def pay_with_the_phone_and_the_signer(world, phone):
     devices = world.cluster
     devices.stop("office", "cloud")
     paying = ("pay", FAUCET, f"{ON_CHAIN_SATS}sat", "--wallet", "savings", "--fee", "2sat/vB", "--offline")
-    # The phone runs only while the test waits for it, so it may count as switched off.
-    unsigned = devices.run("home", *paying, "--wait", "0s", passphrase=True)
-    assert unsigned.code in {Waiting.exit_code, NoQuorum.exit_code}, unsigned
+    command = devices.begin("home", *paying, "--wait", "5s")
+    phone.until(lambda: command.poll() is not None)  # the phone runs only while the test waits for it
+    assert devices.finish(command).code == Waiting.exit_code
     [asked] = phone.until(lambda: phone.asks({"do": "pending"})["pending"])
     phone.asks({"do": "answer", "id": asked["id"], "yes": True}, proven=True)
     devices.told("home", "approve", asked["id"], "--yes", passphrase=True)

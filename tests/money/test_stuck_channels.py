@@ -217,7 +217,7 @@ def test_a_wait_outlasts_a_restart_and_a_brief_recovery(monkeypatch):
     assert not host_status(cluster).channels or not host_status(cluster).channels[0].findings
     cluster.mine(LONG_BLOCKS)
     cluster.run(ms=15_000)
-    assert ability(cluster).stuck_s >= 45 and "channel-peer-away" in findings(cluster)
+    assert ability(cluster).stuck_s >= 48 and "channel-peer-away" in findings(cluster)
     for ready_ms, is_still_stuck in ((4_000, True), (15_000, False)):
         cluster.is_peer_up = True
         cluster.run(ms=ready_ms)

@@ -24,7 +24,7 @@ from cluster.io.transport import (
 )
 from cluster.process.control_socket import ControlServer, control_call
 from cluster.process.driver import Driver, system_clock
-from cluster.protocol.machine.held import HELD_BYTES, HELD_MESSAGES, HELD_MS
+from cluster.protocol.machine.held import HELD_BYTES, HELD_MESSAGES, HELD_MS, Held
 from cluster.protocol.machine.step import ApprovalPrompt, Now, Outgoing, Step
 from cluster.protocol.records.log import NO_WALLET, Record
 
@@ -201,6 +201,13 @@ def test_what_is_held_is_bounded_and_does_not_grow_old() -> None:
     driver._flush()
     assert log == []
     assert driver._held == {}
+
+
+def test_a_queue_that_is_never_flushed_frees_its_expired_messages() -> None:
+    held = Held()
+    held.add(send(b"old"), 0)
+    held.add(send(b"new"), HELD_MS)
+    assert held.unexpired(0) == [send(b"new")]
 
 
 def test_an_oversize_message_of_ours_is_counted_and_not_sent() -> None:

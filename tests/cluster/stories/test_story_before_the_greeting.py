@@ -1,6 +1,7 @@
 """A message that no timer repeats is not lost because it comes before a greeting, as after a restart."""
 
 from contextlib import contextmanager
+from dataclasses import replace
 
 import pytest
 from worlds.air_gapped import SafeWorld, needing
@@ -94,6 +95,17 @@ def test_a_message_waits_for_a_greeting_no_longer_than_for_a_connection(world, l
     world.run(ms=10_000)
     assert world.seats[late].identity.public in world.coordinator.members.gate.admitted
     assert len(trial.said) == {"client": 0, "node2": 2}[late]
+
+
+def test_a_greeting_with_a_wrong_signature_releases_no_waiting_message(world):
+    world.hook = lambda sent: [
+        replace(sent, signature=bytes(64)) if (sent.sender, sent.kind) == ("client", Kind.HELLO) else sent
+    ]
+    world.restart("coord")
+    trial = dry_run(world)
+    world.run(ms=1_000)
+    assert not trial.said
+    assert world.seats["client"].identity.public not in world.coordinator.members.gate.admitted
 
 
 def test_only_the_latest_messages_wait_and_each_gets_its_own_entropy(world, monkeypatch):
