@@ -7,7 +7,7 @@ from collections.abc import Callable
 from msgspec import Struct
 
 from cluster.admin import member_requests, requests
-from cluster.admin.member_replies import BoardCopy, MembersShown
+from cluster.admin.member_replies import MembersShown, RosterStoreCopy
 from cluster.admin.replies import BackupFile, EvidenceFile
 from cluster.admin.status_replies import EvidenceShown
 from cluster.errors import ConfigError, StateError
@@ -53,7 +53,7 @@ class Process:
         """Return the cluster's members and the open changes to them."""
         return self._call(member_requests.ListMembers())
 
-    def export_members(self) -> BoardCopy:
+    def export_members(self) -> RosterStoreCopy:
         """Return every link, proposal and vote. The field `file` is the text of a members file."""
         return self._call(member_requests.ExportMembers())
 

@@ -47,7 +47,7 @@ def run_move(
     output = call.output
     with as_client(call, before_unlock=require_coordinator) as unlocked:
         client = with_newest_roster(unlocked)
-        move = plan_move(client.party.need_board(), client.book, wallet, wishes)
+        move = plan_move(client.party.need_roster_store(), client.book, wallet, wishes)
         if options.leaf not in ("", *(leaf.name for leaf in move.old.charter.leaves)):
             raise UsageError(
                 f"wallet {move.old.charter.name} has no recovery leaf {options.leaf}", code="unknown-leaf"

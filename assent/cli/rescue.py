@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from assent._client.keeping import may_drive
-from assent._client.members.boards import node_beside
+from assent._client.members.roster_stores import node_beside
 from assent._client.parsing.values import duration_s
 from assent._client.rescue.beside import rescuer_of
 from assent._client.rescue.events import CoinsLeftOut, PhonesInvited

@@ -6,7 +6,7 @@ import click
 
 from assent._client.client_device import reject_node, reject_viewer
 from assent._client.keeping import keep_change, may_drive, unlock_store, uses_store
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from assent._client.settings.chosen_client import choose_client, serving_client
 from assent._client.settings.device_access import DeviceAccess, allow_devices, device_access
 from assent._client.takeover.starting import begin
@@ -42,7 +42,7 @@ def use(call: Call, name: str | None, *, yes: bool) -> None:
             f"this device has a {role} of its own; run this command on an approver's device, or on a node without one",
             code="wrong-role",
         )
-    roster = known_board(datadir).roster
+    roster = known_roster_store(datadir).roster
     if name is not None:
         name = client_to_choose(roster, name)
         call.output.talk(

@@ -26,7 +26,7 @@ def offer_till(call: Call, datadir: DataDir) -> None:
         here = replace(call, datadir=datadir.root, network=datadir.network)
         call.output.given = False  # without --json, a second result may follow the address
         try:
-            invite(here, lambda shown, board: addition("till", "viewer"), NewcomerOptions())
+            invite(here, lambda shown, roster_store: addition("till", "viewer"), NewcomerOptions())
             return
         except ClusterError as error:  # the set-up itself has succeeded
             call.output.talk(f"the wallet is ready, but the till was not added: {error}", Level.WARNING)

@@ -9,7 +9,7 @@ import click
 from assent.cli.call import Call
 from assent.events import Level
 from cluster.admin.node_changes import UNREVIEWED, check_acknowledged, needs_acknowledgement
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
@@ -19,11 +19,11 @@ __all__ = ["acknowledge", "acknowledge_channels"]
 _ACKNOWLEDGEMENT = "unreviewed"
 
 
-def acknowledge(call: Call, board: Board, edits: Edits, *, is_given: bool) -> bool:
+def acknowledge(call: Call, roster_store: RosterStore, edits: Edits, *, is_given: bool) -> bool:
     """Return the value for `Voter.accepts_unreviewed`. Raise Refused if it is needed, and neither given nor typed."""
-    if not needs_acknowledgement(board, edits):
+    if not needs_acknowledgement(roster_store, edits):
         return False
-    check_acknowledged(board, edits, is_accepted=_ask(call, UNREVIEWED, is_given=is_given))
+    check_acknowledged(roster_store, edits, is_accepted=_ask(call, UNREVIEWED, is_given=is_given))
     return True
 
 

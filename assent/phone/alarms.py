@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.members.boards import node_beside
+from assent._client.members.roster_stores import node_beside
 from assent._client.status.node_alarms import is_often_brief, worth_telling
 from assent.node import Node
 from cluster.io.storage.datadir import DataDir

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from assent._client.members.boards import node_beside
+from assent._client.members.roster_stores import node_beside
 from assent._client.payments.driving.refused_here import is_plain_withdrawal
 from assent._client.payments.planning.plan import Plan
 from assent._client.syncing.state import SyncedWallet

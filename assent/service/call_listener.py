@@ -20,8 +20,8 @@ import zmq
 from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.stamps import file_stamp
 from assent._client.keeping import uses_store
-from assent._client.members.boards import catch_up, node_beside
 from assent._client.members.known import is_served
+from assent._client.members.roster_stores import catch_up, node_beside
 from assent._client.session import ClientSession
 from assent._client.settings.device_access import coordinator_beside, record_gateway_access
 from assent.events import Progress

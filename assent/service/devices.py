@@ -11,7 +11,7 @@ from hashlib import sha256
 from threading import Lock
 
 from assent._client.addresses.lanes import stored_history
-from assent._client.members.boards import barred_parties
+from assent._client.members.roster_stores import barred_parties
 from assent._client.settings.device_access import record_gateway_access
 from assent._client.store_gate import StoreGate
 from assent.events import Progress

@@ -10,7 +10,7 @@ from threading import Thread
 from typing import NamedTuple
 
 from assent._client.datadir.records import wallets_of_client
-from assent._client.members.boards import catch_up, known_members, node_beside, store_members_file
+from assent._client.members.roster_stores import catch_up, known_members, node_beside, store_members_file
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import NotifyConfig, ServiceConfig
 from assent._client.status.node_alarms import alarm_text, is_often_brief, worth_telling

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 
-from assent._client.members.boards import barred_parties, node_beside
+from assent._client.members.roster_stores import barred_parties, node_beside
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
 from assent._client.payment_state.upkeep import refresh

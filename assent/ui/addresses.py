@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from assent._client.addresses.addresses import process_address, process_gap_end
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from assent.ui.node_seat import NodeSeat
 from assent.ui.own_service import OwnService
 from assent.ui.seats import Facts, not_allowed
@@ -52,7 +52,9 @@ class Addresses:
             index = taken.index
             is_old_copy = taken.is_old_copy
             is_reused = taken.is_reused
-        theft = deposit_warning(known_board(self.datadir).history, self.service.wallet(name).first_charter)
+        theft = deposit_warning(
+            known_roster_store(self.datadir).history, self.service.wallet(name).first_charter
+        )
         return {
             "index": index,
             "is_reserved": True,

@@ -12,7 +12,7 @@ from msgspec import json, to_builtins
 
 from assent._client.client_device import first_client
 from assent._client.datadir.records import wallets_of_client
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from assent._client.settings.chosen_client import chosen_client
 from assent._client.takeover.relaying import relaying_node
 from assent.events import Event, Level, Progress
@@ -87,7 +87,7 @@ class Dashboard:
         self._seat: Seat = node or treasurer or ClientSeat(datadir)
         own = None if self._client is None else OwnService(self._client, progress)
         self._service: Service = own or treasurer or NodeRelay(datadir)
-        first = first_client(known_board(datadir).roster)
+        first = first_client(known_roster_store(datadir).roster)
         serving = chosen_client(datadir) or ("" if first is None else first.name)
         self._first_device = serving.removesuffix("-client")
         self._may_send, self._progress = config.role in ("node", "client"), progress

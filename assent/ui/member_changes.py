@@ -23,7 +23,7 @@ from cluster.admin.member_reviews import ChangeReview, review_of
 from cluster.admin.request_fields import id_of
 from cluster.errors import AuthenticationError, Refused, StateError, UsageError
 from cluster.process.device_connection import now
-from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.roster_store import Change, RosterStore
 
 __all__ = ["VERBS", "MemberChanges"]
 
@@ -40,34 +40,34 @@ class MemberChanges:
 
     def ask(self, voter: Voter, request: Mapping[str, object], *, is_proven: bool) -> Facts:
         """Review or answer the open change with the request's `id`. Raise StateError if there is none."""
-        board = voter.board()
-        if (change := board.open.get(id_of(request, "id"))) is None:
+        roster_store = voter.roster_store()
+        if (change := roster_store.open.get(id_of(request, "id"))) is None:
             raise StateError("this change of members is no longer open", code="unknown-id")
         if request["do"] == "review-members":
-            review = _review(voter, board, change)
+            review = _review(voter, roster_store, change)
             return {
                 **to_builtins(review),
                 "words": [],
                 "asked_words": [position + 1 for position in self._asked(voter, change, review)],
-                "suspends": suspended_by(change, board),
-                "dropped_client": dropped_client(voter, board, change.body.edits),
+                "suspends": suspended_by(change, roster_store),
+                "dropped_client": dropped_client(voter, roster_store, change.body.edits),
             }
         answer = AnswerMembers.from_json(request)
         if answer.yes:
             if not is_proven:
                 raise AuthenticationError("this needs the device's passphrase", code="passphrase-required")
-            self._check(voter, board, change, request.get("words", []))
+            self._check(voter, roster_store, change, request.get("words", []))
         voter.accepts_unreviewed = answer.accept_unreviewed
         voter.answer(change.id, yes=answer.yes)
         return {}
 
-    def _check(self, voter: Voter, board: Board, change: Change, words: object) -> None:
-        if (review := _review(voter, board, change)).harm:
+    def _check(self, voter: Voter, roster_store: RosterStore, change: Change, words: object) -> None:
+        if (review := _review(voter, roster_store, change)).harm:
             raise Refused(review.harm, code=review.harm_code)
         if positions := self._asked(voter, change, review):
             if not isinstance(words, list) or len(words) != len(positions):
                 raise UsageError("type the words from the newcomer's screen", code="fingerprint-required")
-            check_fingerprint(board, change.id, dict(zip(positions, map(str, words), strict=True)))
+            check_fingerprint(roster_store, change.id, dict(zip(positions, map(str, words), strict=True)))
 
     def _asked(self, voter: Voter, change: Change, review: ChangeReview) -> list[int]:
         """Return the positions of the words to type, which stay the same for a change. One approval needs them."""
@@ -78,11 +78,11 @@ class MemberChanges:
         return self._positions.setdefault(change.id, sorted(chosen))
 
 
-def _review(voter: Voter, board: Board, change: Change) -> ChangeReview:
+def _review(voter: Voter, roster_store: RosterStore, change: Change) -> ChangeReview:
     is_node = isinstance(voter, NodeVoter)
     own = known_policies(voter.node) if isinstance(voter, NodeVoter) else {}
-    known, _ = with_newcomers(board, change.body.edits, own)
-    votes = {} if is_node else board.votes(change.id)  # a computer's node times the delay itself
-    ages_ms = {key: vote.body.age_ms for key, vote in votes.items() if board.roster.node(key)}
-    review = review_of(change, board, known, ages_ms, now_ms=now().wall_ms)
-    return replace(review, nodes=compared_with_notes(voter, board, change.body.edits, review.nodes))
+    known, _ = with_newcomers(roster_store, change.body.edits, own)
+    votes = {} if is_node else roster_store.votes(change.id)  # a computer's node times the delay itself
+    ages_ms = {key: vote.body.age_ms for key, vote in votes.items() if roster_store.roster.node(key)}
+    review = review_of(change, roster_store, known, ages_ms, now_ms=now().wall_ms)
+    return replace(review, nodes=compared_with_notes(voter, roster_store, change.body.edits, review.nodes))

@@ -11,7 +11,7 @@ from msgspec import Struct, to_builtins
 from assent._client.addresses.lane_request import fetch_lanes
 from assent._client.coordinator import require_coordinator
 from assent._client.datadir.records import wallets_of_client
-from assent._client.members.boards import known_members
+from assent._client.members.roster_stores import known_members
 from assent._client.session import ClientSession
 from assent._client.status.cluster_status import NodeReport, cluster_status
 from assent.events import ignore

@@ -243,7 +243,9 @@ class _Link:
                 return self._member_changes.ask(ApproverVoter(self.connection), request, is_proven=is_proven)
             case "members":
                 return dict(
-                    to_builtins(members_shown(self.person.board, self.person.members, wall_ms=now().wall_ms))
+                    to_builtins(
+                        members_shown(self.person.roster_store, self.person.members, wall_ms=now().wall_ms)
+                    )
                 )
         if (reply := self._views.read(request)) is None:
             raise not_allowed()

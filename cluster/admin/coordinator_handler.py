@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from cluster.admin.facts import called, complaints_shown
-from cluster.admin.member_files import board_copy
+from cluster.admin.member_files import roster_store_copy
 from cluster.admin.member_requests import ExportMembers, ListMembers
 from cluster.admin.member_views import members_shown
 from cluster.admin.replies import BackupFile, CoordinatorWallets
@@ -39,9 +39,11 @@ class CoordinatorHandler(VerbTable):
             query(GetBackup, lambda request, _: self._backup(request.wallet)),
             query(
                 ListMembers,
-                lambda _, now: members_shown(coordinator.board, coordinator.members, wall_ms=now.wall_ms),
+                lambda _, now: members_shown(
+                    coordinator.roster_store, coordinator.members, wall_ms=now.wall_ms
+                ),
             ),
-            query(ExportMembers, lambda _, now: board_copy(coordinator.board)),
+            query(ExportMembers, lambda _, now: roster_store_copy(coordinator.roster_store)),
             *(verb for feature in controlled(coordinator.parts) for verb in feature.verbs(coordinator)),
         )
         super().__init__(verbs, {}, "a coordinator does not support this command; run it on a node")
@@ -81,7 +83,7 @@ class CoordinatorHandler(VerbTable):
         acks = (
             tuple(making.acks[i] for i in range(making.charter.n)) if making.stage == Stage.COMPLETE else ()
         )
-        wallets, history = self._coordinator.keygen.wallets.values(), self._coordinator.board.history
+        wallets, history = self._coordinator.keygen.wallets.values(), self._coordinator.roster_store.history
         backup = with_history(backup_of(self._roster_exact, wallet, making.exact, acks, wallets), history)
         rules = Rules(notes=() if is_channel_wallet(making.charter) else self._coordinator.notes.signed)
         return BackupFile(making.charter.name, making.stage, write_backup(backup, rules=rules).decode())

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 from cluster.admin.member_replies import MemberChange, MemberShown, MembersShown
 from cluster.errors import StateError, UsageError, one_line
-from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.proposing import ChangeOpen, check_free
+from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.statements import MAX_EDITS, Edits
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.roster.roster import RosterError
@@ -23,11 +23,11 @@ __all__ = [
 ]
 
 
-def check_proposal(board: Board, edits: Edits, waiting: Iterable[Change]) -> None:
+def check_proposal(roster_store: RosterStore, edits: Edits, waiting: Iterable[Change]) -> None:
     """Raise StateError if this device's own change is among the `waiting` ones, and UsageError for invalid edits."""
     try:
-        check_free(board, waiting)
-        board.check(decode(encode(edits), type(edits)))
+        check_free(roster_store, waiting)
+        roster_store.check(decode(encode(edits), type(edits)))
     except ChangeOpen as error:
         raise StateError(str(error), code="member-change-open") from None
     except RosterError as error:

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.statements import Edits
 
 __all__ = ["EditShown", "edits_shown", "suspended_by"]
@@ -34,9 +34,9 @@ class EditShown(Struct, frozen=True):
     receives_for: str = ""
 
 
-def edits_shown(edits: Edits, board: Board) -> Iterator[EditShown]:
+def edits_shown(edits: Edits, roster_store: RosterStore) -> Iterator[EditShown]:
     """Yield every edit except who will hold each key, which `NodeChange` has."""
-    name_of, nodes = board.roster.name_of, board.history.nodes
+    name_of, nodes = roster_store.roster.name_of, roster_store.history.nodes
     exits = {key: Exit.in_edits(edits, key).name.lower() for key in edits.removed if key in nodes}
     if edits.wallets and not exits and not edits.nodes:
         yield EditShown("refresh")
@@ -58,8 +58,8 @@ def edits_shown(edits: Edits, board: Board) -> Iterator[EditShown]:
     yield from (EditShown("spare", name_of(key)) for key in edits.spares)
 
 
-def suspended_by(change: Change, board: Board) -> list[str]:
+def suspended_by(change: Change, roster_store: RosterStore) -> list[str]:
     """Return the names of those whom an approval suspends at once. A party that still works is not one of them."""
-    edits, roster = change.body.edits, board.roster
-    gone = (key for key in edits.removed if not board.history.current.still_works(key, edits))
-    return sorted(roster.name_of(key) for key in gone if roster.role_of(key) and key != board.me)
+    edits, roster = change.body.edits, roster_store.roster
+    gone = (key for key in edits.removed if not roster_store.history.current.still_works(key, edits))
+    return sorted(roster.name_of(key) for key in gone if roster.role_of(key) and key != roster_store.me)

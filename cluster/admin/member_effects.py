@@ -13,11 +13,11 @@ from itertools import zip_longest
 from msgspec import Struct
 
 from cluster.errors import Refused
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.effective import current_charter
 from cluster.protocol.members.epoch import with_members
 from cluster.protocol.members.holders import targets_of
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import NO_EDITS, Edits, NodeEdits
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -44,10 +44,10 @@ class WalletEffect(Struct, frozen=True):
     warnings: tuple[str, ...]
 
 
-def check_effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: int) -> None:
+def check_effects(roster_store: RosterStore, edits: Edits, known: KnownPolicies, *, now_ms: int) -> None:
     """Raise Refused if a change certainly locks a wallet or its policies, or makes a locked wallet worse."""
-    for charter in board.charters.values():
-        before, after = (_membership(board, charter, e, known) for e in (NO_EDITS, edits))
+    for charter in roster_store.charters.values():
+        before, after = (_membership(roster_store, charter, e, known) for e in (NO_EDITS, edits))
         if before != after and before.profiles and (harm := harm_of(before, after, now_ms)):
             cannot_pay, why = harm
             # A channel wallet gets no successor nodes, so it would keep a thief in all other wallets for good.
@@ -69,15 +69,17 @@ def _advice(first: Charter, edits: Edits) -> str:
     return "it gets no new shares, so first move its coins (`assent wallet move`), and suspend the node meanwhile"
 
 
-def effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: int) -> tuple[WalletEffect, ...]:
+def effects(
+    roster_store: RosterStore, edits: Edits, known: KnownPolicies, *, now_ms: int
+) -> tuple[WalletEffect, ...]:
     """Return the effect on each wallet whose nodes, threshold, people or clients a change touches."""
     found = []
-    for charter in board.charters.values():
-        before, after = (_membership(board, charter, e, known) for e in (NO_EDITS, edits))
+    for charter in roster_store.charters.values():
+        before, after = (_membership(roster_store, charter, e, known) for e in (NO_EDITS, edits))
         if before != after:
-            was, left = (_removed_holders(board, charter, e) for e in (NO_EDITS, edits))
+            was, left = (_removed_holders(roster_store, charter, e) for e in (NO_EDITS, edits))
             lines = _side_by_side(_lines(before, was, now_ms), _lines(after, left, now_ms))
-            warnings = tuple(_guesses(before, after, board.roster.name_of(board.me), now_ms))
+            warnings = tuple(_guesses(before, after, roster_store.roster.name_of(roster_store.me), now_ms))
             found.append(
                 WalletEffect(charter.name, *lines, _assumed(after if after.profiles else before), warnings)
             )
@@ -85,11 +87,11 @@ def effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: int) ->
 
 
 def suspension_warnings(
-    board: Board, suspended: Collection[str], known: KnownPolicies, *, now_ms: int
+    roster_store: RosterStore, suspended: Collection[str], known: KnownPolicies, *, now_ms: int
 ) -> Iterator[str]:
     """Name each wallet that could not pay if every node suspended the parties with these names."""
-    for charter in board.charters.values():
-        wallet = _membership(board, charter, NO_EDITS, known)
+    for charter in roster_store.charters.values():
+        wallet = _membership(roster_store, charter, NO_EDITS, known)
         if not wallet.profiles:
             continue
         whole, left = abilities(wallet, now_ms=now_ms), abilities(wallet, suspended, now_ms=now_ms)
@@ -100,46 +102,52 @@ def suspension_warnings(
             )
 
 
-def _membership(board: Board, first: Charter, edits: Edits, known: KnownPolicies) -> Membership:
-    ever = {key: member for epoch in board.history.epochs.values() for key, member in epoch.members.items()}
-    members = {key: m for key, m in ever.items() if board.roster.counts_in(key, first.wallet_id)}
+def _membership(roster_store: RosterStore, first: Charter, edits: Edits, known: KnownPolicies) -> Membership:
+    ever = {
+        key: member for epoch in roster_store.history.epochs.values() for key, member in epoch.members.items()
+    }
+    members = {key: m for key, m in ever.items() if roster_store.roster.counts_in(key, first.wallet_id)}
     members |= {member.identity: member for member in edits.added}
     staying = (member for key, member in members.items() if key not in edits.removed)
-    charter = current_charter(board.history, first)
-    t, nodes = _holders(board, first, edits)
-    roles = {node.role for node in nodes}.difference(node.role for node in board.history.first.nodes)
+    charter = current_charter(roster_store.history, first)
+    t, nodes = _holders(roster_store, first, edits)
+    roles = {node.role for node in nodes}.difference(node.role for node in roster_store.history.first.nodes)
     signers = tuple(
         Signer(node.name, node.role, profile and with_later_roles(profile, roles))
         for node, profile in zip(nodes, _profiles(nodes, edits, known.get(first.name, {})), strict=True)
     )
-    wallet = membership_of(with_members(board.history.first, staying, ()), charter, {})
+    wallet = membership_of(with_members(roster_store.history.first, staying, ()), charter, {})
     return replace(wallet, threshold=t, nodes=signers)
 
 
-def _holders(board: Board, first: Charter, edits: Edits) -> tuple[int, tuple[NodeEntry, ...]]:
+def _holders(roster_store: RosterStore, first: Charter, edits: Edits) -> tuple[int, tuple[NodeEntry, ...]]:
     """Return a wallet's threshold and nodes once a change is done."""
-    for _, target in targets_of(board, edits) if edits.wallets else ():
+    for _, target in targets_of(roster_store, edits) if edits.wallets else ():
         if target.origin.describes(first):
             return target.t, target.nodes
-    charter = current_charter(board.history, first)
-    counted = (m.identity for m in charter.members if board.roster.counts_in(m.identity, first.wallet_id))
-    nodes = tuple(board.history.nodes[key] for key in counted)
+    charter = current_charter(roster_store.history, first)
+    counted = (
+        m.identity for m in charter.members if roster_store.roster.counts_in(m.identity, first.wallet_id)
+    )
+    nodes = tuple(roster_store.history.nodes[key] for key in counted)
     staying = tuple(node for node in nodes if node.identity not in edits.removed)
     return charter.t, staying if len(staying) >= min(
         charter.t, charter.n
     ) else nodes  # it keeps those that it needs
 
 
-def _removed_holders(board: Board, first: Charter, edits: Edits) -> str:
+def _removed_holders(roster_store: RosterStore, first: Charter, edits: Edits) -> str:
     """Name the nodes that no longer count in a wallet but hold one of its newest shares, as the end of a line."""
     if any(wallet.origin.describes(first) for wallet in edits.wallets):
         return ""
-    counted = {node.identity for node in _holders(board, first, edits)[1]}
-    keys = (m.identity for m in current_charter(board.history, first).members if m.identity not in counted)
-    departed = board.history.current.nodes.departed
+    counted = {node.identity for node in _holders(roster_store, first, edits)[1]}
+    keys = (
+        m.identity for m in current_charter(roster_store.history, first).members if m.identity not in counted
+    )
+    departed = roster_store.history.current.nodes.departed
     stolen = {*edits.stolen, *(key for key in departed if departed[key].exit is Exit.STOLEN)}
     return "".join(
-        f"; the {'STOLEN' if key in stolen else 'removed'} node {board.history.nodes[key].name} also holds a "
+        f"; the {'STOLEN' if key in stolen else 'removed'} node {roster_store.history.nodes[key].name} also holds a "
         "valid share"
         for key in keys
     )

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from cluster.admin.end_replies import Act, ChangeEnd
 from cluster.errors import one_line
-from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.effective import missing_among
 from cluster.protocol.members.quorum import majority, quorum_with
+from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.statements import Answer, Countdown, Edits, Timing
 
 __all__ = ["Seen", "change_end", "is_enough", "is_needed"]
@@ -22,7 +22,7 @@ __all__ = ["Seen", "change_end", "is_enough", "is_needed"]
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What a device knows beside its board: the time, a running node's `own` countdown, and nodes that are `off`.
+    """What a device knows beside its roster store: the time, a running node's `own` countdown, and who is `off`.
 
     `air_gapped` has the nodes that are known to be air-gapped signers. One that is `suspended` here is asked only if
     the change cannot be made without it.
@@ -47,9 +47,11 @@ class _Part:
     said: Countdown | None = None
 
 
-def is_enough(board: Board, edits: Edits, signers: frozenset[bytes], *, is_linked: bool = False) -> bool:
+def is_enough(
+    roster_store: RosterStore, edits: Edits, signers: frozenset[bytes], *, is_linked: bool = False
+) -> bool:
     """Return True if these nodes' signatures make the link, and apply it to each wallet that this device knows."""
-    current, charters = board.history.current, board.current_charters()
+    current, charters = roster_store.history.current, roster_store.current_charters()
     present = signers & current.nodes.present.keys()
     held = {c.wallet_id: len(present & {member.identity for member in c.members}) for c in charters}
     has_link = is_linked or len(present) >= majority(current.roster)
@@ -59,39 +61,47 @@ def is_enough(board: Board, edits: Edits, signers: frozenset[bytes], *, is_linke
         has_link
         and all(len(c.participants(signers)) >= c.t for c in charters if c.wallet_id in dealt)
         and not any(
-            missing_among(board.history, signers, edits, first, board.removed_before.get(key, ()))
-            for key, first in board.charters.items()
+            missing_among(
+                roster_store.history, signers, edits, first, roster_store.removed_before.get(key, ())
+            )
+            for key, first in roster_store.charters.items()
         )
     )
 
 
-def is_needed(board: Board, edits: Edits, nodes: Collection[bytes]) -> bool:
+def is_needed(roster_store: RosterStore, edits: Edits, nodes: Collection[bytes]) -> bool:
     """Return True if a change cannot be made while all these nodes stay off."""
-    voters = {node.identity for node in board.roster.nodes if board.may_vote(node.identity)}
+    voters = {node.identity for node in roster_store.roster.nodes if roster_store.may_vote(node.identity)}
     others = voters.difference(nodes, edits.lost, edits.stolen)
-    return not edits.resumed and not is_enough(board, edits, frozenset(others))
+    return not edits.resumed and not is_enough(roster_store, edits, frozenset(others))
 
 
-def change_end(change: Change, board: Board, seen: Seen) -> ChangeEnd | None:
+def change_end(change: Change, roster_store: RosterStore, seen: Seen) -> ChangeEnd | None:
     """Return the date at which enough approving nodes have signed, or the acts that are missing for one.
 
     Return None if enough have signed, and for the end of a suspension at another node.
     """
-    edits, is_linked = change.body.edits, board.linked(change.id) is not None
-    votes = board.votes(change.id)
-    signed = board.history.signers(change.id) | {key for key, vote in votes.items() if vote.body.endorsement}
+    edits, is_linked = change.body.edits, roster_store.linked(change.id) is not None
+    votes = roster_store.votes(change.id)
+    signed = roster_store.history.signers(change.id) | {
+        key for key, vote in votes.items() if vote.body.endorsement
+    }
 
     def suffices(parts: Iterable[_Part]) -> bool:
         signers = signed | {part.node for part in parts}
-        return board.me in signers if edits.resumed else is_enough(board, edits, signers, is_linked=is_linked)
+        return (
+            roster_store.me in signers
+            if edits.resumed
+            else is_enough(roster_store, edits, signers, is_linked=is_linked)
+        )
 
     if suffices(()) or (edits.resumed and seen.own is None):
         return None
-    nodes = _Nodes(change, board, seen)
+    nodes = _Nodes(change, roster_store, seen)
     parts = [
         part
-        for node in board.roster.nodes
-        if node.identity not in signed and board.may_vote(node.identity)
+        for node in roster_store.roster.nodes
+        if node.identity not in signed and roster_store.may_vote(node.identity)
         for part in nodes.part(node.identity)
     ]
     trusted = [part for part in parts if part.node not in seen.suspended]
@@ -133,16 +143,20 @@ def _fewest(best_first: list[_Part], suffices: Callable[[Iterable[_Part]], bool]
 class _Nodes:
     """Reads the nodes' votes and countdowns about one change."""
 
-    def __init__(self, change: Change, board: Board, seen: Seen) -> None:
-        self._edits, self._board, self._now_ms = change.body.edits, board, seen.wall_ms
-        self._votes, self._name = board.votes(change.id), board.roster.name_of
+    def __init__(self, change: Change, roster_store: RosterStore, seen: Seen) -> None:
+        self._edits, self._roster_store, self._now_ms = change.body.edits, roster_store, seen.wall_ms
+        self._votes, self._name = roster_store.votes(change.id), roster_store.roster.name_of
         gone = {*self._edits.lost, *self._edits.stolen}
-        said = {key: signed.body for key, signed in board.countdowns(change.id).items() if key not in gone}
+        said = {
+            key: signed.body for key, signed in roster_store.countdowns(change.id).items() if key not in gone
+        }
         self._gone = gone
         self._air_gapped_spares = set(seen.air_gapped).intersection(self._edits.spares)
-        self._said: Mapping[bytes, Countdown] = said | ({board.me: seen.own} if seen.own else {})
+        self._said: Mapping[bytes, Countdown] = said | ({roster_store.me: seen.own} if seen.own else {})
         running = {key: one for key, one in self._said.items() if one.is_running(self._now_ms)}
-        off = {key for one in running.values() for key in one.off} - ({board.me} if seen.own else set())
+        off = {key for one in running.values() for key in one.off} - (
+            {roster_store.me} if seen.own else set()
+        )
         self._running = {key: one for key, one in running.items() if key not in off and key not in seen.off}
 
     def part(self, node: bytes) -> Iterator[_Part]:
@@ -212,7 +226,7 @@ class _Nodes:
 
     def why(self, said: Countdown) -> Iterator[Act]:
         """Yield what would end a node's reasons for more than the short delay."""
-        is_voter = self._board.may_vote
+        is_voter = self._roster_store.may_vote
         yield from (
             Act("approve", self._name(key)) for key in (*said.awaited, *said.refused) if is_voter(key)
         )
@@ -225,16 +239,21 @@ class _Nodes:
         for node, vote in self._votes.items():
             is_on = node in self._running or (node not in self._said and node not in self._edits.spares)
             is_awaited = vote.body.answer is Answer.NONE and vote.body.age_ms < short_ms
-            if is_on and is_awaited and self._board.roster.node(node) and node not in self._edits.removed:
+            if (
+                is_on
+                and is_awaited
+                and self._roster_store.roster.node(node)
+                and node not in self._edits.removed
+            ):
                 yield Act("stay-on", self._name(node))
 
     def for_shares(self, needed: Collection[bytes]) -> Iterator[Act]:
         """Yield an act for each further node that is not known to be on, and must receive a new share."""
-        current, edits = self._board.history.current, self._edits
+        current, edits = self._roster_store.history.current, self._edits
         dealt = {wallet.origin.wallet_id for wallet in edits.wallets}
-        charters = [c for c in self._board.current_charters() if c.wallet_id in dealt]
+        charters = [c for c in self._roster_store.current_charters() if c.wallet_id in dealt]
         for node in current.nodes.present if dealt else ():
             is_holder = not charters or any(c.participant(node) is not None for c in charters)
             is_away = node not in self._running and node not in needed and node not in edits.removed
-            if is_holder and is_away and node != self._board.me:
+            if is_holder and is_away and node != self._roster_store.me:
                 yield Act("receive", self._name(node))

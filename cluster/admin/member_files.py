@@ -1,4 +1,4 @@
-"""The members file, which carries a board's links, proposals and votes to a device that no coordinator reaches."""
+"""The members file, which carries roster links, proposals and votes to a device that no coordinator reaches."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from cluster.admin.member_replies import BoardCopy
+from cluster.admin.member_replies import RosterStoreCopy
 from cluster.errors import UsageError
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Offer, accept, everything
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.members import MAX_INVENTORY, MAX_LINKS, Link, Statement
 from cluster.protocol.records.members import LinkRecord
@@ -21,8 +21,8 @@ from cluster.protocol.wallets.origin import Origin
 
 __all__ = [
     "MAX_FILE_BYTES",
-    "board_copy",
-    "board_of",
+    "roster_store_copy",
+    "roster_store_of",
     "origins_in",
     "read_members_file",
     "write_members_file",
@@ -40,15 +40,18 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True):
     statements: Annotated[tuple[bytes, ...], Meta(max_length=MAX_INVENTORY)]
 
 
-def write_members_file(board: Board) -> str:
-    """Return everything on a board as JSON. It holds no secret, but names the members."""
-    offer = everything(board)
+def write_members_file(roster_store: RosterStore) -> str:
+    """Return everything on a roster store as JSON. It holds no secret, but names the members."""
+    offer = everything(roster_store)
     links, statements = tuple(map(encode, offer.links)), tuple(map(encode, offer.statements))
-    return msgspec.json.encode(_File("assent-members", 1, _origin(board), links, statements)).decode() + "\n"
+    return (
+        msgspec.json.encode(_File("assent-members", 1, _origin(roster_store), links, statements)).decode()
+        + "\n"
+    )
 
 
-def read_members_file(text: str | bytes, board: Board) -> Offer:
-    """Return a file's items, which are not yet verified. Raise UsageError unless it is for this board's cluster."""
+def read_members_file(text: str | bytes, roster_store: RosterStore) -> Offer:
+    """Return a file's items, which are not yet verified. Raise UsageError unless it is for this cluster."""
     try:
         file = msgspec.json.decode(text, type=_File)
         offer = Offer(
@@ -60,7 +63,7 @@ def read_members_file(text: str | bytes, board: Board) -> Offer:
             "this is not a members file that this release can read; write one with `assent member export`",
             code="invalid-members-file",
         ) from None
-    if file.origin != _origin(board):
+    if file.origin != _origin(roster_store):
         raise UsageError(
             "this members file is from another cluster; export one on a device of this cluster",
             code="foreign-members-file",
@@ -68,41 +71,41 @@ def read_members_file(text: str | bytes, board: Board) -> Offer:
     return offer
 
 
-def board_copy(board: Board, origins: Iterable[Origin] = ()) -> BoardCopy:
-    """Return what another process needs to rebuild a board."""
-    charters = tuple(encode(charter).hex() for charter in board.charters.values())
+def roster_store_copy(roster_store: RosterStore, origins: Iterable[Origin] = ()) -> RosterStoreCopy:
+    """Return what another process needs to rebuild a roster store."""
+    charters = tuple(encode(charter).hex() for charter in roster_store.charters.values())
     removed = {
         wallet.hex(): tuple(key.hex() for key in sorted(keys))
-        for wallet, keys in board.removed_before.items()
+        for wallet, keys in roster_store.removed_before.items()
     }
-    return BoardCopy(
-        board.me.hex(),
-        encode(board.history.first).hex(),
+    return RosterStoreCopy(
+        roster_store.me.hex(),
+        encode(roster_store.history.first).hex(),
         charters,
-        write_members_file(board),
+        write_members_file(roster_store),
         removed,
         tuple(encode(origin).hex() for origin in origins),
     )
 
 
-def origins_in(copy: BoardCopy) -> tuple[Origin, ...]:
+def origins_in(copy: RosterStoreCopy) -> tuple[Origin, ...]:
     """Return the wallets that the copy's node could deal again."""
     return tuple(decode(bytes.fromhex(origin), Origin) for origin in copy.origins)
 
 
-def board_of(copy: BoardCopy) -> Board:
-    """Rebuild the board of a process on this device. Its links are trusted, like that process's records."""
-    board = Board(decode(bytes.fromhex(copy.roster), Roster), bytes.fromhex(copy.me))
+def roster_store_of(copy: RosterStoreCopy) -> RosterStore:
+    """Rebuild the roster store of a process on this device. Its links are trusted, like that process's records."""
+    roster_store = RosterStore(decode(bytes.fromhex(copy.roster), Roster), bytes.fromhex(copy.me))
     charters = (decode(bytes.fromhex(charter), Charter) for charter in copy.charters)
-    board.charters.update({charter.wallet_id: charter for charter in charters})
+    roster_store.charters.update({charter.wallet_id: charter for charter in charters})
     for wallet_id, keys in copy.removed_before.items():
-        board.removed_before[bytes.fromhex(wallet_id)] = frozenset(map(bytes.fromhex, keys))
-    offer = read_members_file(copy.file, board)
+        roster_store.removed_before[bytes.fromhex(wallet_id)] = frozenset(map(bytes.fromhex, keys))
+    offer = read_members_file(copy.file, roster_store)
     for link in offer.links:
-        board.apply(LinkRecord(0, link))
-    accept(board, Offer((), offer.statements), 0, board.apply)
-    return board
+        roster_store.apply(LinkRecord(0, link))
+    accept(roster_store, Offer((), offer.statements), 0, roster_store.apply)
+    return roster_store
 
 
-def _origin(board: Board) -> str:
-    return digest(encode(board.history.first)).hex()
+def _origin(roster_store: RosterStore) -> str:
+    return digest(encode(roster_store.history.first)).hex()

@@ -158,8 +158,8 @@ class InvitationSent(Struct, frozen=True):
     sent: bool
 
 
-class BoardCopy(Struct, frozen=True):
-    """What a board is rebuilt from: its device's identity key, the first roster, the charters, and a members file.
+class RosterStoreCopy(Struct, frozen=True):
+    """What rebuilds a roster store: its device's identity key, the first roster, the charters, and a members file.
 
     `origins` has the encoded `Origin` of each finished wallet that a node could deal again.
     """

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.admin.member_replies import BoardCopy, InvitationSent, MembersProposal, MembersShown
+from cluster.admin.member_replies import InvitationSent, MembersProposal, MembersShown, RosterStoreCopy
 from cluster.admin.request_fields import Flag, Hex, Id, Text
 from cluster.admin.requests import Request
 
@@ -11,7 +11,7 @@ class ListMembers(Request[MembersShown], frozen=True, tag="members"):
     """List the members and the open changes. A coordinator answers this too."""
 
 
-class ExportMembers(Request[BoardCopy], frozen=True, tag="export-members"):
+class ExportMembers(Request[RosterStoreCopy], frozen=True, tag="export-members"):
     """Get every link, proposal and vote. A coordinator answers this too."""
 
 

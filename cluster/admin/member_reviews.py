@@ -11,8 +11,8 @@ from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effe
 from cluster.admin.node_changes import node_change
 from cluster.admin.resharing_replies import NodeChange
 from cluster.errors import Refused
-from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import fingerprint
+from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.roster import digest
 from cluster.signer.judge.judgement import Judge
@@ -45,29 +45,31 @@ class ChangeReview(Struct, frozen=True):
     edits: tuple[EditShown, ...] = ()
 
 
-def own_policies(board: Board, judge: Judge) -> KnownPolicies:
+def own_policies(roster_store: RosterStore, judge: Judge) -> KnownPolicies:
     """Return a node's own policy for each of its wallets."""
-    me = board.roster.name_of(board.me)
-    profiles = ((c.name, judge.profiles.profile_for(c.wallet_id)) for c in board.charters.values())
+    me = roster_store.roster.name_of(roster_store.me)
+    profiles = ((c.name, judge.profiles.profile_for(c.wallet_id)) for c in roster_store.charters.values())
     return {wallet: {me: profile} for wallet, profile in profiles if profile is not None}
 
 
 def review_of(
-    change: Change, board: Board, known: KnownPolicies, ages_ms: dict[bytes, int], *, now_ms: int
+    change: Change, roster_store: RosterStore, known: KnownPolicies, ages_ms: dict[bytes, int], *, now_ms: int
 ) -> ChangeReview:
     """Review a change. `ages_ms` has the ages that this device believes, by the reporting node's identity key."""
     edits, harm, harm_code = change.body.edits, "", ""
     try:
-        check_effects(board, edits, known, now_ms=now_ms)
+        check_effects(roster_store, edits, known, now_ms=now_ms)
     except Refused as error:
         harm, harm_code = str(error), error.code
-    ages = (ReportedAge(board.roster.name_of(node), age_ms) for node, age_ms in ages_ms.items())
+    ages = (ReportedAge(roster_store.roster.name_of(node), age_ms) for node, age_ms in ages_ms.items())
     return ChangeReview(
-        _fingerprint(change.id, digest(encode(board.history.first))) if edits.added or edits.nodes else (),
+        _fingerprint(change.id, digest(encode(roster_store.history.first)))
+        if edits.added or edits.nodes
+        else (),
         tuple(sorted(ages, key=lambda age: (-age.age_ms, age.node))),
-        effects(board, edits, known, now_ms=now_ms),
+        effects(roster_store, edits, known, now_ms=now_ms),
         harm,
-        node_change(board, edits, known),
+        node_change(roster_store, edits, known),
         harm_code,
-        tuple(edits_shown(edits, board)),
+        tuple(edits_shown(edits, roster_store)),
     )

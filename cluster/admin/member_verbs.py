@@ -45,7 +45,7 @@ def members_at(node: Node, judge: Judge, now: Now) -> MembersShown:
     countdowns = {c.id: handler.countdown(c, standings[c.id], now) for c in handler.waiting()}
     dealing, wall_ms = node.dealing, now.wall_ms
     if handler.is_offline:  # a members file brings no date but those of its countdowns
-        said = (said.body for key in standings for said in handler.board.countdowns(key).values())
+        said = (said.body for key in standings for said in handler.roster_store.countdowns(key).values())
         wall_ms = max((wall_ms, *(min(one.at_ms, LATEST_MS) for one in said)))
     here = AtNode(
         judge.suspensions.keys,
@@ -57,7 +57,7 @@ def members_at(node: Node, judge: Judge, now: Now) -> MembersShown:
         countdowns,
         [key for key, noted in node.notes.by_node.items() if noted.note.device is Device.AIR_GAPPED],
     )
-    shown = members_shown(handler.board, handler.sync, here, wall_ms=wall_ms)
+    shown = members_shown(handler.roster_store, handler.sync, here, wall_ms=wall_ms)
     changes = (_with_catching_up(it, standings.get(bytes.fromhex(it.id)), node) for it in shown.changes)
     return replace(shown, changes=tuple(changes), unanswered_signers=_unanswered_signers(node))
 
@@ -100,38 +100,38 @@ def answer_request(
     """Answer a request about members. `run` gives the node a command."""
     if isinstance(request, requests.ListMembers):  # every status asks this, and needs nothing below
         return members_at(node, judge, now), None
-    from cluster.admin.member_files import board_copy, read_members_file
+    from cluster.admin.member_files import read_members_file, roster_store_copy
     from cluster.admin.node_changes import check_acknowledged
 
-    board, step = node.members.board, None
+    roster_store, step = node.members.roster_store, None
     match request:
         case requests.ExportMembers():
-            return board_copy(board, origins_at(node)), None
+            return roster_store_copy(roster_store, origins_at(node)), None
         case requests.ProposeMembers(encoded):
             return _propose(node, _edits(encoded, Edits), run)
         case requests.ProposeNodes(encoded, is_accepted):
             edits = _edits(encoded, NodeEdits)
-            check_acknowledged(board, edits, is_accepted=is_accepted)
+            check_acknowledged(roster_store, edits, is_accepted=is_accepted)
             return _propose(node, edits, run)
         case requests.AnswerMembers(proposal_id, yes, is_accepted):
-            if yes and (change := board.open.get(proposal_id)):
-                check_acknowledged(board, change.body.edits, is_accepted=is_accepted)
+            if yes and (change := roster_store.open.get(proposal_id)):
+                check_acknowledged(roster_store, change.body.edits, is_accepted=is_accepted)
             step = run(MembersAnswered(proposal_id, yes))
         case requests.SuspendMember(member):
             step = run(Suspend(member))
         case requests.AcknowledgeEpoch(epoch_id):
             step = run(EpochAcknowledged(epoch_id))
         case requests.ImportMembers(file):
-            step = run(MembersImported(read_members_file(file, board)))
+            step = run(MembersImported(read_members_file(file, roster_store)))
     return members_at(node, judge, now), step
 
 
 def _propose(node: Node, edits: Edits, run: Callable[[OwnerCommand], Step]) -> tuple[MembersProposal, Step]:
     from cluster.admin.member_checks import check_proposal
 
-    check_proposal(node.members.board, edits, node.members.waiting())
+    check_proposal(node.members.roster_store, edits, node.members.waiting())
     step = run(MembersProposed(edits))
-    return MembersProposal(node.members.board.proposals[node.me].id.hex()), step
+    return MembersProposal(node.members.roster_store.proposals[node.me].id.hex()), step
 
 
 def _edits(encoded: bytes, kind: type[Edits]) -> Edits:

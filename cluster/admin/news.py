@@ -119,8 +119,8 @@ def _restriction(node: Node, entry: Body, wallet: str | None) -> tuple[str, str]
 
 def _past_member_change(node: Node, seen: ProposalSeen) -> NewsItem | None:
     """Return the item of a change of members, unless that still waits. `ListMembers` has more about those."""
-    board = node.members.board
-    if seen.proposal_id in board.open and board.linked(seen.proposal_id) is None:
+    roster_store = node.members.roster_store
+    if seen.proposal_id in roster_store.open and roster_store.linked(seen.proposal_id) is None:
         return None
     when = local_date(seen.at_ms, with_zone=True)
     text = f"On {when}, a change of members was proposed, which no longer waits. See: assent member list"

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 from cluster.admin.resharing_advice import for_distrusted, too_few_dealers
 from cluster.admin.resharing_replies import NewcomerShown, NodeChange, Risk, WalletLeftOut
 from cluster.errors import Refused
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import overtaken_wallets
 from cluster.protocol.members.effective import current_charter
 from cluster.protocol.members.holders import LIMIT, key_holders, targets_of
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, NewNode, NodeEdits
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.origin import Origin, resharing_obstacle
@@ -32,14 +32,14 @@ _CALLED_LOST = (
 )
 
 
-def needs_acknowledgement(board: Board, edits: Edits) -> bool:
+def needs_acknowledgement(roster_store: RosterStore, edits: Edits) -> bool:
     """Return True if proposing or approving these edits needs the owner to acknowledge `UNREVIEWED`."""
-    return isinstance(edits, NodeEdits) and board.history.first.network == "mainnet"
+    return isinstance(edits, NodeEdits) and roster_store.history.first.network == "mainnet"
 
 
-def check_acknowledged(board: Board, edits: Edits, *, is_accepted: bool) -> None:
+def check_acknowledged(roster_store: RosterStore, edits: Edits, *, is_accepted: bool) -> None:
     """Raise Refused for a change of nodes on mainnet, unless the owner has acknowledged `UNREVIEWED`."""
-    if needs_acknowledgement(board, edits) and not is_accepted:
+    if needs_acknowledgement(roster_store, edits) and not is_accepted:
         raise Refused(
             "nobody outside the project has reviewed the protocol for changing nodes; to use it on mainnet, "
             "acknowledge that at the prompt or with --accept-unreviewed",
@@ -48,13 +48,13 @@ def check_acknowledged(board: Board, edits: Edits, *, is_accepted: bool) -> None
 
 
 def node_change(
-    board: Board,
+    roster_store: RosterStore,
     edits: Edits,
     known: KnownPolicies | None = None,
     named: Mapping[bytes, str] | None = None,
     suspended: Collection[bytes] = (),
 ) -> NodeChange | None:
-    """Describe a change of nodes that is possible on this board, or return None for any other change.
+    """Describe a change of nodes that is possible on this roster store, or return None for any other change.
 
     `known` has the nodes' policies, and `named` a description of any further policies by their digest.
     `suspended` has the parties that are suspended at this node.
@@ -66,34 +66,34 @@ def node_change(
         for profiles in (known or {}).values()
         for node, profile in profiles.items()
     } | dict(named or {})
-    warnings = list(_warnings(board, edits, suspended)) if board.knows_holders else []
-    if board.me in {*edits.lost, *edits.stolen}:
+    warnings = list(_warnings(roster_store, edits, suspended)) if roster_store.knows_holders else []
+    if roster_store.me in {*edits.lost, *edits.stolen}:
         warnings.insert(0, (Risk("called-lost", ""), _CALLED_LOST))
     return NodeChange(
-        key_holders(board, edits),
+        key_holders(roster_store, edits),
         tuple(_newcomer(new, policies) for new in edits.nodes),
-        tuple(_left_out(board, edits)),
+        tuple(_left_out(roster_store, edits)),
         tuple(text for _, text in warnings),
         LIMIT,
-        UNREVIEWED if needs_acknowledgement(board, edits) else "",
+        UNREVIEWED if needs_acknowledgement(roster_store, edits) else "",
         tuple(risk for risk, _ in warnings),
-        bool(overtaken_wallets(edits, board)),
+        bool(overtaken_wallets(edits, roster_store)),
     )
 
 
-def dealers_left(board: Board, origin: Origin, gone: Collection[bytes]) -> tuple[int, int]:
+def dealers_left(roster_store: RosterStore, origin: Origin, gone: Collection[bytes]) -> tuple[int, int]:
     """Return how many holders of a key may deal once the nodes in `gone` are lost too, and how many must."""
-    chain = board.history.shares.get(origin.key_id)
+    chain = roster_store.history.shares.get(origin.key_id)
     holders, t = (
         (origin.members, origin.t)
         if chain is None
         else (chain.current.target.holders, chain.current.target.t)
     )
-    return _count_left(board, holders, gone), t
+    return _count_left(roster_store, holders, gone), t
 
 
-def _count_left(board: Board, holders: Collection[bytes], gone: Collection[bytes]) -> int:
-    departed = board.history.current.nodes.departed
+def _count_left(roster_store: RosterStore, holders: Collection[bytes], gone: Collection[bytes]) -> int:
+    departed = roster_store.history.current.nodes.departed
     return len(set(holders).difference(gone, (key for key in departed if departed[key].exit >= Exit.LOST)))
 
 
@@ -101,21 +101,21 @@ def _newcomer(new: NewNode, policies: Mapping[bytes, str]) -> NewcomerShown:
     return NewcomerShown(new.entry.name, new.entry.role, new.policy.hex(), policies.get(new.policy, ""))
 
 
-def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
+def _left_out(roster_store: RosterStore, edits: Edits) -> Iterator[WalletLeftOut]:
     """Yield the wallets that lose a holder or miss a newcomer, and are not dealt again."""
     is_growing = any(new.replaces is None for new in edits.nodes)
-    for first in board.charters.values():
-        charter = current_charter(board.history, first)
+    for first in roster_store.charters.values():
+        charter = current_charter(roster_store.history, first)
         is_concerned = is_growing or charter.participants(edits.removed)
         if not is_concerned or any(wallet.origin.describes(first) for wallet in edits.wallets):
             continue
         left = _count_left(
-            board, [member.identity for member in charter.members], (*edits.lost, *edits.stolen)
+            roster_store, [member.identity for member in charter.members], (*edits.lost, *edits.stolen)
         )
         if is_channel_wallet(first):
             from cluster.protocol.members.channel_changes import CLOSE_FIRST, change_obstacle
 
-            why = change_obstacle(board, first, edits) or (
+            why = change_obstacle(roster_store, first, edits) or (
                 "a successor or the threshold does not allow it, or the proposer is no member"
             )
             do = f"for other members, {CLOSE_FIRST}; then empty it, and make another with `assent channel setup`"
@@ -133,12 +133,14 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
         yield WalletLeftOut(first.name, why, do)
 
 
-def _warnings(board: Board, edits: Edits, suspended: Collection[bytes]) -> Iterator[tuple[Risk, str]]:
-    departed = board.history.current.nodes.departed
+def _warnings(
+    roster_store: RosterStore, edits: Edits, suspended: Collection[bytes]
+) -> Iterator[tuple[Risk, str]]:
+    departed = roster_store.history.current.nodes.departed
     stolen = {*edits.stolen, *(key for key in departed if departed[key].exit is Exit.STOLEN)}
-    for before, after in targets_of(board, edits):
-        name, lowest = after.origin.name, _lowest_threshold(board, after.key_id, before.t)
-        left, needed = dealers_left(board, after.origin, (*edits.lost, *edits.stolen))
+    for before, after in targets_of(roster_store, edits):
+        name, lowest = after.origin.name, _lowest_threshold(roster_store, after.key_id, before.t)
+        left, needed = dealers_left(roster_store, after.origin, (*edits.lost, *edits.stolen))
         if left < needed:
             yield Risk("too-few-dealers", name), too_few_dealers(name, left, needed)
         for node in after.nodes:
@@ -164,6 +166,6 @@ def _warnings(board: Board, edits: Edits, suspended: Collection[bytes]) -> Itera
             yield Risk("stolen", name), text
 
 
-def _lowest_threshold(board: Board, key_id: bytes, t: int) -> int:
-    chain = board.history.shares.get(key_id)
+def _lowest_threshold(roster_store: RosterStore, key_id: bytes, t: int) -> int:
+    chain = roster_store.history.shares.get(key_id)
     return t if chain is None else min(epoch.target.t for epoch in chain.epochs.values())

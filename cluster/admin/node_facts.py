@@ -72,7 +72,7 @@ def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> 
         frozen_everywhere=None if issued is None else _everywhere(node, issued, wallet_id, policy_ms),
         drill_passed_ms=drilled_ms,
         drill_due=is_drill_due(drilled_ms, now.wall_ms),
-        is_resharing=_is_resharing(node.members.board.history, wallet_id),
+        is_resharing=_is_resharing(node.members.roster_store.history, wallet_id),
     )
 
 
@@ -171,7 +171,9 @@ def _peer(node: Node, identity: bytes, peer: Peer, now: Now) -> PeerShown:
     beat, doubt = peer.beat, "" if peer.doubt is None else peer.doubt.code
     heard_s = None if peer.fresh_ms is None else (now.monotonic_ms - peer.fresh_ms) // 1000
     was_restored = doubt == ROLLED_BACK or any(statement.lineage for statement in peer.lives.statements)
-    was_restored &= identity not in node.members.board.history.removed  # its successor may have the same name
+    was_restored &= (
+        identity not in node.members.roster_store.history.removed
+    )  # its successor may have the same name
     shown = PeerShown(node.roster.name_of(identity), heard_s, peer.hidden, doubt, was_restored=was_restored)
     if beat is None:
         return shown
@@ -199,7 +201,7 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
             yield Alarm(peer.doubt.code, name_of(identity), show_command)
         if peer.hidden:
             yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
-    if node.members.board.history.split is not None:
+    if node.members.roster_store.history.split is not None:
         yield Alarm("roster-split", name_of(node.me), SPLIT_ADVICE)
     if missed := node.notes.missed_text():
         yield Alarm(POLICY_OUTDATED, name_of(node.me), missed)
@@ -237,7 +239,7 @@ def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletPr
     """Return the backup file of a wallet whose key generation has finished."""
     wallets = node.keygen.wallets
     wallet = wallets[plan.charter.wallet_id]
-    history = node.members.board.history
+    history = node.members.roster_store.history
     backup = with_history(backup_of(roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history)
     channels = channel_items(node, wallet.wallet_id)
     swaps = judge.swaps.terms_of(wallet.wallet_id)

@@ -1,4 +1,4 @@
-"""Builds the view of each wallet's resharing from a board, so that every kind of device shows the same."""
+"""Builds the view of each wallet's resharing from a roster store, so that every kind of device shows the same."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from cluster.admin import resharing_advice as advice
 from cluster.admin.resharing_replies import DeclineShown, LieShown, ResharingShown, ResharingStage
 from cluster.protocol.members.attempt import Attempt
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.dealing_statements import Declined
 from cluster.protocol.members.holders import holder_names, holders_between
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.share_chain import ShareChain
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
@@ -34,16 +34,18 @@ class OwnPart:
     suspended: Collection[bytes] = ()
 
 
-def resharings_shown(board: Board, own: OwnPart, refused: Collection[bytes]) -> tuple[ResharingShown, ...]:
+def resharings_shown(
+    roster_store: RosterStore, own: OwnPart, refused: Collection[bytes]
+) -> tuple[ResharingShown, ...]:
     """Return each key's last dealing that counts, and then the unfinished ones.
 
     `refused` has the identity keys of the peers that run another release.
     """
-    chains = (chain for chain in board.history.shares.values() if chain.current.parent is not None)
-    attempts = board.dealings.attempts.values()
+    chains = (chain for chain in roster_store.history.shares.values() if chain.current.parent is not None)
+    attempts = roster_store.dealings.attempts.values()
     return (
-        *(_counting(chain, board, own, refused) for chain in chains),
-        *(_unfinished(attempt, board, own, refused) for attempt in attempts),
+        *(_counting(chain, roster_store, own, refused) for chain in chains),
+        *(_unfinished(attempt, roster_store, own, refused) for attempt in attempts),
     )
 
 
@@ -52,19 +54,21 @@ def _named(names: Mapping[bytes, str], keys: Iterable[bytes]) -> tuple[str, ...]
     return tuple(name for key, name in names.items() if key in wanted)
 
 
-def _counting(chain: ShareChain, board: Board, own: OwnPart, refused: Collection[bytes]) -> ResharingShown:
+def _counting(
+    chain: ShareChain, roster_store: RosterStore, own: OwnPart, refused: Collection[bytes]
+) -> ResharingShown:
     epoch, parent = chain.current, chain.current.parent
     assert parent is not None  # the caller has checked
     awaited = chain.awaited(epoch)
     waiting = _named(holder_names(*reversed([earlier.target for earlier in epoch.line()])), awaited)
     is_done, hold = epoch is chain.final, ""
-    if board.me in awaited and own.book is not None and not own.book.may_acknowledge(chain):
+    if roster_store.me in awaited and own.book is not None and not own.book.may_acknowledge(chain):
         hold = "forgot" if own.book.has_forgotten else "outnumbered"
-    is_passing = is_done and _awaits_handover(board, chain.origin.wallet_id)
+    is_passing = is_done and _awaits_handover(roster_store, chain.origin.wallet_id)
     steps = (
         *([advice.for_handover(chain.origin.name)] if is_passing else ()),
-        *advice.for_hold(hold, chain.origin.name, board.roster.name_of(board.me)),
-        *advice.for_other_release(map(board.roster.name_of, refused)),
+        *advice.for_hold(hold, chain.origin.name, roster_store.roster.name_of(roster_store.me)),
+        *advice.for_other_release(map(roster_store.roster.name_of, refused)),
         *(
             advice.when_done(chain.origin.name, epoch.target)
             if is_done
@@ -86,10 +90,12 @@ def _counting(chain: ShareChain, board: Board, own: OwnPart, refused: Collection
     )
 
 
-def _unfinished(attempt: Attempt, board: Board, own: OwnPart, refused: Collection[bytes]) -> ResharingShown:
+def _unfinished(
+    attempt: Attempt, roster_store: RosterStore, own: OwnPart, refused: Collection[bytes]
+) -> ResharingShown:
     old, new = attempt.parent.target, attempt.target
     names, dealt = holder_names(old, new), attempt.dealt()
-    is_informed = board.hears(board.me) or board.history.is_coordinator(board.me)
+    is_informed = roster_store.hears(roster_store.me) or roster_store.history.is_coordinator(roster_store.me)
     stage: ResharingStage = "receiving" if len(dealt) >= old.t else "dealing"
     stage = stage if attempt.is_linked else "approving"
     not_dealt = set(attempt.dealers) - dealt.keys() if is_informed and len(dealt) < old.t else set()
@@ -111,8 +117,8 @@ def _unfinished(attempt: Attempt, board: Board, own: OwnPart, refused: Collectio
         declined=tuple(DeclineShown(names[key], body.reason) for key, _, body in attempt.of_kind(Declined)),
         liars=tuple(LieShown(names[lie.liar], lie.what) for lie in lies),
     )
-    steps = tuple(dict.fromkeys(_next_steps(shown, attempt, board, own, refused)))
-    me, wallet = board.roster.name_of(board.me), shown.holders.wallet
+    steps = tuple(dict.fromkeys(_next_steps(shown, attempt, roster_store, own, refused)))
+    me, wallet = roster_store.roster.name_of(roster_store.me), shown.holders.wallet
     of_holds = {step for hold in ("locked", "forgot") for step in advice.for_hold(hold, wallet, me)}
     own_steps = tuple(step for step in steps if step in of_holds)
     return replace(shown, summary=_summary(shown), next_steps=steps, own_steps=own_steps)
@@ -135,7 +141,11 @@ def _summary(shown: ResharingShown) -> str:
 
 
 def _next_steps(
-    shown: ResharingShown, attempt: Attempt, board: Board, own: OwnPart, refused: Collection[bytes]
+    shown: ResharingShown,
+    attempt: Attempt,
+    roster_store: RosterStore,
+    own: OwnPart,
+    refused: Collection[bytes],
 ) -> Iterator[str]:
     wallet, names = shown.holders.wallet, holder_names(attempt.parent.target, attempt.target)
     if len(attempt.dealers) < shown.holders.t_before:
@@ -144,22 +154,22 @@ def _next_steps(
     yield from (advice.for_liar(lie.node, lie.what) for lie in shown.liars)
     for declined in shown.declined:
         yield from advice.for_hold(declined.reason, wallet, declined.node)
-    if own.book is not None and own.book.has_forgotten and board.me in attempt.target.holders:
-        yield from advice.for_hold("forgot", wallet, names[board.me])
-    yield from advice.for_other_release(map(board.roster.name_of, refused))
-    barred = {*own.suspended, *board.history.removed}
+    if own.book is not None and own.book.has_forgotten and roster_store.me in attempt.target.holders:
+        yield from advice.for_hold("forgot", wallet, names[roster_store.me])
+    yield from advice.for_other_release(map(roster_store.roster.name_of, refused))
+    barred = {*own.suspended, *roster_store.history.removed}
     yield from map(advice.for_distrusted, _named(names, barred.intersection(attempt.target.holders)))
     if shown.failed or not attempt.is_linked:
         return
-    yield from advice.for_hold(shown.hold, wallet, board.roster.name_of(board.me))
+    yield from advice.for_hold(shown.hold, wallet, roster_store.roster.name_of(roster_store.me))
     if shown.not_dealt:
         yield advice.for_dealers(shown.not_dealt, wallet)
     elif shown.stage == "receiving":
-        yield from _for_receivers(shown, attempt, board)
+        yield from _for_receivers(shown, attempt, roster_store)
 
 
-def _for_receivers(shown: ResharingShown, attempt: Attempt, board: Board) -> Iterator[str]:
-    history, names = board.history, holder_names(attempt.parent.target, attempt.target)
+def _for_receivers(shown: ResharingShown, attempt: Attempt, roster_store: RosterStore) -> Iterator[str]:
+    history, names = roster_store.history, holder_names(attempt.parent.target, attempt.target)
     if not attempt.chosen([key for key in history.current.members if history.is_coordinator(key)]):
         yield advice.NO_CHOICE
         return
@@ -172,10 +182,10 @@ def _for_receivers(shown: ResharingShown, attempt: Attempt, board: Board) -> Ite
     yield from advice.for_absent(newcomers, shown.holders)
 
 
-def _awaits_handover(board: Board, wallet_id: bytes) -> bool:
-    first = board.charters.get(wallet_id)
+def _awaits_handover(roster_store: RosterStore, wallet_id: bytes) -> bool:
+    first = roster_store.charters.get(wallet_id)
     if first is None or not is_channel_wallet(first):
         return False
     from cluster.protocol.members.channel_changes import is_handed_over
 
-    return not is_handed_over(board, first)
+    return not is_handed_over(roster_store, first)

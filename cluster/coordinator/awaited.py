@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from cluster.coordinator.job import Job
 from cluster.coordinator.keygens import Stage
 from cluster.protocol.machine.step import Now
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Answer
 from cluster.protocol.messages.kinds import NO_ID, Decision, SignedMessage
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
@@ -39,14 +39,14 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
         if keygen.stage == Stage.PROPOSED and keygen.expires_at_ms > now.wall_ms:
             members = frozenset(member.identity for member in keygen.charter.members)
             pending[keygen.digest] = members - keygen.consents.keys()
-    voters = persons | _voting_nodes(coordinator.board)
-    for change in coordinator.board.open.values():
-        votes = coordinator.board.votes(change.id).items()
+    voters = persons | _voting_nodes(coordinator.roster_store)
+    for change in coordinator.roster_store.open.values():
+        votes = coordinator.roster_store.votes(change.id).items()
         pending[change.id] = voters - {
             author for author, vote in votes if vote.body.answer is not Answer.NONE
         }
-        pending[change.id + b"again"] = _asked_again(coordinator.board, change.id)
-    pending.update(_resharing(coordinator.board))
+        pending[change.id + b"again"] = _asked_again(coordinator.roster_store, change.id)
+    pending.update(_resharing(coordinator.roster_store))
     for job in islice(coordinator.signing.jobs.open(), MOST):
         request_id = job.subject.request_id
         people = (
@@ -71,23 +71,25 @@ def peer_verdicts(coordinator: Coordinator, node: bytes) -> list[SignedMessage]:
     return [signed for job in jobs for other, (_, signed) in job.verdicts.items() if other != node]
 
 
-def _voting_nodes(board: Board) -> set[bytes]:
-    return {node.identity for node in board.roster.nodes} - board.roster.only_signing
+def _voting_nodes(roster_store: RosterStore) -> set[bytes]:
+    return {node.identity for node in roster_store.roster.nodes} - roster_store.roster.only_signing
 
 
-def _asked_again(board: Board, proposal_id: bytes) -> frozenset[bytes]:
+def _asked_again(roster_store: RosterStore, proposal_id: bytes) -> frozenset[bytes]:
     """Return the nodes whose owners may have to approve a change of members now that its delay has passed."""
-    nodes = _voting_nodes(board)
-    votes = {author: vote.body for author, vote in board.votes(proposal_id).items() if author in nodes}
-    signed = board.history.signers(proposal_id).union(key for key, vote in votes.items() if vote.endorsement)
+    nodes = _voting_nodes(roster_store)
+    votes = {author: vote.body for author, vote in roster_store.votes(proposal_id).items() if author in nodes}
+    signed = roster_store.history.signers(proposal_id).union(
+        key for key, vote in votes.items() if vote.endorsement
+    )
     refused = {key for key, vote in votes.items() if vote.answer is Answer.NO}
     # A phone's own delay is not known here. Another node's signature shows that a delay has passed.
     return frozenset(nodes - signed - refused if signed else ())
 
 
-def _resharing(board: Board) -> Iterator[tuple[bytes, frozenset[bytes]]]:
+def _resharing(roster_store: RosterStore) -> Iterator[tuple[bytes, frozenset[bytes]]]:
     """Yield an id for each step that a change of nodes is waiting for, with the nodes that could take it."""
-    for topic, attempt in board.dealings.attempts.items():
+    for topic, attempt in roster_store.dealings.attempts.items():
         if not attempt.is_linked or attempt.has_failed:
             continue
         dealt = attempt.dealt()
@@ -95,7 +97,7 @@ def _resharing(board: Board) -> Iterator[tuple[bytes, frozenset[bytes]]]:
             yield topic + b"deal", frozenset(attempt.dealers).difference(dealt)
         else:
             yield topic + b"certify", frozenset(attempt.target.holders).difference(attempt.certificates())
-    for chain in board.history.shares.values():
+    for chain in roster_store.history.shares.values():
         yield chain.current.id + b"acknowledge", chain.awaited(chain.current)
 
 

@@ -50,8 +50,8 @@ from cluster.protocol.machine.restoring import replaying
 from cluster.protocol.machine.scheduler import SIGNING, HandlerScheduler
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.quorum import proof_of
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import (
     BadMessage,
     Identity,
@@ -114,8 +114,8 @@ class Coordinator:
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
         coordinators = [entry.identity for entry in roster.coordinators]
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, coordinators, _LATE)
-        self.board = Board(roster.first, identity.public)
-        self.members = MemberSync(self.board, with_statements=self.board.hears)
+        self.roster_store = RosterStore(roster.first, identity.public)
+        self.members = MemberSync(self.roster_store, with_statements=self.roster_store.hears)
         self._postponed = Postponed(self.members.gate, identity.public)
         self.presence = Presence(SCHEMES, roster, self.members)
         self.keygen = KeygenHandler(roster, self.presence)
@@ -148,8 +148,8 @@ class Coordinator:
             self.heads,
             self._rebuilding,
         )
-        self._dealers = DealerChooser(self.board, identity)
-        self._lies = LieWatch(self.board)
+        self._dealers = DealerChooser(self.roster_store, identity)
+        self._lies = LieWatch(self.roster_store)
         self._closing = ClosingHandler(roster, self.presence, self.signing)
         self.refusals = RefusalKeeper(
             roster, self.presence, self.signing.jobs, self.keygen.wallets, self.air_gapped
@@ -221,7 +221,7 @@ class Coordinator:
     @property
     def next_roster(self) -> Roster | None:
         """The roster with which this machine must be rebuilt from its records, or None while its own is current."""
-        roster = self.board.roster
+        roster = self.roster_store.roster
         return None if roster is self.roster or roster == self.roster else roster
 
     def start(self, now: Now, entropy: bytes) -> Step:
@@ -279,7 +279,7 @@ class Coordinator:
                     lambda entry, wallet_id: (
                         jobs.needs(entry)
                         and self.policies.needs(entry, now.wall_ms)
-                        and self.board.needs(entry)
+                        and self.roster_store.needs(entry)
                         and self.desk.records.needs(entry, wallet_id)
                         and self.parts.needs(entry, wallet_id)
                     ),
@@ -299,7 +299,7 @@ class Coordinator:
         self._closing.apply(entry, wallet_id)
         self.people.apply(entry)
         self.policies.apply(entry)
-        self.board.apply(entry)
+        self.roster_store.apply(entry)
         self._lies.apply(entry)
         self.desk.records.apply(entry, wallet_id)
         if len(self.keygen.wallets) != self._known_wallets:
@@ -356,7 +356,7 @@ class Coordinator:
 
     def _receive(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
         role = self.roster.role_of(sender)
-        if not role and not self.board.hears(sender):
+        if not role and not self.roster_store.hears(sender):
             raise BadMessage("letter-stranger", "the sender is not in the roster")
         if role == "coordinator":  # they would answer each other's Hello forever
             raise BadMessage("letter-role", "a coordinator may not send to a coordinator")

@@ -80,7 +80,7 @@ class RescueCoordinator(Coordinator):
         self._request: Message | None = None
         self._checked_version = -1
         for link in links:
-            self.board.apply(LinkRecord(0, link))
+            self.roster_store.apply(LinkRecord(0, link))
 
     @property
     def next_roster(self) -> None:
@@ -88,9 +88,9 @@ class RescueCoordinator(Coordinator):
 
     def successor(self, boot_id: bytes) -> RescueCoordinator | None:
         """Return the coordinator that must go on in this one's place, or None while nodes and shares are the same."""
-        if self._checked_version == self.board.version:
+        if self._checked_version == self.roster_store.version:
             return None
-        self._checked_version, history = self.board.version, self.board.history
+        self._checked_version, history = self.roster_store.version, self.roster_store.history
         roster = effective_roster(history, [self._wallet.first_charter], NO_ID)
         is_same = holders_in(roster, self._wallet) == holders_in(self.roster, self._wallet)
         if is_same and roster.nodes == self.roster.nodes:

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from cluster.protocol.machine.restoring import replaying
-from cluster.protocol.members.board import later_roster
+from cluster.protocol.members.roster_store import later_roster
 from cluster.protocol.messages.codec import decode, open_inner
 from cluster.protocol.messages.kinds import ApproverReply, Kind
 from cluster.protocol.records.changes import ChangeAnswered

@@ -11,7 +11,7 @@ from cluster.errors import AuthenticationError
 from cluster.protocol.machine.release_gate import ReleaseGate
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import (
     BadMessage,
     Identity,
@@ -62,7 +62,7 @@ class CallTaker:
         self._offer = offer
         self._signer = MessageSigner(identity, roster.cluster_id, boot_id)
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public)
-        self._gate = ReleaseGate(Board(roster.first, identity.public))
+        self._gate = ReleaseGate(RosterStore(roster.first, identity.public))
         self._boot_ids: dict[bytes, bytes] = {}
         self._due_ms: dict[bytes, int] = {}
         self._open = Counter[tuple[bytes, bytes]]()

@@ -21,7 +21,7 @@ from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.release_gate import NotAdmitted
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import (
     IDEMPOTENT,
     BadMessage,
@@ -47,8 +47,8 @@ AWAY_MS = 3 * REPEAT_MS
 class Enrolled(TypedDict):
     """The constructor arguments of a client or approver: its identity and its cluster's roster.
 
-    `coordinators` lists the coordinators' identity keys in the order in which they are tried. `board` holds the roster
-    changes in the device's records. Without it, the device learns them again.
+    `coordinators` lists the coordinators' identity keys in the order in which they are tried. `roster_store` holds the
+    roster changes in the device's records. Without it, the device learns them again.
     """
 
     roster: Roster
@@ -56,7 +56,7 @@ class Enrolled(TypedDict):
     identity: Identity
     boot_id: bytes
     coordinators: Sequence[bytes]
-    board: NotRequired[Board]
+    roster_store: NotRequired[RosterStore]
 
 
 class Device(ABC):
@@ -79,11 +79,11 @@ class Device(ABC):
         self._postponed_at_ms: int | None = None
         self._heard_at_ms: dict[bytes, int] = {}
         me = self._message_signer.public
-        self.board = enrolled.get("board") or Board(self.roster.first, me)
+        self.roster_store = enrolled.get("roster_store") or RosterStore(self.roster.first, me)
         is_approver = self.roster.person(me) is not None
         # A coordinator says nothing while an approver reads a change and answers the prompts.
         self.members = MemberSync(
-            self.board, with_statements=lambda coordinator: is_approver, peers_only_reply=is_approver
+            self.roster_store, with_statements=lambda coordinator: is_approver, peers_only_reply=is_approver
         )
         self._greetings = Greetings(self.members.gate)
         self.payees = PayeeExchange(me, self._greetings)
@@ -232,9 +232,9 @@ class Device(ABC):
         return Turn(now, entropy, Head(), self._message_signer, apply=self._apply_everywhere)
 
     def _apply_everywhere(self, entry: Body, wallet_id: bytes) -> None:
-        self.board.apply(entry)
-        if self.board.history.links:
-            self.roster = self.board.roster
+        self.roster_store.apply(entry)
+        if self.roster_store.history.links:
+            self.roster = self.roster_store.roster
         self._apply(entry, wallet_id)
         if self.roster.shares:
             self._follow_shares()

@@ -38,7 +38,7 @@ class InquiringDevice(Device):
     def look_for_wallets(self, now: Now, entropy: bytes) -> tuple[WalletSearch, Step]:
         """Ask every coordinator for the cluster's wallets. The returned `WalletSearch` collects the replies."""
         turn = self._turn(now, entropy)
-        self.search = WalletSearch(self.board, turn.random(), self._turning.all)
+        self.search = WalletSearch(self.roster_store, turn.random(), self._turning.all)
         self.search.ask(turn)
         return self.search, self._said(turn)
 

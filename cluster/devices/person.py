@@ -198,21 +198,21 @@ class Person(Device):
         """Propose a change of the roster, and approve it. Raise ValueError if it cannot be made."""
         turn = self._turn(now, entropy)
         # Only a node knows whether a suspension has ended, so a new proposal simply replaces one to end it.
-        waiting = (change for change in self.board.open.values() if not change.body.edits.resumed)
-        proposal_id = propose(self.board, edits, waiting, self._identity, now.wall_ms, turn.store)
-        answer(self.board, proposal_id, True, self._identity, now.wall_ms, turn.store)
+        waiting = (change for change in self.roster_store.open.values() if not change.body.edits.resumed)
+        proposal_id = propose(self.roster_store, edits, waiting, self._identity, now.wall_ms, turn.store)
+        answer(self.roster_store, proposal_id, True, self._identity, now.wall_ms, turn.store)
         return self._end(turn)
 
     def answer_members(self, proposal_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
         """Approve or refuse a change of the roster, or withdraw one's own. Raise ValueError if it is not open."""
         turn = self._turn(now, entropy)
-        answer(self.board, proposal_id, yes, self._identity, now.wall_ms, turn.store)
+        answer(self.roster_store, proposal_id, yes, self._identity, now.wall_ms, turn.store)
         return self._end(turn)
 
     def import_members(self, offer: Offer, now: Now, entropy: bytes) -> Step:
         """Verify and store links, proposals and votes that did not come from the current coordinator."""
         turn = self._turn(now, entropy)
-        accept(self.board, offer, now.wall_ms, turn.store)
+        accept(self.roster_store, offer, now.wall_ms, turn.store)
         return self._end(turn)
 
     def freeze(
@@ -495,7 +495,7 @@ class Person(Device):
 
         Unlike a client, an approver asks for no majority: she shows no address, and her phone cannot import a backup.
         """
-        last_in_seat = self.board.history.current.nodes.last_in_seat
+        last_in_seat = self.roster_store.history.current.nodes.last_in_seat
         seats = {last_in_seat(member.identity) for member in charter.members}
         return len(seats) == 1 and seats != {last_in_seat(node.identity) for node in self.roster.first.nodes}
 

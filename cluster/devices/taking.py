@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
 from cluster.devices.client_wallets import ClientWallets, full_name
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.held import WalletHeld
 from cluster.protocol.records.journal import CopyConfirmed, UsedRecord, WalletComplete
 from cluster.protocol.records.log import Body, Record
@@ -67,14 +67,16 @@ def lacks(book: ClientWallets, backup: Backup, wallet: Wallet) -> bool:
     return known is None or len(known.acked) < len(wallet.acked)
 
 
-def is_common(wallet: Wallet, board: Board) -> bool:
+def is_common(wallet: Wallet, roster_store: RosterStore) -> bool:
     """Return True if every present node holds a wallet, and every node of some epoch acknowledged it.
 
     Holding alone proves little: a node could have a key of its own dealt to all the others.
     """
     holders, makers = ({m.identity for m in c.members} for c in (wallet.charter, wallet.first_charter))
-    is_made_by_all = any(epoch.nodes.present.keys() <= makers for epoch in board.history.current.line())
-    staying = {node.identity for node in board.roster.nodes} - board.roster.only_signing
+    is_made_by_all = any(
+        epoch.nodes.present.keys() <= makers for epoch in roster_store.history.current.line()
+    )
+    staying = {node.identity for node in roster_store.roster.nodes} - roster_store.roster.only_signing
     return wallet.may_receive and is_made_by_all and staying <= holders
 
 

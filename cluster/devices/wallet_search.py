@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.copies import wallet_in, with_history
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import BadMessage, Message, decode, encode, open_inner
 from cluster.protocol.messages.held import HeldList, HeldWalletId
 from cluster.protocol.messages.kinds import (
@@ -42,7 +42,7 @@ Shown = tuple[Charter, WalletShown]
 class WalletSearch:
     """A client's search for the cluster's wallets."""
 
-    board: Board
+    roster_store: RosterStore
     question: bytes
     coordinators: tuple[bytes, ...]
     _listed: dict[bytes, tuple[bytes, ...]] = field(default_factory=dict)
@@ -144,7 +144,7 @@ class WalletSearch:
         signers = {wallet.first_charter.members[index].identity for index in wallet.acked}
         return any(
             2 * len(signers & epoch.nodes.present.keys()) > len(epoch.nodes.present)
-            for epoch in self.board.history.current.line()
+            for epoch in self.roster_store.history.current.line()
         )
 
     def _fetch(self, wallets: Iterable[bytes], coordinator: bytes, turn: Turn) -> None:
@@ -157,13 +157,13 @@ class WalletSearch:
         return [wallet_id for wallet_id in self._listed.get(coordinator, ()) if wallet_id not in shown]
 
     def _receive_used(self, node: NodeStatus, wall_ms: int) -> None:
-        roster = self.board.roster
+        roster = self.roster_store.roster
         if node.heard is not None and roster.node(node.node) is not None:
             held = _held(node.heard, node.node, roster.cluster_id, wall_ms)
             self._used[node.node] = {wallet.wallet_id: wallet for wallet in held.wallets}
 
     def _validated(self, shown: list[Shown], known: Mapping[bytes, Wallet]) -> list[tuple[Backup, Wallet]]:
-        history = self.board.history
+        history = self.roster_store.history
         encoded_roster, wallets, valid = encode(history.first), dict(known), []
         for charter, entry in in_order(shown, lambda entry: entry[0]):
             others = others_of(charter, wallets)

@@ -70,7 +70,7 @@ class RescueConnection:
         from cluster.features.phone.gateway.rescue import RescueGateway
 
         self._gateway = RescueGateway(
-            addresses, self._rescuer, self.machine.roster, self.machine.board.history
+            addresses, self._rescuer, self.machine.roster, self.machine.roster_store.history
         )
         self._driver = self._new_driver()
 
@@ -91,7 +91,7 @@ class RescueConnection:
         for peer in new - old:
             self._endpoint.allow(peer.transport, peer.name)
         if self._gateway is not None:
-            self._gateway.admit(successor.roster, successor.board.history)
+            self._gateway.admit(successor.roster, successor.roster_store.history)
         self.machine = successor
         self._driver = self._new_driver()
         self.nodes.clear()

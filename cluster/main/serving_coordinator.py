@@ -110,7 +110,7 @@ class _CoordinatorProcess:
             else stack.enter_context(self._beside(self._keys, self._relay.answer_phone, call_service))
         )
         gateway = None if services is None else services.phones
-        links: Links = RelayingLinks(endpoint, coordinator.board, self._relay)
+        links: Links = RelayingLinks(endpoint, coordinator.roster_store, self._relay)
         links = links if gateway is None else BothLinks(gateway, links)
         oracles = _standalone_oracles(party, coordinator, stack)
         looks = [] if services is None else [notifying(coordinator, services)]

@@ -78,7 +78,7 @@ def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletPro
         refuse_newer(stored)
     except BackupError as error:
         return f"{file} is not updated: {error}"
-    wallets, history, old = node.keygen.wallets, node.members.board.history, _decoded(stored)
+    wallets, history, old = node.keygen.wallets, node.members.roster_store.history, _decoded(stored)
     wallet = wallets[plan.charter.wallet_id]
     own = with_history(
         backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history

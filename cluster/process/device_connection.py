@@ -401,9 +401,9 @@ class PersonConnection(_Connection):
 
 def check_member(party: Party) -> None:
     """Raise AuthenticationError if this device knows that it was removed, and none of its wallets still keeps it."""
-    board = party.need_board()
-    if board.me in board.history.removed and not any(
-        board.roster.counts_in(board.me, w) for w in board.charters
+    roster_store = party.need_roster_store()
+    if roster_store.me in roster_store.history.removed and not any(
+        roster_store.roster.counts_in(roster_store.me, w) for w in roster_store.charters
     ):
         raise AuthenticationError(
             f"{party.config.name} has been removed from the cluster; use another device, or have the owners "
@@ -419,15 +419,15 @@ def _enrolled(party: Party, keys: ConnectionKeys, entries: Sequence[CoordinatorE
         identity=keys.identity(),
         boot_id=os.urandom(16),
         coordinators=[entry.identity for entry in entries],
-        board=party.need_board(),
+        roster_store=party.need_roster_store(),
     )
 
 
 def _coordinators(party: Party, name: str) -> list[CoordinatorEntry]:
     """Return the roster's coordinators in order, with the one called `name` first."""
     check_member(party)
-    if party.need_board().history.links:  # an earlier connection of this command may have stored one
-        party.roster = party.need_board().roster
+    if party.need_roster_store().history.links:  # an earlier connection of this command may have stored one
+        party.roster = party.need_roster_store().roster
     entries = party.coordinators
     if not entries:  # rival changes have each removed one
         raise PeerError(

@@ -20,7 +20,7 @@ from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
 from cluster.protocol.keys.sealed import NONCE_BYTES, SALT_BYTES, KdfCost, seal, unseal
 from cluster.protocol.keys.seed import Keys, Seed
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.journal import PolicyRecord
@@ -105,7 +105,7 @@ class Party:
     lock: DataDirLock | None = None
     left: Head | None = None
     """The log head at which `leave` released the lock, or None while the lock is held."""
-    board: Board | None = None
+    roster_store: RosterStore | None = None
     """The roster changes in the records. `roster` is the one that they lead to, and `roster_exact` the first."""
 
     @property
@@ -147,19 +147,22 @@ class Party:
         """This party's entry if it is a viewer that may ask for the invoices of one channel wallet, and else None."""
         return None if self.roster is None else self.roster.receiver(self.part.identity)
 
-    def need_board(self) -> Board:
+    def need_roster_store(self) -> RosterStore:
         """Return the roster changes that were stored when the roster was last loaded. Raises like `need_roster`."""
-        if self.board is None:
-            self.board = Board(self.need_roster().first, self.part.identity)
-        return self.board
+        if self.roster_store is None:
+            self.roster_store = RosterStore(self.need_roster().first, self.part.identity)
+        return self.roster_store
 
     def load_roster(self) -> None:
         """Read the first roster and its links from the records. Raise StateError if they are invalid."""
         try:
-            self.board = Board.of(self.standing, self.part.identity)
-            if self.board is not None:
-                check_roster(self.board.history.first)
-                self.roster, self.roster_exact = self.board.roster, encode(self.board.history.first)
+            self.roster_store = RosterStore.of(self.standing, self.part.identity)
+            if self.roster_store is not None:
+                check_roster(self.roster_store.history.first)
+                self.roster, self.roster_exact = (
+                    self.roster_store.roster,
+                    encode(self.roster_store.history.first),
+                )
                 own_entry(self.roster, self.part)
         except (RosterError, ValueError) as error:
             raise StateError(

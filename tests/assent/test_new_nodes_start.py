@@ -36,7 +36,7 @@ def world() -> NodeWorld:
 
 
 def ready(world: NodeWorld, kind: str, name: str) -> str:
-    return ready_policy(built_in_policy_texts()[kind], name, world.board("node0").roster, RESCUE)
+    return ready_policy(built_in_policy_texts()[kind], name, world.roster_store("node0").roster, RESCUE)
 
 
 def choice(world: NodeWorld, predecessors: str, given: Texts | None = None):
@@ -50,8 +50,10 @@ def choice_among(world: NodeWorld, peers: list, given: Texts | None = None, own_
     own = SimpleNamespace(wallet=None, text=own_text or ready(world, "solo", "node0"), base=None)
     node = SimpleNamespace(status=lambda: status, policies=lambda: [own], payee_lists=tuple, changes=list)
     node.backup = lambda name: call(world, "node0", GetBackup(name))
-    board = world.board("node0")
-    return PolicySource(node, board).choose("node2", board.history.nodes[world.key("node2")], given)
+    roster_store = world.roster_store("node0")
+    return PolicySource(node, roster_store).choose(
+        "node2", roster_store.history.nodes[world.key("node2")], given
+    )
 
 
 def test_a_spares_successor_gets_the_spares_policy_with_its_rescue_address(world):
@@ -60,7 +62,7 @@ def test_a_spares_successor_gets_the_spares_policy_with_its_rescue_address(world
 
 
 def test_a_successor_keeps_the_three_tiers_with_their_amounts(world):
-    roster = world.board("node0").roster
+    roster = world.roster_store("node0").roster
     for signer, kind in ((roster.nodes[1].role, "tiers"), (roster.nodes[2].role, "drawer")):
         texts = with_tiers(built_in_policy_texts(), Tiers(50_000, 70_000, signer))
         chosen = choice_among(world, [], own_text=ready_policy(texts["tiers"], "node0", roster, RESCUE))
@@ -103,28 +105,28 @@ def test_a_looser_file_is_called_looser(world):
 
 def test_an_approver_must_give_a_policy(world):
     with pytest.raises(UsageError) as error:
-        PolicySource(None, world.board("node0")).choose("office", None)
+        PolicySource(None, world.roster_store("node0")).choose("office", None)
     assert error.value.code == "no-policy"
 
 
 def test_the_old_words_are_needed_until_the_new_shares_are_final():
     world = started()
-    name, old = world.wallet.charter.name, world.board("node0")
+    name, old = world.wallet.charter.name, world.roster_store("node0")
     assert retirement_of(old, old) == Retirement((), (name,))
     edits = world.node_edits("node0", world.new_node("new0", replaces="node0"), node0=Exit.RENEWED)
     world.vote(world.propose_members("node0", edits), "node1", "node2")
     world.wait(3 * DAY_MS)
     world.stop("node2")
     world.admit_node("new0", OPEN)
-    assert retirement_of(old, world.board("new0")) == Retirement((name,), ())
+    assert retirement_of(old, world.roster_store("new0")) == Retirement((name,), ())
     world.restart("node2")
     world.settle(24_000)
-    assert retirement_of(old, world.board("new0")).is_over
+    assert retirement_of(old, world.roster_store("new0")).is_over
 
 
 @pytest.mark.parametrize(("written", "rewritten"), [("role0, role2", "role0,role2"), ("{nodes", "{ nodes")])
 def test_a_partners_successor_is_a_partner_however_the_policy_is_spaced(world, written, rewritten):
-    roster, partners = world.board("node0").roster, [node.role for node in world.roster.nodes[::2]]
+    roster, partners = world.roster_store("node0").roster, [node.role for node in world.roster.nodes[::2]]
     own, expected = (
         ready_policy(built_in_policy_texts()["couple"], name, roster, RESCUE, partners)
         for name in ("node0", "node2")

@@ -47,7 +47,7 @@ def digest(text):
 
 def chosen(world, inviter, name, *, replaces=True, given=None, **device):
     """Choose a newcomer's policy at a node that has heard no heartbeat since it started."""
-    names = {charter.wallet_id: charter.name for charter in world.board(inviter).current_charters()}
+    names = {charter.wallet_id: charter.name for charter in world.roster_store(inviter).current_charters()}
     records = sorted(world.node(inviter).judge.profiles.kept.items())
     own = [SimpleNamespace(wallet=names.get(key), text=record.text, base=None) for key, record in records]
     node = SimpleNamespace(
@@ -57,9 +57,9 @@ def chosen(world, inviter, name, *, replaces=True, given=None, **device):
         changes=list,
         backup=lambda wallet: call(world, inviter, GetBackup(wallet)),
     )
-    board = world.board(inviter)
-    old = board.history.nodes[world.key(name)] if replaces else None
-    return PolicySource(node, board, **device).choose(name, old, given)
+    roster_store = world.roster_store(inviter)
+    old = roster_store.history.nodes[world.key(name)] if replaces else None
+    return PolicySource(node, roster_store, **device).choose(name, old, given)
 
 
 def reviewed(world, approver, text):
@@ -67,7 +67,7 @@ def reviewed(world, approver, text):
     new = replace(world.new_node("successor", replaces=HOME), policy=digest(text))
     del world.seats["successor"]
     edits = world.node_edits(PHONE, new, **{HOME: Exit.LOST})
-    review = ChangeReview((), (), (), "", node_change(world.board(approver), edits))
+    review = ChangeReview((), (), (), "", node_change(world.roster_store(approver), edits))
     change = compared_at(world.node(approver), review, edits, built_in_policy_texts()).nodes
     assert len(change.risks) == len(change.warnings)
     return str(change.newcomers[0]), {risk.code for risk in change.risks if not risk.wallet}, change.warnings
@@ -207,7 +207,7 @@ def test_a_thiefs_policy_is_not_passed_on_for_a_second_wallet():
     world.stop(HOME)
     last = world.notes("coord")[HOME]
     thiefs = noted_policy(profile_of_texts(world.ready(HOME, "tiers", rescue=THIEF), ""))
-    for number, charter in enumerate(world.board(PHONE).current_charters(), 1):
+    for number, charter in enumerate(world.roster_store(PHONE).current_charters(), 1):
         own = ((charter.wallet_id, last.policy.digest),)
         forged = replace(last, changed_ms=last.changed_ms + number, policy=thiefs, own_policies=own)
         world.spread(sign_note(forged, world.seats[HOME].identity, world.roster.cluster_id))

@@ -10,7 +10,7 @@ from worlds.bitcoin_rules import core_accepts
 from worlds.served import PASSPHRASE, ServedCluster
 from worlds.waiting import eventually
 
-from assent._client.members.boards import barred_parties
+from assent._client.members.roster_stores import barred_parties
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.members.describing import fingerprint

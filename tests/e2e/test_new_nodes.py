@@ -16,7 +16,7 @@ from e2e.terminals import Person, Terminal
 from e2e.tour import free_port
 from worlds.waiting import polls
 
-from assent._client.members.boards import known_members
+from assent._client.members.roster_stores import known_members
 from assent._device.policies.profile_files import first_policy
 from assent._device.processes.processes import parties_of
 from assent.demo.regtest import RegtestChain

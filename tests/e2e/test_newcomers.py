@@ -18,7 +18,7 @@ from e2e.warm import WarmCluster
 from worlds.spends import STRANGER, payment
 
 from assent import Wallet
-from assent._client.members.boards import known_members
+from assent._client.members.roster_stores import known_members
 from assent._device.members.voters import NodeVoter
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.errors import Refused

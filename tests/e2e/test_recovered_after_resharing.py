@@ -91,9 +91,9 @@ def test_a_running_node_exports_a_dealers_lie_and_anybody_verifies_it(tmp_path, 
     world.suspend("node2", "node1")  # so that the liar must deal
     world.vote(world.propose_members("node0", world.node_edits("node0", world.new_node("office"))), "node1")
     world.wait(15 * DAY_MS)
-    [attempt] = world.board("node0").dealings.attempts.values()
+    [attempt] = world.roster_store("node0").dealings.attempts.values()
     liar.says(liar.wrong_share(attempt, "node1"))
-    members.write_text(write_members_file(world.board("node1")))
+    members.write_text(write_members_file(world.roster_store("node1")))
 
     cluster = WarmCluster(tmp_path / "new", {"node1": OPEN}, kdf_memory_mib=19)
     cluster.root.mkdir()

@@ -115,10 +115,13 @@ class Worker:
                 return review_files_at(world.node("phone"), request)
             if request["do"] == "review-members":
                 members, judge = world.node("phone").members, world.watch.judges["phone"].inner
-                change = members.board.open[bytes.fromhex(request["id"])]
-                known, ages = own_policies(members.board, judge), members.reported_ages_ms(change)
-                review = review_of(change, members.board, known, ages, now_ms=world.now.wall_ms)
-                return {**json.loads(encode_json(review)), "suspends": suspended_by(change, members.board)}
+                change = members.roster_store.open[bytes.fromhex(request["id"])]
+                known, ages = own_policies(members.roster_store, judge), members.reported_ages_ms(change)
+                review = review_of(change, members.roster_store, known, ages, now_ms=world.now.wall_ms)
+                return {
+                    **json.loads(encode_json(review)),
+                    "suspends": suspended_by(change, members.roster_store),
+                }
             handler = NodeHandler(
                 world.node("phone"),
                 encode(world.roster),
@@ -134,8 +137,8 @@ class Worker:
                 world.perform("phone", step)
                 world.run(ms=500)
                 self.events.put({"event": "step"})
-            board = world.node("phone").members.board
-        added = {"still_holds": still_held(board)} if request["do"] == "members" else {}
+            roster_store = world.node("phone").members.roster_store
+        added = {"still_holds": still_held(roster_store)} if request["do"] == "members" else {}
         return named({**json.loads(reply), **added})
 
     def goes_on(self, what: Callable[[], object]) -> None:

@@ -92,7 +92,7 @@ def test_a_lost_node_is_replaced_and_its_successor_pays_from_the_same_wallet(
     change = world.propose_node_successor(lost)
     delay_ms = (14 if set_up == "couple" and lost != SPARE else 3 if set_up == "tiers" else 2) * DAY_MS
     world.wait(delay_ms - HOUR_MS)
-    assert not world.board(world.running[0]).linked(change)
+    assert not world.roster_store(world.running[0]).linked(change)
     world.wait(2 * HOUR_MS)
     if world.phone in world.running:
         world.vote(change, world.phone)

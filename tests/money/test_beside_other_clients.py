@@ -219,7 +219,7 @@ def test_a_rescue_takes_the_first_list(offices, waits):
 
 
 def test_a_rescue_soon_gives_up_on_the_own_node(offices, waits, monkeypatch):
-    for module in ("members.boards", "rescue.beside"):
+    for module in ("members.roster_stores", "rescue.beside"):
         monkeypatch.setattr(f"assent._client.{module}.node_beside", lambda _: offices.home.datadir)
     monkeypatch.setattr("assent._client.members.known.is_served", lambda _: True)
     offices.pocket("rescue", "--to", MINER, "--fee-rate", "2sat/vB", "--timeout", "1s", *PASS)

@@ -9,7 +9,7 @@ from worlds.members import MemberWorld
 
 from assent._client.payments.driving.renewing import reissue_instructions
 from assent._client.payments.results.listing import find_payment
-from assent._device.renewal.companions import share_board
+from assent._device.renewal.companions import share_roster_store
 from cluster.process.party import opened, public_file
 from cluster.protocol.roster.public_part import write_public_part
 
@@ -22,7 +22,7 @@ def change_over(purse, cluster, member):
     identity = cluster.seats["new-client"].identity
     purse.keys = SimpleNamespace(identity=lambda: identity, transport=purse.keys.transport)
     with opened(purse.datadir) as party:
-        share_board(cluster.board("node0"), party)
+        share_roster_store(cluster.roster_store("node0"), party)
         reissue_instructions(party, purse.keys)
         part = replace(party.part, identity=member.identity, transport=member.transport)
     public_file(purse.datadir).write_bytes(write_public_part(part, identity))

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from worlds.paper_loops import lending, looper  # noqa: F401
 
 from assent._client.channels.loop_secrets import reseal_loop_outs
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.stored_log.arrivals import note_arrival
 from assent._client.stored_log.downloading import replace_log
@@ -25,7 +25,7 @@ from cluster.protocol.records.log import Head
 
 def succeed(looper, *unseen):
     new = SimpleNamespace(identity=looper.keys.identity, transport=Seed(bytes(32)).keys("regtest").transport)
-    cut_log(looper.datadir, 0, looper.keys, known_board(looper.datadir), ignore, *unseen)
+    cut_log(looper.datadir, 0, looper.keys, known_roster_store(looper.datadir), ignore, *unseen)
     with opened(looper.datadir) as party:
         pass_on_history(party, looper.keys, new)
     looper.keys = new

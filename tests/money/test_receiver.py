@@ -196,7 +196,7 @@ def test_a_node_signs_nothing_that_a_coordinator_passes_on_for_it(unchanged, wal
 
 
 def test_the_wallet_service_takes_nothing_from_it_and_it_has_no_addresses(unchanged):
-    roster, history = unchanged.coordinator.roster, unchanged.board(HOST).history
+    roster, history = unchanged.coordinator.roster, unchanged.roster_store(HOST).history
     request = PhoneRequest(unchanged.wallet.wallet_id, bytes(16), wallet_payloads.GetLane(), "client")
 
     def read(seat):
@@ -251,10 +251,12 @@ def test_a_removed_receiver_gets_no_invoice_and_its_successor_does(shop):
 
 
 def test_approvers_see_the_wallet(unchanged):
-    board = unchanged.board("node0")
+    roster_store = unchanged.roster_store("node0")
     edits = unchanged.edits(unchanged.receiver("blog"))
-    assert list(lines(edits, board)) == ["add receiver blog, which can only receive in wallet channels"]
-    [web] = (member for member in members_shown(board).members if member.name == "web")
+    assert list(lines(edits, roster_store)) == [
+        "add receiver blog, which can only receive in wallet channels"
+    ]
+    [web] = (member for member in members_shown(roster_store).members if member.name == "web")
     assert (web.kind, web.receives_for, web.not_counted_in) == ("viewer", "channels", ())
 
 
@@ -267,10 +269,10 @@ def test_no_link_hides_a_field_or_changes_what_a_seat_may_do(unchanged):
         shop.receiver("blog", name="till", replaces="till"),
         shop.newcomer("blog", "viewer", name="web", replaces="web"),
     ]
-    shop.board("node0").check(shop.edits(receiver))
+    shop.roster_store("node0").check(shop.edits(receiver))
     for member in invalid:
         with pytest.raises(RosterError):
-            shop.board("node0").check(shop.edits(member))
+            shop.roster_store("node0").check(shop.edits(member))
 
 
 class FourNodes(Shop):
@@ -293,30 +295,32 @@ def with_four_nodes(vault_t):
 def test_its_link_waits_for_a_majority_so_that_it_carries_no_wallet_as_proof():
     shop = with_four_nodes(2)
     edits = shop.edits(shop.receiver("web"))
-    assert any("addresses of wallet vault" in it for it in receiver_warnings(shop.board("node0"), edits))
+    assert any(
+        "addresses of wallet vault" in it for it in receiver_warnings(shop.roster_store("node0"), edits)
+    )
     proposal_id = shop.propose_members("node0", edits)
     shop.vote(proposal_id, "node1")
-    assert not shop.run(lambda: shop.board(HOST).linked(proposal_id), ms=10_000)
+    assert not shop.run(lambda: shop.roster_store(HOST).linked(proposal_id), ms=10_000)
     shop.vote(proposal_id, "node2")
-    assert shop.run(lambda: shop.board(HOST).linked(proposal_id))
-    assert [link.wallet for link in shop.board(HOST).history.links.values()] == [None]
+    assert shop.run(lambda: shop.roster_store(HOST).linked(proposal_id))
+    assert [link.wallet for link in shop.roster_store(HOST).history.links.values()] == [None]
 
 
 def test_a_wallet_that_needs_all_nodes_waits_neither_for_its_addition_nor_for_its_removal():
     shop = with_four_nodes(4)
-    assert len(list(receiver_warnings(shop.board("node0"), shop.edits(shop.receiver("web"))))) == 1
+    assert len(list(receiver_warnings(shop.roster_store("node0"), shop.edits(shop.receiver("web"))))) == 1
     shop.add(shop.receiver("web"))
-    assert not shop.board("node0").open
+    assert not shop.roster_store("node0").open
     shop.add(removed=("web",))
-    assert not shop.board("node0").open
+    assert not shop.roster_store("node0").open
 
 
 def test_a_new_wallet_changes_no_roster():
     shop = Shop()
     shop.add(shop.receiver("web"))
-    roster = shop.board(HOST).roster
+    roster = shop.roster_store(HOST).roster
     shop.make_wallet(1)
-    assert len(shop.board(HOST).charters) == 2 and shop.board(HOST).roster == roster
+    assert len(shop.roster_store(HOST).charters) == 2 and shop.roster_store(HOST).roster == roster
 
 
 def test_a_member_trusts_no_book_that_it_dealt(shop):

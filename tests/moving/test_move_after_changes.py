@@ -64,7 +64,7 @@ def test_no_device_invites_a_deposit_to_a_wallet_with_a_stolen_share(solo, way):
         assert ("do not pay into wallet savings" in solo.said) is (way is Exit.STOLEN)
     events, node = [], solo.node("new")
     shown = _finish_pairing(
-        solo.datadir, [solo.wallets["savings"]], node.members.board.history, events.append
+        solo.datadir, [solo.wallets["savings"]], node.members.roster_store.history, events.append
     )
     assert bool(shown) is (way is Exit.LOST)
     assert ["do not pay" in event.describe() for event in events] == [way is Exit.STOLEN]

@@ -31,7 +31,7 @@ def at_home(solo: MovingWorld, monkeypatch: pytest.MonkeyPatch) -> MovingWorld:
     )
     monkeypatch.setattr(successors, "node_beside", lambda client: "home")
     monkeypatch.setattr(successors, "known_members", lambda name: shown(solo, name))
-    monkeypatch.setattr(successors, "known_board", solo.board)
+    monkeypatch.setattr(successors, "known_roster_store", solo.roster_store)
     monkeypatch.setattr(successors, "Node", lambda name: node)
     monkeypatch.setattr(
         losses,

@@ -111,7 +111,7 @@ def test_a_phone_that_confirmed_a_losing_change_offers_to_confirm_the_winner(han
     phone.reads("confirmed the one that lost")
     phone.press("Confirm this list")
     eventually(lambda: "confirmed the one that lost" not in phone.text)
-    assert world.key("phone") not in world.board("phone").history.unacknowledged()
+    assert world.key("phone") not in world.roster_store("phone").history.unacknowledged()
 
 
 @pytest.mark.parametrize("known", [{"split": True}, {"split": True, "removed": True}, {}])
@@ -135,10 +135,10 @@ def test_a_devices_services_stand_under_its_name_and_are_suspended_with_it(
             member["name"] = f"home-{member['kind']}" if member["kind"] != "node" else member["name"]
         return found
 
-    def beside(board, node):
+    def beside(roster_store, node):
         return (
-            (*board.roster.clients, *board.roster.coordinators)
-            if node == board.roster.nodes[0].identity
+            (*roster_store.roster.clients, *roster_store.roster.coordinators)
+            if node == roster_store.roster.nodes[0].identity
             else ()
         )
 
@@ -165,7 +165,7 @@ def test_a_devices_services_stand_under_its_name_and_are_suspended_with_it(
 
 
 def test_a_change_of_nodes_shows_the_holders_and_is_done_only_when_final(handler, looked, monkeypatch):
-    monkeypatch.setattr("cluster.admin.node_changes.needs_acknowledgement", lambda board, edits: True)
+    monkeypatch.setattr("cluster.admin.node_changes.needs_acknowledgement", lambda roster_store, edits: True)
     at = handler()
     world, phone = at.world, at.phone
     world.node("phone").members.counts_delays = False
@@ -210,9 +210,9 @@ def test_a_removed_phone_names_the_wallet_that_still_uses_its_share(handler, loo
         world.make_wallet(1, "other")
         world.settle()
         joining, leaving = (world.new_node("new", replaces="phone"),), {world.key("phone"): Exit.RETIRED}
-        board, origins = world.board("home"), [origin_of(at.wallet)]
+        roster_store, origins = world.roster_store("home"), [origin_of(at.wallet)]
         edits = node_edits(
-            board, world.now.wall_ms, origins, joining=joining, leaving=leaving, t=0, others=NO_EDITS
+            roster_store, world.now.wall_ms, origins, joining=joining, leaving=leaving, t=0, others=NO_EDITS
         )
         world.change_nodes(edits, SOLO, "home", "phone")
 

@@ -101,7 +101,7 @@ class Rosters:
             )
         )
         if self._tell(name, MembersProposed(edits)):
-            change = self.world.board_on_disk(name).proposals.get(self.key(name))
+            change = self.world.roster_store_on_disk(name).proposals.get(self.key(name))
             if change is not None and change.body.edits == edits:  # a crash may have lost it
                 self.proposed.setdefault(change.id, (edits, self.world.now.monotonic_ms))
                 self.approved.add((name, change.id))
@@ -110,7 +110,7 @@ class Rosters:
         """Make owners answer the honest proposals. They never approve a forged one."""
         for name in self.honest:
             node = self.world.running(name)
-            for proposal_id in [] if node is None else list(node.members.board.open):
+            for proposal_id in [] if node is None else list(node.members.roster_store.open):
                 is_new = proposal_id in self.proposed and (name, proposal_id) not in self.approved
                 if is_new and self.random.random() < chance:
                     self._tell(name, MembersAnswered(proposal_id, self.random.random() < agreeing))
@@ -124,18 +124,18 @@ class Rosters:
         if not self.forger.evil:
             return
         random, forger = self.random, self.forger
-        board = self.world.board_on_disk(random.choice(self.world.audited))
-        parent = random.choice(list(board.history.epochs.values()))
+        roster_store = self.world.roster_store_on_disk(random.choice(self.world.audited))
+        parent = random.choice(list(roster_store.history.epochs.values()))
         thief = _party(random.choice(("client", "person")), next(self._names))
         edits = random.choice(
             (Edits((thief,)), Edits((), (self.key(random.choice(("client", "ann", "coord"))),)))
         )
         self.forged.append(forger.proposal(forger.evil[0], edits, serial=len(self.forged) + 1))
         statement = random.choice(
-            [self.forged[-1], *(change.statement for change in board.proposals.values())]
+            [self.forged[-1], *(change.statement for change in roster_store.proposals.values())]
         )
         # Honest signatures count if they are for this very link, which makes late rivals.
-        votes = board.votes(statement_id(statement)).values()
+        votes = roster_store.votes(statement_id(statement)).values()
         copied = [forger.endorsed(vote) for vote in votes if vote.body.endorsement]
         link = forger.link(
             statement, parent, extra=random.choice((copied, forger.link(statement, parent).signatures))
@@ -161,7 +161,7 @@ class Rosters:
         self.world.restart("client")
         self._check_delays()
         self.wrong = self.wrong or next(self._violations(), "")
-        self.faults["roster link"] += len(self.world.board_on_disk(self.honest[0]).history.links)
+        self.faults["roster link"] += len(self.world.roster_store_on_disk(self.honest[0]).history.links)
 
     def _check_delays(self) -> None:
         """Check each new signature: its owner approved, and the cooldown has really passed for a change of people."""
@@ -185,7 +185,7 @@ class Rosters:
 
     def _unsettled(self) -> Iterator[str]:
         machines = (self.world.seats[name].machine for name in (*self.honest, "coord"))
-        histories = [machine.members.board.history for machine in machines]
+        histories = [machine.members.roster_store.history for machine in machines]
         if len({history.current.id for history in histories}) > 1 and not self._is_split(histories):
             yield "the honest machines ended in different epochs"
         for name in self.honest:
@@ -203,7 +203,7 @@ class Rosters:
         wanted = {member.identity for edits, _ in self.proposed.values() for member in edits.added}
         wanted |= {entry.identity for entry in self.world.roster.everyone}
         for name in self.honest:
-            roster = self.world.board_on_disk(name).roster
+            roster = self.world.roster_store_on_disk(name).roster
             if any(
                 roster.counts_in(e.identity, wallet_id) for e in roster.everyone if e.identity not in wanted
             ):
@@ -228,9 +228,13 @@ class Rosters:
 
     def _stalled(self, name: str) -> Iterator[str]:
         """Yield a line if a quorum of honest nodes has approved a change and waited, and it still has no link."""
-        world, board = self.world, self.world.node(name).members.board
-        for change in board.open.values():
-            if change.id in self.proposed and not change.body.edits.resumed and not board.linked(change.id):
+        world, roster_store = self.world, self.world.node(name).members.roster_store
+        for change in roster_store.open.values():
+            if (
+                change.id in self.proposed
+                and not change.body.edits.resumed
+                and not roster_store.linked(change.id)
+            ):
                 standings = (world.node(n).members.standing(change, world.clock(n)) for n in self.honest)
                 ready = sum(s.answer == 1 and s.age_ms > OR_AFTER_MS for s in standings)
                 if ready > len(world.node_names) // 2:

@@ -136,7 +136,7 @@ class Attacker:
     def _read_disks(self) -> None:
         """Remember every attempt with all that was said in it, also once the honest machines have dropped it."""
         for name in (*self.world.node_names, *self.world.coordinator_names):
-            for topic, attempt in self.world.board_on_disk(name).dealings.attempts.items():
+            for topic, attempt in self.world.roster_store_on_disk(name).dealings.attempts.items():
                 self._attempts.setdefault(topic, replace(attempt, said={}, _read={})).said.update(
                     attempt.said
                 )

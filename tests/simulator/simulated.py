@@ -95,7 +95,7 @@ class Cluster(World):
 
     def judge(self, name: str) -> Judge:
         return PolicyJudge(
-            self.board_on_disk(name).roster,
+            self.roster_store_on_disk(name).roster,
             self.seats[name].identity.public,
             profile_of_texts,
             self.seats[name].chain,

@@ -56,9 +56,9 @@ def propose_rivals(owners):
 
     def proposed(name, way):
         assert owners.replace(name, {"node1": way})
-        return world.board(name).proposals[world.key(name)].id
+        return world.roster_store(name).proposals[world.key(name)].id
 
-    first = world.board("coord").history.current
+    first = world.roster_store("coord").history.current
     rank = partial(link_id, first.id, first.number + 1)
     while True:
         theft, renewal = proposed("node2", Exit.STOLEN), proposed("node0", Exit.RENEWED)
@@ -70,7 +70,7 @@ def propose_rivals(owners):
 
 def hide_link(world, change, envelope):
     """Once node2 has signed a change, let nothing from it or the spare coordinator reach the others."""
-    vote, apart = world.board("node2").votes(change).get(world.key("node2")), {"node2", "spare"}
+    vote, apart = world.roster_store("node2").votes(change).get(world.key("node2")), {"node2", "spare"}
     has_signed = vote is None or vote.body.endorsement is not None  # a link ends the vote
     return [] if has_signed and envelope.sender in apart and envelope.addressee not in apart else [envelope]
 
@@ -82,12 +82,12 @@ def test_a_refresh_ends_a_change_whose_dealer_a_rival_has_called_stolen():
     world.run(ms=200)
     world.weather = partial(hide_link, world, theft)
     assert owners.tell("node0", MembersAnswered(theft, True))
-    assert world.run(lambda: world.board("node2").linked(theft), ms=QUIET_MS)
+    assert world.run(lambda: world.roster_store("node2").linked(theft), ms=QUIET_MS)
     for name in ("node0", "node1"):
         assert owners.tell(name, MembersAnswered(renewal, True))
     world.run(ms=QUIET_MS)  # both deal, and the successor does not run yet
     world.calm()
-    assert world.run(lambda: not world.board("coord").hears(world.key("node1")), ms=QUIET_MS)
+    assert world.run(lambda: not world.roster_store("coord").hears(world.key("node1")), ms=QUIET_MS)
     owners.pay()
     assert list(violations(owners)) == []
     assert world.faults["repair: a rival has called a chosen dealer lost or stolen"] == 1

@@ -130,15 +130,17 @@ class SafeWorld(PolicedWorld):
         """Boot an air-gapped signer, process one bundle, and return the answer bundle, if any."""
         name = name or self.offline[-1]
         keeper = self.keepers[name]
-        board = self.board_on_disk(name)
+        roster_store = self.roster_store_on_disk(name)
 
         def store(entry):
             keeper.power()
             self.seats[name].disk.append(note(entry))
-            board.apply(entry)
+            roster_store.apply(entry)
 
-        keeper.screen += follow_links(unwrap(bundle).bundle, board, store)
-        brought = VerifiedBundle.read(unwrap(bundle).bundle, self.board_on_disk(name).roster, self.key(name))
+        keeper.screen += follow_links(unwrap(bundle).bundle, roster_store, store)
+        brought = VerifiedBundle.read(
+            unwrap(bundle).bundle, self.roster_store_on_disk(name).roster, self.key(name)
+        )
         keeper.visit = OfflineRun(self.premises(name, brought.header.sender), brought)
         self.visits += 1
         answer = process_bundle(keeper.visit, keeper, RunOptions(**wishes))
@@ -148,7 +150,7 @@ class SafeWorld(PolicedWorld):
 
     def premises(self, name, *rescuers):
         seat, keeper = self.seats[name], self.keepers[name]
-        chain, roster = MemoryLog(seat.disk), self.board_on_disk(name).roster
+        chain, roster = MemoryLog(seat.disk), self.roster_store_on_disk(name).roster
         vault = Vault(lambda index: self._secrets(name, index), tagged_hash("test/seal", name.encode()))
         judge = OfflineJudge(roster, self.key(name), profile_of_texts, chain)
         node = Node(

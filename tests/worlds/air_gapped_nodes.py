@@ -68,13 +68,13 @@ class DealingWorld(SafeWorld, NodeWorld):
 
     def by_file(self, seat=SPARE):
         """Carry node0's members file to a signer and its own file back, and return what the signer has shown."""
-        board, keeper = self.board_on_disk(seat), self.keepers[seat]
+        roster_store, keeper = self.roster_store_on_disk(seat), self.keepers[seat]
 
         def store(entry):
             self.seats[seat].disk.append(note(entry))
-            board.apply(entry)
+            roster_store.apply(entry)
 
-        accept(board, everything(self.board("node0")), self.now.wall_ms, store)
+        accept(roster_store, everything(self.roster_store("node0")), self.now.wall_ms, store)
         keeper.screen.clear()
         answer_without_bundle(self.premises(seat), keeper)
         self.carry(seat, "node0")

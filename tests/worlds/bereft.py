@@ -67,7 +67,7 @@ class BereftWorld(StartedWorld, NodeWorld, RescueWorld, _Bundles):
     def judge(self, name: str) -> Judge:
         if name != self.phone:
             return super().judge(name)
-        roster = self.board_on_disk(name).roster
+        roster = self.roster_store_on_disk(name).roster
         judge = AskingJudge(roster, self.key(name), profile_of_texts, self.seats[name].chain)
         judge.vault = SimpleNamespace(is_open=True)
         return judge
@@ -112,7 +112,7 @@ class BereftWorld(StartedWorld, NodeWorld, RescueWorld, _Bundles):
             self.carry(name, proposer)
         if self.needs_spare:
             self._approve_by_file(proposer)
-        for link in assembled(self.board_on_disk(proposer), tuple):  # the new coordinator does this
+        for link in assembled(self.roster_store_on_disk(proposer), tuple):  # the new coordinator does this
             self.seats[proposer].disk.append(note(LinkRecord(self.now.wall_ms, link)))
         self.restart(proposer)
         self.admit("new", coordinator, proposer)
@@ -122,13 +122,13 @@ class BereftWorld(StartedWorld, NodeWorld, RescueWorld, _Bundles):
         self.settle(12_000)
 
     def _approve_by_file(self, source: str) -> None:
-        board = self.board_on_disk(SPARE)
+        roster_store = self.roster_store_on_disk(SPARE)
 
         def store(entry) -> None:
             self.seats[SPARE].disk.append(note(entry))
-            board.apply(entry)
+            roster_store.apply(entry)
 
-        accept(board, everything(self.board(source)), self.now.wall_ms, store)
+        accept(roster_store, everything(self.roster_store(source)), self.now.wall_ms, store)
         ask_about_changes(without_bundle(self.premises(SPARE)), self.keepers[SPARE])
         self.carry(SPARE, source)
 

@@ -81,11 +81,11 @@ class Changing(Cluster, NodeWorld):
 
     def approve(self, edits, proposer="node0"):
         """Have the owners of all running nodes approve a change, and wait for its roster link."""
-        proposal_id, roster = self.propose_members(proposer, edits), self.board(proposer).roster
+        proposal_id, roster = self.propose_members(proposer, edits), self.roster_store(proposer).roster
         voters = (name for name in self._running_nodes() if name != proposer and roster.node(self.key(name)))
         self.vote(proposal_id, *voters)
         self.advance(15 * DAY_MS)
-        assert self.run(lambda: self.board(HOST).linked(proposal_id))
+        assert self.run(lambda: self.roster_store(HOST).linked(proposal_id))
 
     def admit_node(self, seat, policy=FRIENDS, source=HOST, has_backend=True):
         """Start a successor with its predecessor's policy, but for the budget, which a new node has used up."""

@@ -6,7 +6,7 @@ import pytest
 
 from assent._device.members.node_changes import Cluster
 from cluster.admin import member_requests as requests
-from cluster.admin.member_files import board_of, origins_in
+from cluster.admin.member_files import origins_in, roster_store_of
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_of
 from cluster.admin.requests import GetChallenge
@@ -36,7 +36,7 @@ def shown(world, name="node0"):
 def cluster_at(world, name="node0"):
     """Return what a command on this node knows."""
     copy = call(world, name, requests.ExportMembers())
-    return Cluster(board_of(copy), shown(world, name), origins_in(copy), world.now.wall_ms)
+    return Cluster(roster_store_of(copy), shown(world, name), origins_in(copy), world.now.wall_ms)
 
 
 def propose(world, edits, name="node0"):

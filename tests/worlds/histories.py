@@ -12,7 +12,7 @@ from worlds.wire import Envelope, Hook, honest
 from worlds.world import START_MS, Crash
 
 from cluster.protocol.machine.step import Step
-from cluster.protocol.members.board import RECORD_KINDS, Board
+from cluster.protocol.members.roster_store import RECORD_KINDS, RosterStore
 from cluster.protocol.members.share_chain import ShareChain
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.clocks import RecoveredRecord
@@ -80,7 +80,7 @@ class HistoryWorld(NodeWorld):
         self._recovered: set[str] = set()
         self._doom: tuple[int, str] | None = None
         self._commits: dict[str, list[int]] = {}
-        self._boards: dict[str, tuple[list[Record], int, Board]] = {}
+        self._roster_stores: dict[str, tuple[list[Record], int, RosterStore]] = {}
         super().__init__("", shape.t, shape.n, seed=seed, coordinators=COORDINATORS[: shape.coordinators])
         self.hook = self._carry
 
@@ -97,21 +97,21 @@ class HistoryWorld(NodeWorld):
 
     def chain_at(self, name: str) -> ShareChain | None:
         """Return the wallet's share chain on a machine's disk, or None before the first change."""
-        return self.board_on_disk(name).history.shares.get(self.key_id)
+        return self.roster_store_on_disk(name).history.shares.get(self.key_id)
 
-    def board_on_disk(self, name: str) -> Board:
+    def roster_store_on_disk(self, name: str) -> RosterStore:
         """Return a machine's stored board. Only new records are read, except at a client, which changes its own."""
         if name in self.clients:
-            return super().board_on_disk(name)
+            return super().roster_store_on_disk(name)
         disk = self.seats[name].disk
-        known, count, board = self._boards.get(name, (None, 0, None))
+        known, count, roster_store = self._roster_stores.get(name, (None, 0, None))
         if known is not disk:
-            count, board = 0, Board(self.roster, self.key(name))
+            count, roster_store = 0, RosterStore(self.roster, self.key(name))
         for record in disk[count:]:
             if record.kind in RECORD_KINDS:
-                board.apply(read(record))
-        self._boards[name] = disk, len(disk), board
-        return board
+                roster_store.apply(read(record))
+        self._roster_stores[name] = disk, len(disk), roster_store
+        return roster_store
 
     def restart(self, name: str) -> None:
         seat = self.seats[name]
@@ -145,14 +145,14 @@ class HistoryWorld(NodeWorld):
         """Start a new node with the links that `source` has."""
         self.node_names = (*self.node_names, name)
         self.seats[name].disk = [*self._fresh_disk(), note(NodeJoined(self.now.wall_ms))]
-        self._carry_board(source, name)
+        self._carry_roster_store(source, name)
 
     def _fresh_disk(self) -> list[Record]:
         return [record for record in self._first_disks["node0"] if record.kind in {"roster", "policy"}]
 
-    def _carry_board(self, source: str, name: str) -> None:
+    def _carry_roster_store(self, source: str, name: str) -> None:
         self.carry(source, name)
-        del self._boards[name]  # `carry` has applied the records too
+        del self._roster_stores[name]  # `carry` has applied the records too
 
     # Faults.
 
@@ -202,6 +202,6 @@ class HistoryWorld(NodeWorld):
                 key = entry.about if is_complaint else entry.node
                 if key not in suspect or (is_complaint and self._by_key[key] not in liars):
                     yield f"{name} accuses {self._by_key[key]} of {entry.code}"
-            for attempt in self.board_on_disk(name).dealings.attempts.values():
+            for attempt in self.roster_store_on_disk(name).dealings.attempts.values():
                 lies = (lie for lie in attempt.lies() if lie.liar not in suspect)
                 yield from (f"{name} holds that {self._by_key[lie.liar]} {lie.what}" for lie in lies)

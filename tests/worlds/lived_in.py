@@ -50,7 +50,7 @@ class LivedInWorld(StartedWorld, NodeWorld):
     def judge(self, name):
         if not name.startswith("phone"):
             return super().judge(name)
-        roster = self.board_on_disk(name).roster
+        roster = self.roster_store_on_disk(name).roster
         judge = AskingJudge(roster, self.key(name), profile_of_texts, self.seats[name].chain)
         judge.vault = SimpleNamespace(is_open=True)
         return judge

@@ -7,8 +7,8 @@ from unittest.mock import patch
 from worlds.policed import PolicedWorld
 from worlds.world import Seat, TestIdentity
 
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import accept, everything
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, Member
 from cluster.protocol.records.table import note
 from cluster.signer.node.node import Node
@@ -26,10 +26,10 @@ class MemberWorld(PolicedWorld):
         """Return a seat's identity key."""
         return self.seats[seat].identity.public
 
-    def board(self, seat: str) -> Board:
+    def roster_store(self, seat: str) -> RosterStore:
         """Return a running machine's board."""
         machine = self.seats[seat].machine
-        return machine.members.board
+        return machine.members.roster_store
 
     def newcomer(self, seat: str, kind: str, *, name: str = "", replaces: str = "", **fields) -> Member:
         """Create the keys of a party that is not yet a member. It is called `name`, or like its seat."""
@@ -53,7 +53,7 @@ class MemberWorld(PolicedWorld):
             self.perform(proposer, self.person(proposer).propose_members(edits, self.now, self.entropy()))
         else:
             self.answer(proposer, MembersProposed(edits))
-        proposal_id = self.board(proposer).proposals[self.key(proposer)].id
+        proposal_id = self.roster_store(proposer).proposals[self.key(proposer)].id
         self.settle()
         return proposal_id
 
@@ -71,7 +71,10 @@ class MemberWorld(PolicedWorld):
 
     def _is_settled(self, node: str, proposal_id: bytes) -> bool:
         """Return True if the earlier voters were enough, so that this owner is no longer asked."""
-        return bool(self.board(node).linked(proposal_id)) and proposal_id not in self.board(node).open
+        return (
+            bool(self.roster_store(node).linked(proposal_id))
+            and proposal_id not in self.roster_store(node).open
+        )
 
     def suspend(self, member: str, *nodes: str) -> None:
         """Make these nodes' owners suspend a member."""
@@ -100,22 +103,22 @@ class MemberWorld(PolicedWorld):
     def epochs(self, *seats: str) -> set[int]:
         """Return the epochs that these machines are in, or by default all running nodes."""
         running = (name for name in self.node_names if isinstance(self.seats[name].machine, Node))
-        return {self.board(seat).history.current.number for seat in seats or running}
+        return {self.roster_store(seat).history.current.number for seat in seats or running}
 
     def carry(self, source: str, target: str) -> None:
         """Store all of one machine's links and statements at another, as from a file, and start that one."""
-        self.copy_board(source, target)
+        self.copy_roster_store(source, target)
         self.restart(target)
 
-    def copy_board(self, source: str, target: str) -> None:
+    def copy_roster_store(self, source: str, target: str) -> None:
         """Store all of one machine's links and statements on another's disk."""
-        board, disk = self.board_on_disk(target), self.seats[target].disk
+        roster_store, disk = self.roster_store_on_disk(target), self.seats[target].disk
 
         def store(entry) -> None:
             disk.append(note(entry))
-            board.apply(entry)
+            roster_store.apply(entry)
 
-        accept(board, everything(self.board_on_disk(source)), self.now.wall_ms, store)
+        accept(roster_store, everything(self.roster_store_on_disk(source)), self.now.wall_ms, store)
 
     def admit_client(self, seat: str, member: Member, source: str = "node0") -> None:
         """Start a new client that knows the wallet, and give it the seat of the first for later requests."""

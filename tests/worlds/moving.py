@@ -167,12 +167,12 @@ class MovingWorld(StartedWorld, NodeWorld):
         seat = self.seats["client"]
         seat.machine = Client(
             book=book,
-            roster=party.need_board().roster,
+            roster=party.need_roster_store().roster,
             roster_digest=party.roster_digest,
             identity=keys.identity(),
             boot_id=os.urandom(16),
             coordinators=[self.key("coord")],
-            board=party.need_board(),
+            roster_store=party.need_roster_store(),
         )
         connection = _Connection(self, party)
         connection.send(seat.machine.start(self.now, self.entropy()))

@@ -13,8 +13,8 @@ from worlds.histories import HistoryWorld
 from worlds.spends import payment
 
 from cluster.devices.client_views import SigningView
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Answer
 from cluster.protocol.members.targets import Target
 from cluster.signer.node.members.dealing import Hold
@@ -62,13 +62,13 @@ class NodeOwners:
 
     def members(self, name: str) -> list[str]:
         """Return the nodes of a machine's newest epoch."""
-        return self.seats_of(self.world.board_on_disk(name).history.current.nodes.present)
+        return self.seats_of(self.world.roster_store_on_disk(name).history.current.nodes.present)
 
     def proposers(self) -> list[str]:
         """Return the running nodes that have the wallet, and know of no removal of themselves."""
         world = self.world
         holding = (name for name in world.running if world.node(name).keygen.wallets)
-        return [name for name in holding if world.key(name) not in world.board(name).history.removed]
+        return [name for name in holding if world.key(name) not in world.roster_store(name).history.removed]
 
     # Changes.
 
@@ -93,7 +93,7 @@ class NodeOwners:
             self.submit(proposer, t=2 + pick % 2 if kind == "threshold" else 0)
 
     def _linked_additions(self, name: str) -> int:
-        line = self.world.board(name).history.final.line()
+        line = self.world.roster_store(name).history.final.line()
         return sum(new.replaces is None for epoch in line for new in epoch.edits.nodes)
 
     def replace(self, proposer: str, leaving: dict[str, Exit]) -> bool:
@@ -117,19 +117,19 @@ class NodeOwners:
     def approve(self, mask: int = -1) -> None:
         """Have the owners whose bits are set in `mask` approve all that is open at their nodes."""
         for position, name in enumerate(self.world.running):
-            board, duties = self.world.board(name), self.world.node(name).dealing.duties()
+            roster_store, duties = self.world.roster_store(name), self.world.node(name).dealing.duties()
             again = {key for duty in duties if duty.hold is Hold.UNSEEN for key in duty.attempt.changes}
-            for change in list(board.open.values()) if mask >> position & 1 else ():
-                vote = board.votes(change.id).get(board.me)
+            for change in list(roster_store.open.values()) if mask >> position & 1 else ():
+                vote = roster_store.votes(change.id).get(roster_store.me)
                 if vote is None or vote.body.answer is not Answer.YES or change.id in again:
                     self.tell(name, MembersAnswered(change.id, True))
 
     def withdraw(self, pick: int) -> None:
         """Have a proposer withdraw its change, if that has no link there."""
         world = self.world
-        if name := picked([name for name in world.running if _own_change(world.board(name))], pick):
+        if name := picked([name for name in world.running if _own_change(world.roster_store(name))], pick):
             world.faults["change withdrawn"] += self.tell(
-                name, MembersAnswered(_own_change(world.board(name)), False)
+                name, MembersAnswered(_own_change(world.roster_store(name)), False)
             )
 
     def admit(self) -> None:
@@ -154,12 +154,20 @@ class NodeOwners:
     def can_spare(self, names: set[str]) -> bool:
         """Return True if no other node is missing, and every sharing that can still count has t holders left."""
         world, absent = self.world, set(map(self.world.key, self.gone | names))
-        boards = [world.board_on_disk(name) for name in world.node_names if name not in self.gone]
-        final = max((board.history.final for board in boards), key=lambda epoch: epoch.rank)
+        roster_stores = [
+            world.roster_store_on_disk(name) for name in world.node_names if name not in self.gone
+        ]
+        final = max(
+            (roster_store.history.final for roster_store in roster_stores), key=lambda epoch: epoch.rank
+        )
         if any(world.key(name) in final.nodes.present for name in self.gone):
             return False
-        sharings = [(target.t, target.holders) for board in boards for target in _live_targets(board)]
-        if not any(board.history.shares for board in boards):
+        sharings = [
+            (target.t, target.holders)
+            for roster_store in roster_stores
+            for target in _live_targets(roster_store)
+        ]
+        if not any(roster_store.history.shares for roster_store in roster_stores):
             sharings.append((world.t, tuple(node.identity for node in world.roster.nodes)))
         return all(len(set(holders) - absent) >= t for t, holders in sharings)
 
@@ -194,13 +202,15 @@ class NodeOwners:
         return self.payments[-1]
 
 
-def _own_change(board: Board) -> bytes:
-    change = board.proposals.get(board.me)
-    return change.id if change and change.id in board.open and not board.linked(change.id) else b""
+def _own_change(roster_store: RosterStore) -> bytes:
+    change = roster_store.proposals.get(roster_store.me)
+    return (
+        change.id if change and change.id in roster_store.open and not roster_store.linked(change.id) else b""
+    )
 
 
-def _live_targets(board: Board) -> Iterator[Target]:
-    yield from (attempt.target for attempt in board.dealings.attempts.values())
-    for chain in board.history.shares.values():
+def _live_targets(roster_store: RosterStore) -> Iterator[Target]:
+    yield from (attempt.target for attempt in roster_store.dealings.attempts.values())
+    for chain in roster_store.history.shares.values():
         yield from (epoch.target for epoch in chain.epochs.values() if epoch.follows(chain.final))
-        yield from (t for t in board.history.targets.values() if t.number > chain.final.target.number)
+        yield from (t for t in roster_store.history.targets.values() if t.number > chain.final.target.number)

@@ -36,7 +36,7 @@ class NodeWorld(MemberWorld):
         """Create the keys of a node that is not yet a member."""
         self.seats[seat] = Seat(seat, TestIdentity(seat))
         self._by_key[self.key(seat)] = seat
-        old = self.board_on_disk(source).history.nodes[self.key(replaces)] if replaces else None
+        old = self.roster_store_on_disk(source).history.nodes[self.key(replaces)] if replaces else None
         secrets = [self._secrets(seat, index) for index in range(self.listed)]
         entry = NodeEntry(
             old.name if old else seat,
@@ -62,7 +62,7 @@ class NodeWorld(MemberWorld):
         exits = {self.key(seat): way for seat, way in leaving.items()}
         others = Edits(others.added, others.removed, (), tuple(map(self.key, spares)))
         return node_edits(
-            self.board(proposer),
+            self.roster_store(proposer),
             self.now.wall_ms,
             origins,
             joining=joining,
@@ -74,8 +74,8 @@ class NodeWorld(MemberWorld):
     def admit_node(self, seat: str, policy: str, source: str = "coord") -> None:
         """Start a new node with the links that `source` has, and with this policy."""
         self.node_names = (*self.node_names, seat)
-        self.copy_board(source, seat)
-        line = self.board_on_disk(seat).history.current.line()
+        self.copy_roster_store(source, seat)
+        line = self.roster_store_on_disk(seat).history.current.line()
         own = (
             e.proposal_id for e in line if any(new.entry.identity == self.key(seat) for new in e.edits.nodes)
         )
@@ -99,7 +99,7 @@ class NodeWorld(MemberWorld):
 
     def shares(self, seat: str, wallet: Wallet) -> ShareChain:
         """Return a running machine's chain of a wallet's key."""
-        return self.board(seat).history.shares[origin_of(wallet).key_id]
+        return self.roster_store(seat).history.shares[origin_of(wallet).key_id]
 
     def holders(self, seat: str, wallet: Wallet) -> tuple[int, tuple[str, ...]]:
         """Return the threshold and the seats of the shares that count at a machine."""
@@ -109,7 +109,7 @@ class NodeWorld(MemberWorld):
     def is_final(self, seat: str, wallet: Wallet) -> bool:
         """Return True if a machine knows that the newest change of a wallet's holders is done."""
         chain = self.shares(seat, wallet)
-        target = self.board(seat).history.current.targets[chain.origin.key_id]
+        target = self.roster_store(seat).history.current.targets[chain.origin.key_id]
         return chain.has_reached(target) and chain.current is chain.final
 
     def current(self, wallet: Wallet) -> Wallet:

@@ -38,7 +38,7 @@ class Shop(Changing):
         """Change the members without any delay, and wait until the channel works again."""
         proposal_id = self.propose_members("node0", self.edits(*members, removed=removed))
         self.vote(proposal_id, "node1", "node2")
-        assert self.run(lambda: self.board(HOST).linked(proposal_id))
+        assert self.run(lambda: self.roster_store(HOST).linked(proposal_id))
         self.wait(lambda: self.hosted().parts.log.is_working)
         self.hosted().parts.context.own_key = self.node_key  # as the host's process does
         self.run(ms=5_000)

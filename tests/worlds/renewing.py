@@ -90,7 +90,7 @@ def device_of(world: RenewingWorld, root: Path) -> DataDir:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(renewal, "Seed", lambda entropy: seed_of("new0"))
         keys = renewal.make_successor(datadir, SEATS, PASSPHRASE, lambda name, words: None, 19)
-    assert all(world.board("coord").history.current.has(key.identity) for key in keys)
+    assert all(world.roster_store("coord").history.current.has(key.identity) for key in keys)
     return datadir
 
 

@@ -15,7 +15,7 @@ from cluster.devices.person import Person
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.machine.step import Outgoing, Step
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.wallets.wallet import Wallet
@@ -71,14 +71,16 @@ class RescueWorld(PolicedWorld):
 class Rescue:
     """A rescue coordinator that exchanges messages with a world's nodes directly, bypassing the network."""
 
-    def __init__(self, world: RescueWorld, wallet: Wallet, psbt: bytes, board: Board | None = None) -> None:
+    def __init__(
+        self, world: RescueWorld, wallet: Wallet, psbt: bytes, roster_store: RosterStore | None = None
+    ) -> None:
         self.world = world
         self.said: list[Outgoing] = []
         self._wire: deque[tuple[str | None, Outgoing]] = deque()
         self.public = world.seats[world.gatherer].identity.public
         self.machine = RescueCoordinator(
-            roster=board.roster if board else world.roster, roster_digest=world.roster_digest,
-            links=board.history.all_links() if board else (),
+            roster=roster_store.roster if roster_store else world.roster, roster_digest=world.roster_digest,
+            links=roster_store.history.all_links() if roster_store else (),
             identity=world.seats[world.gatherer].identity, boot_id=world.entropy()[:16], wallet=wallet,
             features=COORDINATOR_FEATURES,
         )  # fmt: skip

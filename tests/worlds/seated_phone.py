@@ -64,7 +64,9 @@ class MemoryHost:
             raise PeerError("nobody answers", code="first-device-unreachable")
         members = {entry.identity for entry in coordinator.roster.reachable}
         try:
-            return DONE + links_answerer(coordinator.board.history, self.world.key(seat), members)(message)
+            return DONE + links_answerer(coordinator.roster_store.history, self.world.key(seat), members)(
+                message
+            )
         except ClusterError as error:
             return failure_reply(error)
 
@@ -95,7 +97,11 @@ class InvitedHost(MemoryHost):
     def __init__(self, world, vacancy):
         super().__init__(world)
         self.inviter = Inviter(
-            world.board_on_disk("node0"), vacancy, self.invitation.meeting, bytes(32), world.now.wall_ms
+            world.roster_store_on_disk("node0"),
+            vacancy,
+            self.invitation.meeting,
+            bytes(32),
+            world.now.wall_ms,
         )
         self.change = b""
 
@@ -104,7 +110,7 @@ class InvitedHost(MemoryHost):
         self.inviter.receive(seal.read_question(message))
         if isinstance(action := self.inviter.step(self.world.now.wall_ms), Propose):
             self.change = self.world.propose_members("node0", action.edits)
-            self.inviter.proposed(self.world.board("node0").open[self.change].statement)
+            self.inviter.proposed(self.world.roster_store("node0").open[self.change].statement)
         return seal.answer(self.inviter.message, bytes(24))
 
 

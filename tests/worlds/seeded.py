@@ -118,7 +118,7 @@ class SeededNodeWorld(SeededWorld, NodeWorld):
         self.seats[seat] = Seat(seat, seed_of(seat).keys("regtest").identity())
         self.seats[seat].disk.append(note(RosterRecord(0, encode(self.roster))))
         self._by_key[self.key(seat)] = seat
-        old = self.board_on_disk(source).history.nodes[self.key(replaces)] if replaces else None
+        old = self.roster_store_on_disk(source).history.nodes[self.key(replaces)] if replaces else None
         part = part_of(
             seed_of(seat), "node", old.name if old else seat, "regtest", roles=(old.role if old else seat,)
         )

@@ -35,7 +35,7 @@ class Settling:
     @property
     def history(self) -> History:
         """The links at the first coordinator."""
-        return self.world.board_on_disk("coord").history
+        return self.world.roster_store_on_disk("coord").history
 
     def finish(self) -> str:
         """Run until every change is done, and return "", or else why it is not."""
@@ -56,7 +56,10 @@ class Settling:
             world.run(ms=500)
             if not (stall := next(self.stalls(), "")):
                 return ""
-            now = [world.board_on_disk(name).version for name in (*world.running, *world.coordinator_names)]
+            now = [
+                world.roster_store_on_disk(name).version
+                for name in (*world.running, *world.coordinator_names)
+            ]
             quiet_ms, before = quiet_ms + 500 if now == before else 0, now
             if quiet_ms > DELAY_MS and self._is_delayed() and next(self._pauses, None) is not None:
                 world.advance(SPREAD_MS)
@@ -67,7 +70,9 @@ class Settling:
         """Return True if a node still counts a delay. Each correction of its clock lengthens that by `SPREAD_MS`."""
         nodes = (self.world.node(name).members for name in self.world.running)
         return any(
-            node.standing(c, self.world.now).wait_ms for node in nodes for c in node.board.open.values()
+            node.standing(c, self.world.now).wait_ms
+            for node in nodes
+            for c in node.roster_store.open.values()
         )
 
     def stalls(self) -> Iterator[str]:
@@ -80,12 +85,12 @@ class Settling:
                 return
         chain, target = history.shares.get(world.key_id), history.current.targets.get(world.key_id)
         for name in (*members, *world.coordinator_names, "client"):
-            board = world.board(name)
-            if board.history.current.id != history.current.id:
+            roster_store = world.roster_store(name)
+            if roster_store.history.current.id != history.current.id:
                 yield f"{name} ended in another roster epoch"
-            elif board.unlinked_node_changes():
+            elif roster_store.unlinked_node_changes():
                 yield f"a change that all owners approved has no link at {name}"
-            elif chain and _share_epochs(board.history, world) != (chain.current.id, chain.final.id):
+            elif chain and _share_epochs(roster_store.history, world) != (chain.current.id, chain.final.id):
                 yield f"{name} ended in another share epoch"
         if target and not chain.has_reached(target):
             yield "a change that all owners approved was never dealt"
@@ -130,7 +135,7 @@ class Settling:
     def _excuses(self) -> Iterator[str]:
         """Yield the stated costs that keep the newest change from ending, and which a refresh repairs."""
         world = self.world
-        for attempt in world.board("coord").dealings.attempts.values():
+        for attempt in world.roster_store("coord").dealings.attempts.values():
             if attempt.lies():
                 yield "a node lied"
             choices = {body.contributions for _, _, body in attempt.of_kind(DealersChosen)}
@@ -139,7 +144,7 @@ class Settling:
             dealers = (
                 attempt.said[key].statement.author for ids in choices for key in ids if key in attempt.said
             )
-            if not all(map(world.board("coord").hears, dealers)):
+            if not all(map(world.roster_store("coord").hears, dealers)):
                 yield "a rival has called a chosen dealer lost or stolen"
         for name in world.running:
             dealing, chain = world.node(name).dealing, world.chain_at(name)

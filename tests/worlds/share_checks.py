@@ -94,7 +94,7 @@ def breaches(world: HistoryWorld, liars: Collection[str] = ()) -> Iterator[str]:
 
 def _seat_of(world: HistoryWorld, party: str) -> str:
     """Return the seat of a party as the audit names it: a predecessor has the start of its key after its name."""
-    history = world.board_on_disk("coord").history
+    history = world.roster_store_on_disk("coord").history
     keys = [key for key in history.nodes if key.hex()[:8] in party]
     keys += [
         key

@@ -43,7 +43,7 @@ def twin_of(world: World, name: str) -> Node:
     seat = world.seats[name]
     vault = Vault(lambda index: world._secrets(name, index), tagged_hash("test/seal", name.encode()))
     return Node(
-        roster=world.board_on_disk(name).roster,
+        roster=world.roster_store_on_disk(name).roster,
         roster_digest=world.roster_digest,
         identity=seat.identity,
         boot_id=bytes(16),
@@ -119,8 +119,8 @@ def lasting(node: Node, now_ms: int) -> dict[str, Any]:
             wallet_id: (one.freeze_id, one.wanted_ms, one.policy_ms) for wallet_id, one in node.freezes.issued.items()
         },
         "members": (
-            node.members.board.history.links, node.members._signed, judge.suspensions.keys,
-            {i: (node.members._seen.get(i), node.members._answers.get(i)) for i in node.members.board.open},
+            node.members.roster_store.history.links, node.members._signed, judge.suspensions.keys,
+            {i: (node.members._seen.get(i), node.members._answers.get(i)) for i in node.members.roster_store.open},
         ),
         "drills": (node.drills._passed, node.drills.passed_ms),
     }  # fmt: skip

@@ -30,7 +30,7 @@ from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.keys.seed import Secrets
 from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
-from cluster.protocol.members.board import RECORD_KINDS, Board
+from cluster.protocol.members.roster_store import RECORD_KINDS, RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
 from cluster.protocol.records.clocks import RecoveredRecord
@@ -387,13 +387,16 @@ class World:
         seat.boots += 1
         seat.chain = self.chain(name)
         boot_id = tagged_hash("test/boot", name.encode(), seat.boots.to_bytes(4, "big"))[:16]
-        board = self.board_on_disk(name)
+        roster_store = self.roster_store_on_disk(name)
         common = Common(
-            roster=board.roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=boot_id
+            roster=roster_store.roster,
+            roster_digest=self.roster_digest,
+            identity=seat.identity,
+            boot_id=boot_id,
         )
         connected = [self.seats[one].identity.public for one in self.coordinator_names]
-        if board.history.links:
-            connected = [entry.identity for entry in board.roster.coordinators]
+        if roster_store.history.links:
+            connected = [entry.identity for entry in roster_store.roster.coordinators]
         if name in self.node_names:
             seat.vault = self.new_vault(name)
             watched = self.watch.judges[name] = WatchedJudge(self.judge(name))
@@ -414,12 +417,12 @@ class World:
                 book=ApproverRecords.of(seat.disk),
                 coordinators=connected,
                 read_texts=profile_of_texts,
-                board=board,
+                roster_store=roster_store,
                 **common,
             )
         else:
             seat.machine = Client(
-                book=ClientWallets.of(seat.disk), coordinators=connected, board=board, **common
+                book=ClientWallets.of(seat.disk), coordinators=connected, roster_store=roster_store, **common
             )
         previous, seat.previous = seat.previous, None
         if isinstance(previous, Node):
@@ -430,15 +433,15 @@ class World:
         """Return an empty vault with a node's keys."""
         return Vault(lambda index: self._secrets(name, index), tagged_hash("test/seal", name.encode()))
 
-    def board_on_disk(self, name: str) -> Board:
+    def roster_store_on_disk(self, name: str) -> RosterStore:
         """Return the roster changes in a machine's records."""
         seat = self.seats[name]
-        board = Board(self.roster, seat.identity.public)
+        roster_store = RosterStore(self.roster, seat.identity.public)
         if any(record.kind in {"roster-link", "member-statement"} for record in seat.disk):
             for record in seat.disk:
                 if record.kind in RECORD_KINDS:
-                    board.apply(read(record))
-        return board
+                    roster_store.apply(read(record))
+        return roster_store
 
     def snapshot(self, name: str, kept_ms: int = 0) -> None:
         """Make a machine take a snapshot that archives the requests which ended more than `kept_ms` ago."""

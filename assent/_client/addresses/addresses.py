@@ -274,7 +274,7 @@ def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) 
 
 
 def _check_not_removed(party: Party) -> None:
-    if party.board is not None:
+    if party.roster_store is not None:
         check_member(party)
 
 
@@ -390,7 +390,7 @@ def _old_copy_warning(party: Party, entry: Proposed) -> str:
 
 
 def _theft(party: Party, entry: Proposed) -> str:
-    return "" if party.board is None else deposit_warning(stored_history(party), entry.charter)
+    return "" if party.roster_store is None else deposit_warning(stored_history(party), entry.charter)
 
 
 def _warning(book: WalletDb, why_unsynced: str) -> str:

@@ -73,11 +73,11 @@ def _ask(client: ClientSession, wallet_id: bytes) -> LaneGiven:
 def _answer(party: Party, call: ServiceCall) -> Result | None:
     """Return the answer that the first client has signed for this request, or None."""
 
-    board = party.need_board()
+    roster_store = party.need_roster_store()
     for reply in call.replies.values():
         with suppress(PeerError):
-            signer, result = open_result(reply.answer, call.request, board.roster)
-            if is_first_client(board.history, signer):
+            signer, result = open_result(reply.answer, call.request, roster_store.roster)
+            if is_first_client(roster_store.history, signer):
                 return result
     return None
 

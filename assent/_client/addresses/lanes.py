@@ -8,9 +8,9 @@ from assent._client.datadir.records import reading_records, wallets_of_client
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import StateError
 from cluster.process.party import Party
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.history import History
 from cluster.protocol.members.lanes import is_first_client, is_reserve, kept_lane, newcomer_lane, own_lane
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.members import LaneRecord
 from cluster.protocol.wallets.lanes import Lane
 
@@ -106,7 +106,7 @@ def _lane(history: History, identity: bytes, entry: Proposed) -> Lane | None:
 def stored_history(party: Party) -> History:
     """Return the links in the records now. Another process may have stored one since `party` was opened."""
     with reading_records(party):
-        return (Board.of(party.standing, party.part.identity) or party.need_board()).history
+        return (RosterStore.of(party.standing, party.part.identity) or party.need_roster_store()).history
 
 
 def _none_left() -> StateError:

@@ -28,9 +28,9 @@ from cluster.features.airgap.protocol.bundles import answered_date_ms, read_answ
 from cluster.features.airgap.protocol.refusals import refusal_warnings
 from cluster.io.presence import exists
 from cluster.io.storage.files import read_private, write_private
-from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import summary
 from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.messages.codec import Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage, Verdict
@@ -195,14 +195,16 @@ def import_answer(
     # A node that does not approve yet, as after a restart, does not show the coordinator that its nonces are new.
     if (
         reply.outcome is Outcome.AWAITED
-        and reply.nodes == (relay.board.me,)
+        and reply.nodes == (relay.roster_store.me,)
         and _has_restarted(relay, message)
     ):
         reply = BundleReply(Outcome.NONCES_LOST)
     if reply.outcome is not Outcome.TAKEN:
         raise _import_error(reply, relay, header.request_id, answer.verdict)
     if not any(inner.header.kind in _KEYGEN_KINDS for inner in messages):
-        return ImportedAnswer(signer, drill, None, has_members and _is_changing_nodes(relay.board, answer))
+        return ImportedAnswer(
+            signer, drill, None, has_members and _is_changing_nodes(relay.roster_store, answer)
+        )
     faults = [inner.body.code for inner in messages if isinstance(inner.body, KeygenFault)]
     if faults and not reply.nodes:
         raise Refused(
@@ -253,7 +255,7 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
 
     Raise a ClusterError that gives the reason if the reply has no bundle, or not the requested bundle.
     """
-    board, roster = relay.board, relay.roster
+    roster_store, roster = relay.roster_store, relay.roster
     if reply.outcome is Outcome.FINAL:
         raise UsageError(
             "the online nodes have just signed this request, so no round trip is needed",
@@ -262,10 +264,10 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
     if reply.bundle is None:
         raise bundle_error(reply, roster, is_import=False)
     with rejecting_bad_messages():
-        follow_links(reply.bundle, board, board.apply)  # they may add the signer
-        roster = board.roster
+        follow_links(reply.bundle, roster_store, roster_store.apply)  # they may add the signer
+        roster = roster_store.roster
         header, bundle, messages = read_bundle(reply.bundle, roster, next(iter(request.nodes), None))
-        accept(board, Offer(bundle.links, bundle.statements), bundle.made_at_ms, board.apply)
+        accept(roster_store, Offer(bundle.links, bundle.statements), bundle.made_at_ms, roster_store.apply)
         reports = [open_inner(signed, Kind.RESERVED) for signed in bundle.reserved]
         were_sought = request.request and reply.nodes
         statements = (
@@ -279,10 +281,10 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
         raise Misbehaviour(
             "the coordinator sent a different bundle than the one requested", code="wrong-bundle"
         )
-    signer, has_statements = header.addressee, not request.request or board.hears(board.me)
-    changes = _unsigned_changes(board, signer)
-    dealings = tuple(awaited_dealings(board, signer)) if has_statements else ()
-    acknowledgements = tuple(awaited_acknowledgements(board, signer))
+    signer, has_statements = header.addressee, not request.request or roster_store.hears(roster_store.me)
+    changes = _unsigned_changes(roster_store, signer)
+    dealings = tuple(awaited_dealings(roster_store, signer)) if has_statements else ()
+    acknowledgements = tuple(awaited_acknowledgements(roster_store, signer))
     return ExportedBundle(
         wrap(BundleEnvelope(reply.bundle)),
         signer_names(roster)[signer],
@@ -290,7 +292,7 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
         header.request_id if request.request else None,
         "" if request.request else names(reply, roster),
         tuple(reply.open),
-        tuple(summary(change, board) for change in changes),
+        tuple(summary(change, roster_store) for change in changes),
         dealings,
         acknowledgements,
         statements,
@@ -323,17 +325,19 @@ def _has_restarted(relay: Relay, answer: SignedMessage) -> bool:
     return exported_ms is not None and exists(socket) and socket.stat().st_mtime * 1000 > exported_ms
 
 
-def _unsigned_changes(board: Board, signer: bytes) -> list[Change]:
+def _unsigned_changes(roster_store: RosterStore, signer: bytes) -> list[Change]:
     def has_signed(change: Change) -> bool:
-        vote = board.votes(change.id).get(signer)
-        return signer in board.history.signers(change.id) or bool(vote and vote.body.endorsement)
+        vote = roster_store.votes(change.id).get(signer)
+        return signer in roster_store.history.signers(change.id) or bool(vote and vote.body.endorsement)
 
-    return [c for c in board.open.values() if not has_signed(c) and needs_approval(board, c, signer)]
+    return [
+        c for c in roster_store.open.values() if not has_signed(c) and needs_approval(roster_store, c, signer)
+    ]
 
 
-def _is_changing_nodes(board: Board, answer: BundleAnswer) -> bool:
-    accept(board, Offer(answer.links), 0, board.apply)
-    return bool(board.dealings.attempts) or any(map(is_share_link, answer.links))
+def _is_changing_nodes(roster_store: RosterStore, answer: BundleAnswer) -> bool:
+    accept(roster_store, Offer(answer.links), 0, roster_store.apply)
+    return bool(roster_store.dealings.attempts) or any(map(is_share_link, answer.links))
 
 
 def _deliver(relay: Relay, answer: SignedMessage, *, may_change_roster: bool) -> BundleReply:

@@ -108,7 +108,7 @@ class Cooldown(Struct, frozen=True):
 
 def policy_news(answer: Sequence[Message], relay: Relay) -> Iterator[Event]:
     """Yield what the owner must know about the changes that a signer's delivered answer announces or cancels."""
-    roster, me = relay.roster, relay.board.me
+    roster, me = relay.roster, relay.roster_store.me
     for reply in (message.body for message in answer):
         if isinstance(reply, PolicyConsent) and not reply.yes:
             known: Sequence[ChangeShown] = ()

@@ -12,15 +12,15 @@ from dataclasses import dataclass
 from functools import partial
 
 from assent._client.datadir.wallets import shown_wallet
-from assent._client.members.boards import catch_up
+from assent._client.members.roster_stores import catch_up
 from assent._client.session import ClientSession
 from assent.node import Node
-from cluster.admin.member_files import board_copy, board_of
+from cluster.admin.member_files import roster_store_copy, roster_store_of
 from cluster.admin.pending import ChangeShown
 from cluster.errors import PeerError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.offline import BundleAsk, BundleReply
 from cluster.protocol.messages.states import Stage
@@ -40,13 +40,13 @@ class Relay:
     Attributes:
         ask: requests a bundle (file of messages for the signer), or submits the signer's answer. It
             returns the most useful reply of any coordinator, and raises PeerError if none replies.
-        board: a copy of the online device's roster changes.
+        roster_store: a copy of the online device's roster changes.
         wallets: returns the fully created wallets on the online device.
         changes: returns the policy change with an id, if its node knows it. A client knows none.
     """
 
     datadir: DataDir
-    board: Board
+    roster_store: RosterStore
     ask: Callable[[BundleAsk], BundleReply]
     wallets: Callable[[], list[Wallet]]
     changes: Callable[[str], list[ChangeShown]] | None = None
@@ -54,7 +54,7 @@ class Relay:
     @property
     def roster(self) -> Roster:
         """The roster in force."""
-        return self.board.roster
+        return self.roster_store.roster
 
     @classmethod
     def through_node(cls, datadir: DataDir) -> Relay:
@@ -64,7 +64,7 @@ class Relay:
         node = Node(datadir)
         return cls(
             datadir,
-            board_of(node.export_members()),
+            roster_store_of(node.export_members()),
             partial(_ask_through_node, node),
             partial(_wallets_of_node, node),
             lambda change_id: [matter for matter in node.find(change_id) if isinstance(matter, ChangeShown)],
@@ -78,7 +78,7 @@ class Relay:
         party.load_roster()
         return cls(
             party.datadir,
-            board_of(board_copy(party.need_board())),
+            roster_store_of(roster_store_copy(party.need_roster_store())),
             partial(_ask_as_client, client),
             lambda: list(client.book.by_id.values()),
         )

@@ -250,7 +250,7 @@ def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
 def clients_backup(party: Party, book: ClientWallets, entry: Proposed) -> Backup:
     """Build the backup of a wallet from a client's records. Its key generation must have finished."""
     assert entry.wallet is not None
-    history = party.need_board().history
+    history = party.need_roster_store().history
     return with_history(
         backup_of(party.roster_exact, entry.wallet, entry.exact, entry.acks, book.by_id.values()), history
     )
@@ -315,7 +315,7 @@ def _import_wallet(
         except BackupError as error:
             raise ConfigError(str(error), code="invalid-backup") from None
         _import_links(party, copy, at_ms)
-        has_present_shares = report_epoch(path, copy, party.need_board().history, progress)
+        has_present_shares = report_epoch(path, copy, party.need_roster_store().history, progress)
         entries = wallets_of_client(party).wallets.items()
         name = next(name for name, entry in entries if entry.charter.wallet_id == wallet.wallet_id)
         return name, has_present_shares
@@ -342,7 +342,7 @@ def _give_approver(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, p
                 )
         _import_links(party, copy, at_ms)
         party.store.append(records)
-        return report_epoch(path, copy, party.need_board().history, progress)
+        return report_epoch(path, copy, party.need_roster_store().history, progress)
 
 
 def _check_roster(party: Party, copy: Backup, wallet: Wallet) -> None:
@@ -354,10 +354,10 @@ def _check_roster(party: Party, copy: Backup, wallet: Wallet) -> None:
 
 
 def _import_links(party: Party, copy: Backup, at_ms: int) -> None:
-    board = party.need_board()
+    roster_store = party.need_roster_store()
 
     def store(entry: Body) -> None:
         party.append_records(entry)
-        board.apply(entry)
+        roster_store.apply(entry)
 
-    accept(board, Offer(acknowledgements_last(copy.links)), at_ms, store)
+    accept(roster_store, Offer(acknowledgements_last(copy.links)), at_ms, store)

@@ -8,8 +8,8 @@ from assent._client.datadir.records import reading_records
 from assent._client.payment_state.ledger import Ledger
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.effective import chain_of
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.log import Head, Record
 from cluster.protocol.records.table import read
@@ -50,12 +50,12 @@ def signers_of(book: WalletDb, txid: bytes) -> list[int]:
     return [participant for request, participant in rows if request == rows[0][0]]
 
 
-def signer_names(first: Charter, roster: Roster, board: Board | None) -> dict[int, str]:
+def signer_names(first: Charter, roster: Roster, roster_store: RosterStore | None) -> dict[int, str]:
     """Return the name for each participant index of the wallet with this first charter.
 
     A signature does not say which share epoch made it, so an index that has had two names is left out.
     """
-    chain = None if board is None else chain_of(board.history, first)
+    chain = None if roster_store is None else chain_of(roster_store.history, first)
     if chain is None or not chain.links:
         return dict(enumerate(participant_names(first, roster)))
     names: dict[int, set[str]] = {}

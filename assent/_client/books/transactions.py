@@ -58,7 +58,7 @@ class RowMaker:
         self._book, self._index, self._labels = wallet.book, wallet.ledger.index, wallet.labels
         self._tip, party = wallet.book.height, wallet.ledger.party
         first = wallet.known.wallet.first_charter
-        self.names = {} if party is None else signer_names(first, party.need_roster(), party.board)
+        self.names = {} if party is None else signer_names(first, party.need_roster(), party.roster_store)
 
     def of_transaction(self, tx: StoredTx) -> list[Row]:
         """Return the rows of a transaction that the balance counts, or that a pruned backend could not show."""

@@ -44,7 +44,7 @@ def has_recent_warnings(wallet: SyncedWallet) -> bool:
 def theft_warning(wallet: SyncedWallet) -> str:
     """Return why nobody should pay an invoice of this wallet, or "" unless a stolen node has a share of it."""
     party = wallet.ledger.party
-    if party is None or party.board is None:
+    if party is None or party.roster_store is None:
         return ""
     with wallet.ledger.locked():
         return deposit_warning(stored_history(party), wallet.known.wallet.first_charter)

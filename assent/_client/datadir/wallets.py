@@ -133,7 +133,11 @@ def present_holders(datadir: DataDir, wallet: Wallet) -> Holders | None:
     if not read_config(datadir).is_client_or_viewer:
         return wallet.holders
     with opened(datadir, "client") as party:
-        return None if party.board is None else wallet_in(party.board.history, wallet.origin).holders
+        return (
+            None
+            if party.roster_store is None
+            else wallet_in(party.roster_store.history, wallet.origin).holders
+        )
 
 
 def verify_descriptor(wallet: Wallet, file: Path) -> None:

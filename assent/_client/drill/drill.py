@@ -79,7 +79,7 @@ def run_drill(client: ClientSession, wallet_name: str, backup: Path | None, time
     client = with_newest_roster(client)  # other nodes may hold the key by now
     wallet = client.book.by_id[entry.charter.wallet_id]
     if backup is not None and copy is not None:
-        report_epoch(backup, copy, client.party.need_board().history, client.progress)
+        report_epoch(backup, copy, client.party.need_roster_store().history, client.progress)
     with client.line() as connection:
         drill_id, step = connection.client.drill(wallet, copy_digest(wallet), now(), os.urandom(32))
         view = connection.client.drills[drill_id]

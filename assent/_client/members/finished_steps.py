@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from assent._client.backups.copies import has_shares_outside
 from assent._client.datadir.records import wallets_of_client
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.resharing_advice import for_new_backup, for_stolen_share
 from cluster.admin.resharing_replies import ResharingShown
@@ -35,10 +35,10 @@ def without_finished_steps(datadir: DataDir, shown: MembersShown) -> MembersShow
 def _finished(datadir: DataDir, done: ResharingShown) -> Iterator[str]:
     name = done.holders.wallet
     with suppress(ClusterError):  # what cannot be read stays to be done
-        board = known_board(datadir)
-        for wallet_id, charter in board.charters.items():
+        roster_store = known_roster_store(datadir)
+        for wallet_id, charter in roster_store.charters.items():
             if charter.name == name:
-                chain = chain_of(board.history, charter)
+                chain = chain_of(roster_store.history, charter)
                 if chain and has_shares_outside(datadir, wallet_id.hex(), chain.current.holders):
                     yield for_new_backup(name)
                 if for_stolen_share(name) in done.next_steps and _is_moved(datadir, wallet_id):

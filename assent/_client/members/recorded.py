@@ -11,24 +11,24 @@ from cluster.admin.member_views import AtNode, members_shown
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
 from cluster.process.party import Party, opened
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.table import read
 from cluster.signer.judge.suspensions import Suspensions
 
-__all__ = ["recorded_board", "recorded_members", "with_roster"]
+__all__ = ["recorded_roster_store", "recorded_members", "with_roster"]
 
 
-def recorded_board(datadir: DataDir) -> Board:
+def recorded_roster_store(datadir: DataDir) -> RosterStore:
     """Return the links, proposals and votes in a party's records."""
     with with_roster(datadir) as party:
-        return party.need_board()
+        return party.need_roster_store()
 
 
 def recorded_members(datadir: DataDir) -> MembersShown:
     """Return the members as a party's records have them."""
     with with_roster(datadir) as party:
         node = AtNode(_suspended(party)) if party.config.role == "node" else None
-        shown = members_shown(party.need_board(), node=node, wall_ms=system_clock().wall_ms)
+        shown = members_shown(party.need_roster_store(), node=node, wall_ms=system_clock().wall_ms)
         is_air_gapped = any(record.kind == "visit" for record in party.standing)
     return members_at_air_gapped(shown) if is_air_gapped else shown
 

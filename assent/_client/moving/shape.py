@@ -11,7 +11,7 @@ from assent._client.new_wallets.keygen import new_charter, present_nodes
 from cluster.devices.charter_text import Parts, Shape
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import UsageError
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.protocol.wallets.charter import MUSIG2_SCHEME, Charter, LeafPlan, Outsider
 
@@ -39,28 +39,33 @@ class Wishes:
     start_over: bool = False
 
 
-def _seat_holder(board: Board, identity: bytes) -> NodeEntry | None:
+def _seat_holder(roster_store: RosterStore, identity: bytes) -> NodeEntry | None:
     """Return this node if it is still in the roster, or else its latest successor, or None."""
-    heir = board.history.current.nodes.heir_of(identity)
-    return None if heir is None or heir.identity in board.history.removed else heir
+    heir = roster_store.history.current.nodes.heir_of(identity)
+    return None if heir is None or heir.identity in roster_store.history.removed else heir
 
 
-def successor_nodes(board: Board, model: Charter, wishes: Wishes) -> tuple[NodeEntry, ...]:
+def successor_nodes(roster_store: RosterStore, model: Charter, wishes: Wishes) -> tuple[NodeEntry, ...]:
     """Return the nodes that hold the successor of the wallet `model`, in that wallet's order."""
-    seats = [_seat_holder(board, member.identity) for member in model.members]
-    added = [present_nodes(board.roster)[name] for name in wishes.include]
+    seats = [_seat_holder(roster_store, member.identity) for member in model.members]
+    added = [present_nodes(roster_store.roster)[name] for name in wishes.include]
     nodes = (node for node in (*seats, *added) if node is not None and node.name not in wishes.exclude)
     return tuple({node.identity: node for node in nodes}.values())
 
 
 def successor_charter(
-    board: Board, book: ClientWallets, model: Charter, name: str, nodes: tuple[NodeEntry, ...], wishes: Wishes
+    roster_store: RosterStore,
+    book: ClientWallets,
+    model: Charter,
+    name: str,
+    nodes: tuple[NodeEntry, ...],
+    wishes: Wishes,
 ) -> Charter:
     """Return the charter of a new wallet that is like `model`, but held by `nodes`. Raise UsageError if none is."""
     scheme, threshold = wishes.scheme or model.scheme, wishes.threshold or model.t
     leaves = [leaf for leaf in model.leaves if leaf.name not in wishes.drop_leaves]
     outsiders = _outsiders(model, leaves, scheme, wishes)
-    seats = {i: _seat_holder(board, member.identity) for i, member in enumerate(model.members)}
+    seats = {i: _seat_holder(roster_store, member.identity) for i, member in enumerate(model.members)}
     places = {i: nodes.index(node) for i, node in seats.items() if node is not None and node in nodes}
     places |= {i: len(nodes) + place for place, i in enumerate(outsiders)}
     signers = len(nodes) + sum(outsider.cosigns for outsider in outsiders.values())
@@ -78,7 +83,7 @@ def successor_charter(
         tuple(_leaf(leaf, places, has_same_nodes=is_same) for leaf in leaves),
         favourite if has_favourite else (),
     )
-    return new_charter(board.roster, book, name, Shape(scheme, threshold, parts), nodes, None)
+    return new_charter(roster_store.roster, book, name, Shape(scheme, threshold, parts), nodes, None)
 
 
 def _outsiders(model: Charter, leaves: list[LeafPlan], scheme: str, wishes: Wishes) -> dict[int, Outsider]:

@@ -12,8 +12,8 @@ from assent._client.new_wallets.keygen import Proposal, check_wallet_name, prese
 from assent._client.session import ClientSession
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ConfigError, UsageError
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
@@ -39,7 +39,7 @@ class Move:
         return _present(self.old), self.successor.present
 
 
-def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> Move:
+def plan_move(roster_store: RosterStore, book: ClientWallets, name: str, wishes: Wishes) -> Move:
     """Return the move of the wallet `name`, without storing anything. An earlier run's successor is kept.
 
     Raises:
@@ -55,10 +55,10 @@ def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> M
             code="channel-wallet-fixed",
         )
     earlier = _earlier_successor(book, old)
-    _check_names(board.roster, _present(old), wishes)
+    _check_names(roster_store.roster, _present(old), wishes)
     if earlier is not None and not earlier.failed:
-        unsafe = _removed_holder(board, earlier, Exit.STOLEN)
-        obstacle = unsafe or _obstacle(board.roster, book, earlier, wishes)
+        unsafe = _removed_holder(roster_store, earlier, Exit.STOLEN)
+        obstacle = unsafe or _obstacle(roster_store.roster, book, earlier, wishes)
         if not obstacle:
             return Move(old, Proposal(earlier.charter, earlier), is_recorded=True)
         if not wishes.start_over:
@@ -68,12 +68,14 @@ def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> M
                 code="move-differs",
             )
     if wishes.to:
-        chosen = _existing(board, book, old, wishes)
+        chosen = _existing(roster_store, book, old, wishes)
         return Move(old, Proposal(chosen.charter, chosen), is_recorded=False)
     # A failed or abandoned successor is the model, so that a node which was excluded once stays out.
     model = old if earlier is None else earlier
-    nodes = successor_nodes(board, _present(model), wishes)
-    charter = successor_charter(board, book, _present(model), _new_name(book, model, wishes), nodes, wishes)
+    nodes = successor_nodes(roster_store, _present(model), wishes)
+    charter = successor_charter(
+        roster_store, book, _present(model), _new_name(book, model, wishes), nodes, wishes
+    )
     return Move(old, Proposal(charter, None), is_recorded=False)
 
 
@@ -123,19 +125,19 @@ def _check_names(roster: Roster, old: Charter, wishes: Wishes) -> None:
         raise UsageError(f"wallet {old.name} has no recovery leaf {unknown[0]}", code="unknown-leaf")
 
 
-def _removed_holder(board: Board, successor: Proposed, least: Exit) -> str:
+def _removed_holder(roster_store: RosterStore, successor: Proposed, least: Exit) -> str:
     """Say which removed node holds a wallet, or once did and has left in a way at least as bad as `least`; or "".
 
     Resharing does not help against the latter, since an old share stays valid with the others of its epoch.
     """
-    history, wallet_id = board.history, successor.charter.wallet_id
+    history, wallet_id = roster_store.history, successor.charter.wallet_id
     targets = (target for epoch in history.epochs.values() for target in epoch.targets.values())
     ever = {member.identity for member in successor.charter.members}
     ever.update(*(target.holders for target in targets if target.origin.wallet_id == wallet_id))
     for key in sorted(ever & history.removed):
         exit_of = max(Exit.in_edits(epoch.edits, key) for epoch in history.epochs.values())
         if exit_of >= least or _present(successor).participant(key) is not None:
-            return f"has given a share to the removed node {board.roster.name_of(key)}"
+            return f"has given a share to the removed node {roster_store.roster.name_of(key)}"
     return ""
 
 
@@ -157,11 +159,13 @@ def _obstacle(roster: Roster, book: ClientWallets, successor: Proposed, wishes: 
     return f"has the recovery leaf {min(kept)}" if kept else ""
 
 
-def _existing(board: Board, book: ClientWallets, old: Proposed, wishes: Wishes) -> Proposed:
+def _existing(roster_store: RosterStore, book: ClientWallets, old: Proposed, wishes: Wishes) -> Proposed:
     chosen = wallet_of(book, wishes.to)
     require_complete(chosen.wallet)
-    obstacle = "is the wallet to move" if chosen is old else _removed_holder(board, chosen, Exit.RETIRED)
-    obstacle = obstacle or _obstacle(board.roster, book, chosen, wishes)
+    obstacle = (
+        "is the wallet to move" if chosen is old else _removed_holder(roster_store, chosen, Exit.RETIRED)
+    )
+    obstacle = obstacle or _obstacle(roster_store.roster, book, chosen, wishes)
     if not obstacle and is_channel_wallet(chosen.charter):
         obstacle = "is a channel wallet"
     if not obstacle and chosen.successors:

@@ -10,7 +10,7 @@ from msgspec import structs
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import keep
-from assent._client.members.boards import catch_up
+from assent._client.members.roster_stores import catch_up
 from assent._client.session import ClientSession
 from assent._client.syncing.chain_position import chain_position
 from assent.events import Event

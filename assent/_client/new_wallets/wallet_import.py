@@ -149,7 +149,7 @@ def take_common_wallets(client: ClientSession) -> list[str]:
     chosen = [
         (backup, wallet)
         for backup, wallet in unambiguous(client.book, missing)
-        if client.party.receiver or is_common(wallet, search.board)
+        if client.party.receiver or is_common(wallet, search.roster_store)
     ]
     names = _store(client, chosen, {wallet.wallet_id: search.used(wallet.charter) for _, wallet in chosen})
     return [names[wallet.wallet_id] for _, wallet in chosen]

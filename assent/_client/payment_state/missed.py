@@ -11,8 +11,8 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import LONG_LIFE_MS
 from cluster.devices.asked import requests_spending
 from cluster.devices.client_wallets import ClientWallets
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.predecessors import earlier_keys
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.own import BehindSign, ClientBehind, MissedSpend
 from cluster.protocol.records.payments import AttemptRecord, PaymentRecord
@@ -90,19 +90,21 @@ class MissedSpends:
         change = self._ledger.book.rows("SELECT place FROM coin WHERE txid = ? AND branch = 1", attempt.txid)
         if change:
             return any(self._is_own_index(index, attempt.at_ms) for (index,) in change)
-        roster = self._party.need_roster() if self._board is None else self._board.roster
+        roster = self._party.need_roster() if self._roster_store is None else self._roster_store.roster
         return not roster.has_had_several_clients and any(pays_any(outputs, bill) for bill in self._bills)
 
     def _is_own_index(self, index: int, mined_ms: int) -> bool:
         """Return True if no other client can have chosen this change index; see `Lane.of`."""
         keys = {self._party.part.identity, *self._wallets.predecessors}
         rosters: list[Roster] = [self._party.need_roster()]
-        if (board := self._board) is not None:
-            keys.update(earlier_keys(board.history, self._party.part.identity))
+        if (roster_store := self._roster_store) is not None:
+            keys.update(earlier_keys(roster_store.history, self._party.part.identity))
             # The indexes are divided anew when the clients change, and a draft can be a week older than its block.
             may_be_older = mined_ms < self._last_link_ms + LONG_LIFE_MS
             rosters = (
-                [epoch.roster for epoch in board.history.epochs.values()] if may_be_older else [board.roster]
+                [epoch.roster for epoch in roster_store.history.epochs.values()]
+                if may_be_older
+                else [roster_store.roster]
             )
         return all(r.clients[index % len(r.clients)].identity in keys for r in rosters if r.clients)
 
@@ -137,6 +139,10 @@ class MissedSpends:
             return max((read(r).at_ms for r in self._party.standing if r.kind == "roster-link"), default=0)
 
     @cached_property
-    def _board(self) -> Board | None:
+    def _roster_store(self) -> RosterStore | None:
         with reading_records(self._party):
-            return Board.of(self._party.standing, self._party.part.identity) if self._last_link_ms else None
+            return (
+                RosterStore.of(self._party.standing, self._party.part.identity)
+                if self._last_link_ms
+                else None
+            )

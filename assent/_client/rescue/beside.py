@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import uses_store
-from assent._client.members.boards import RESCUE_WAIT_S, barred_parties, node_beside
+from assent._client.members.roster_stores import RESCUE_WAIT_S, barred_parties, node_beside
 from assent.node import Node
 from cluster.admin.requests import ListWallets
 from cluster.admin.status_replies import NodeWallet

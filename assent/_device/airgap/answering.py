@@ -159,7 +159,7 @@ def answer_bundle(
             if wishes.is_joining and len(complete) == len(run.node.keygen.wallets):
                 complete = _without_newest(complete, run)
             new = (wallet for key, wallet in run.node.keygen.wallets.items() if key not in complete)
-            addresses = _finish_pairing(party.datadir, new, run.node.members.board.history, progress)
+            addresses = _finish_pairing(party.datadir, new, run.node.members.roster_store.history, progress)
     state: State = "signed" if run.signed else "refused" if run.verdict else "answered" if answer else "done"
     return BundleResult(
         state, answer, party.config.name, verified.header.request_id, len(run.signed), addresses
@@ -180,28 +180,34 @@ def _enter_roster(party: Party, bundle: SignedMessage, progress: Progress) -> No
         return
     pending = load_pending(party.datadir)
     if pending is not None:
-        board = pending.plan.board(party.part.identity)
-        follow_links(bundle, board, board.apply)
-        if enter_roster(party, pending, board):
-            progress(NodeNotice(f"this device is now a member, in epoch {board.history.current.number}"))
+        roster_store = pending.plan.roster_store(party.part.identity)
+        follow_links(bundle, roster_store, roster_store.apply)
+        if enter_roster(party, pending, roster_store):
+            progress(
+                NodeNotice(f"this device is now a member, in epoch {roster_store.history.current.number}")
+            )
             return
     raise still_pending(party.datadir)
 
 
 def _follow_links(party: Party, bundle: SignedMessage, progress: Progress) -> None:
-    board = party.need_board()
-    before = board.history.current
+    roster_store = party.need_roster_store()
+    before = roster_store.history.current
 
     def store(entry: Body) -> None:
         party.append_records(entry)
-        board.apply(entry)
+        roster_store.apply(entry)
 
-    for fault in dict.fromkeys(follow_links(bundle, board, store)):
+    for fault in dict.fromkeys(follow_links(bundle, roster_store, store)):
         progress(NodeNotice(f"a change of members in the bundle was left out: {fault}"))
-    party.roster = board.roster
-    for epoch in reversed([epoch for epoch in board.history.current.line() if not before.follows(epoch)]):
+    party.roster = roster_store.roster
+    for epoch in reversed(
+        [epoch for epoch in roster_store.history.current.line() if not before.follows(epoch)]
+    ):
         progress(
-            NodeNotice(f"members changed (epoch {epoch.number}): {'; '.join(lines(epoch.edits, board))}")
+            NodeNotice(
+                f"members changed (epoch {epoch.number}): {'; '.join(lines(epoch.edits, roster_store))}"
+            )
         )
 
 

@@ -107,7 +107,7 @@ def _drive(newcomer: Newcomer, datadir: DataDir, owner: NewcomerOwner) -> Cluste
                 compare(newcomer, comparison, owner)
             case Review(plan):
                 check_needs_no_clock(plan.policies)
-                (newcomer.accept if owner.accepts(plan, plan.board(b"")) else newcomer.reject)()
+                (newcomer.accept if owner.accepts(plan, plan.roster_store(b"")) else newcomer.reject)()
             case Abort(error) if newcomer.is_rejected:
                 return error
             case Abort(error):

@@ -17,7 +17,7 @@ from cluster.features.airgap.device.members import answer_without_bundle, withou
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.pairing.newcomer_policies import compared_at
 from cluster.protocol.machine.step import Now
-from cluster.protocol.members.board import Change
+from cluster.protocol.members.roster_store import Change
 from cluster.signer.node.owner_commands import EpochAcknowledged, NothingToAnswer, Suspend
 
 __all__ = ["acknowledge_epoch", "answer_changes", "members_here", "reviewed", "suspend_members"]
@@ -31,9 +31,9 @@ def members_here(signer: AirGappedSigner, now: Now) -> MembersShown:
 def reviewed(signer: AirGappedSigner, change: Change, now: Now) -> tuple[MemberChange, ChangeReview]:
     """Return all that the owner is shown about an open change."""
     node, judge = signer.premises.node, signer.premises.judge
-    board, ages_ms = node.members.board, node.members.reported_ages_ms(change)
+    roster_store, ages_ms = node.members.roster_store, node.members.reported_ages_ms(change)
     shown = next(item for item in members_here(signer, now).changes if item.id == change.id.hex())
-    review = review_of(change, board, own_policies(board, judge), ages_ms, now_ms=now.wall_ms)
+    review = review_of(change, roster_store, own_policies(roster_store, judge), ages_ms, now_ms=now.wall_ms)
     return shown, compared_at(node, review, change.body.edits, built_in_policy_texts())
 
 

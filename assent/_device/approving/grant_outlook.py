@@ -13,13 +13,13 @@ from assent._client.signing.phones import known_phones
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent.node import Coordinator, Node
-from cluster.admin.member_files import board_of
+from cluster.admin.member_files import roster_store_of
 from cluster.admin.replies import GrantShown
 from cluster.errors import ClusterError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.offline import OfflineAnswerReceived
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster
@@ -80,12 +80,12 @@ def grant_outlooks(datadir: DataDir, grants: Sequence[GrantShown]) -> dict[str, 
     """Return, by id, the outlook of each of a running or stopped node's `grants` that can still cover a payment."""
     if not (usable := [grant for grant in grants if _most_sats(grant)]):
         return {}
-    board, outlooks = _board(datadir), {}
-    roster = board.roster
+    roster_store, outlooks = _roster_store(datadir), {}
+    roster = roster_store.roster
     known: dict[str, DeviceKind] = dict.fromkeys(known_phones(datadir), "phone")
     known.update(dict.fromkeys(_air_gapped(datadir.beside("coordinator"), roster), "air-gapped"))
-    known[roster.name_of(board.me)] = "this"
-    for charter in board.current_charters():
+    known[roster.name_of(roster_store.me)] = "this"
+    for charter in roster_store.current_charters():
         nodes = [node for member in charter.members if (node := roster.node(member.identity))]
         kinds = {node.name: known.get(node.name, "unknown") for node in nodes}
         profile = _profile(datadir, charter)
@@ -120,13 +120,13 @@ def _most_sats(grant: GrantShown) -> int:
     return grant.sum_sats if grant.here is None else grant.here.left_sats
 
 
-def _board(datadir: DataDir) -> Board:
+def _roster_store(datadir: DataDir) -> RosterStore:
     if (node := Node(datadir)).is_running():
-        return board_of(node.export_members())
+        return roster_store_of(node.export_members())
     with opened(datadir, "node") as party:
-        board = Board.of(party.standing, party.part.identity)
-    assert board is not None  # a node with a grant has a roster
-    return board
+        roster_store = RosterStore.of(party.standing, party.part.identity)
+    assert roster_store is not None  # a node with a grant has a roster
+    return roster_store
 
 
 def _profile(datadir: DataDir, charter: Charter) -> Profile | None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from assent._client.members.boards import known_board, known_members, node_beside
+from assent._client.members.roster_stores import known_members, known_roster_store, node_beside
 from assent._device.checks.losses import WalletView, wallet_views
 from assent.events import Event, Level, Progress
 from assent.node import Node
@@ -40,7 +40,7 @@ def check_holders(client: DataDir, new: Charter, progress: Progress) -> None:
     try:
         if (node := node_beside(client)) is None:
             return
-        shown, board = known_members(node), known_board(node)
+        shown, roster_store = known_members(node), known_roster_store(node)
     except ClusterError as error:  # a broken node must not keep the coins from moving
         progress(
             SuccessorDoubted(f"cannot ask this device's node whether it has suspended a holder ({error})")
@@ -53,10 +53,11 @@ def check_holders(client: DataDir, new: Charter, progress: Progress) -> None:
             f"out with --exclude {suspended[0]} (and --start-over if the move has begun), or wait until it is replaced",
             code="invalid-successor",
         )
-    for change in board.open.values():
+    for change in roster_store.open.values():
         for name in (m.name for m in holders if bytes.fromhex(m.identity) in change.body.edits.stolen):
             text = (
-                f"{board.roster.name_of(change.author)} has reported {name} as STOLEN, and it would hold a key of "
+                f"{roster_store.roster.name_of(change.author)} has reported {name} as STOLEN, "
+                "and it would hold a key of "
                 f"wallet {new.name}; if that is true, stop here, and add --exclude {name} --start-over"
             )
             progress(SuccessorDoubted(text))

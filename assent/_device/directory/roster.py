@@ -55,7 +55,7 @@ def device_history(datadir: DataDir) -> History:
         name = next((wallet.name for wallet in process.wallets()), "")
         return history_of(open_backup(process.backup(name).file.encode())[0])
     with opened(datadir) as party:
-        return party.need_board().history
+        return party.need_roster_store().history
 
 
 def read_history(path: Path) -> History:

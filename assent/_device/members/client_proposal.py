@@ -8,7 +8,7 @@ from assent._device.members.vacancies import replacement
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.messages import SeatKeys
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from curve import tagged_hash
 
@@ -41,9 +41,11 @@ def succession(shown: MembersShown, name: str, keys: SeatKeys) -> Edits:
     return vacancy.edits((keys,))
 
 
-def open_proposal(board: Board, identity: bytes) -> bytes | None:
+def open_proposal(roster_store: RosterStore, identity: bytes) -> bytes | None:
     """Return the id of an open change that adds this key."""
     adding = (
-        it for it in board.open.values() if any(new.identity == identity for new in it.body.edits.added)
+        it
+        for it in roster_store.open.values()
+        if any(new.identity == identity for new in it.body.edits.added)
     )
     return next((change.id for change in adding), None)

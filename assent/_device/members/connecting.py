@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from assent._device.newcomers.pending import require_member
 from assent.node import Node
 from cluster.errors import ConfigError, PeerError
@@ -17,8 +17,8 @@ from cluster.io.transport import check_endpoint, is_onion
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Seed
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.carrying import is_awaited
+from cluster.protocol.members.roster_store import RosterStore
 
 __all__ = ["connect_coordinator", "later_coordinators"]
 
@@ -49,7 +49,7 @@ def connect_coordinator(
         seed = unlock(datadir)
         with opened(datadir) as party:
             carry(party, party.keys(seed))
-    if not _knows(known_board(datadir), address):
+    if not _knows(known_roster_store(datadir), address):
         datadir.carrier_file.unlink(missing_ok=True)
         raise PeerError(
             f"no new coordinator of this cluster answers at {address.endpoint}; check that `assent run` is running "
@@ -60,7 +60,7 @@ def connect_coordinator(
 
 def later_coordinators(datadir: DataDir) -> dict[str, CoordinatorAddress]:
     """Return by name the coordinators that a device with only the first roster does not know."""
-    roster = known_board(datadir).roster
+    roster = known_roster_store(datadir).roster
     first = {entry.transport for entry in roster.first.coordinators}
     later = (entry for entry in roster.coordinators if entry.transport not in first)
     return {entry.name: CoordinatorAddress(entry.endpoint, entry.transport) for entry in later}
@@ -69,11 +69,11 @@ def later_coordinators(datadir: DataDir) -> dict[str, CoordinatorAddress]:
 def _await_node(datadir: DataDir, address: CoordinatorAddress) -> None:
     Node(datadir).members()  # a node at rest looks for the file only when it wakes
     deadline = time.monotonic() + (ONION_REPLY_S if is_onion(address.endpoint) else CONNECT_S)
-    while not _knows(known_board(datadir), address) and time.monotonic() < deadline:
+    while not _knows(known_roster_store(datadir), address) and time.monotonic() < deadline:
         time.sleep(0.2)
 
 
-def _knows(board: Board, address: CoordinatorAddress) -> bool:
-    return is_awaited(board, address.key) or any(
-        c.transport == address.key for c in board.roster.coordinators
+def _knows(roster_store: RosterStore, address: CoordinatorAddress) -> bool:
+    return is_awaited(roster_store, address.key) or any(
+        c.transport == address.key for c in roster_store.roster.coordinators
     )

@@ -35,8 +35,8 @@ from cluster.io.transport import is_onion, listening_at
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import own_identity_beside
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import lines
+from cluster.protocol.members.roster_store import RosterStore
 
 __all__ = ["Applicant", "EnterOptions", "NewcomerOwner", "applicant_at", "enter_cluster", "offered"]
 
@@ -47,7 +47,7 @@ ONION_S = 120.0
 class NewcomerOwner(Owner, CodeReader, Protocol):
     """The prompts of a newcomer. A front end implements them."""
 
-    def accepts(self, plan: NodePlan, board: Board) -> bool:
+    def accepts(self, plan: NodePlan, roster_store: RosterStore) -> bool:
         """Show a new node's terms (see `Review`), and return True if the owner accepts them."""
 
 
@@ -90,8 +90,8 @@ def applicant_at(datadir: DataDir) -> Applicant | None:
     own = own_identity_beside(
         (datadir if config.role == "coordinator" else datadir.beside("coordinator")).database
     )
-    board = plan.board(own_identity_beside(datadir.database))
-    role = next((member.role for member in edits.added if member.identity == board.me), config.role)
+    roster_store = plan.roster_store(own_identity_beside(datadir.database))
+    role = next((member.role for member in edits.added if member.identity == roster_store.me), config.role)
     address = next(
         (str(CoordinatorAddress(m.endpoint, m.transport)) for m in edits.added if m.identity == own), ""
     )
@@ -100,7 +100,7 @@ def applicant_at(datadir: DataDir) -> Applicant | None:
         config.name,
         role,
         pending.proposal_id.hex(),
-        tuple(lines(plan.proposal.edits, board)),
+        tuple(lines(plan.proposal.edits, roster_store)),
         pending.fingerprint(),
         pending.proposal is not None,
         address,
@@ -200,7 +200,7 @@ def _drive(
                 compare(newcomer, comparison, owner)
             case Review(plan):
                 line.outgoing = newcomer.message
-                (newcomer.accept if owner.accepts(plan, plan.board(b"")) else newcomer.reject)()
+                (newcomer.accept if owner.accepts(plan, plan.roster_store(b"")) else newcomer.reject)()
             case Abort(error):
                 line.deliver(newcomer.message)
                 raise error

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from assent._client.members.boards import known_board, known_members, store_members_file
+from assent._client.members.roster_stores import known_members, known_roster_store, store_members_file
 from assent._device.newcomers.pending import enter_if_admitted
 from cluster.admin.member_files import MAX_FILE_BYTES, read_members_file, write_members_file
 from cluster.admin.member_replies import MembersShown
@@ -27,17 +27,17 @@ def export_members(datadir: DataDir, path: Path) -> int:
 
     Only an earlier members file of this cluster is overwritten.
     """
-    board = known_board(datadir)
+    roster_store = known_roster_store(datadir)
     if exists(path):
         try:
-            read_members_file(read_user_file(path, max_bytes=MAX_FILE_BYTES), board)
+            read_members_file(read_user_file(path, max_bytes=MAX_FILE_BYTES), roster_store)
         except UsageError:
             raise UsageError(
                 f"{path} exists, and is no members file of this cluster; choose another name",
                 code="file-exists",
             ) from None
-    write_private(path, write_members_file(board).encode())
-    return board.history.current.number
+    write_private(path, write_members_file(roster_store).encode())
+    return roster_store.history.current.number
 
 
 def import_members(datadir: DataDir, path: Path) -> MembersShown:
@@ -49,7 +49,7 @@ def import_members(datadir: DataDir, path: Path) -> MembersShown:
     content = read_user_file(path, max_bytes=MAX_FILE_BYTES)
     if not enter_if_admitted(datadir, content):
         raise still_pending(datadir)
-    trial = known_board(datadir)
+    trial = known_roster_store(datadir)
     links = read_members_file(content, trial).links
     # A link that lost to a rival may fork behind the final epoch, and is of no use.
     useful = tuple(link for link in links if link.number > trial.history.final.number)

@@ -37,7 +37,7 @@ from cluster.io.transport import NodeEndpoint, is_onion
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
 from cluster.protocol.keys.seed import Seed, TransportKey
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.release import mismatch_text
@@ -110,13 +110,13 @@ class _Meeting:
 
 @dataclass(frozen=True, slots=True)
 class Inviting:
-    """The invitations of one change by the node or approver in `datadir`, checked against `board`.
+    """The invitations of one change by the node or approver in `datadir`, checked against `roster_store`.
 
     The voter is opened only to propose, so that an approver's device stays free while the newcomers are awaited.
     """
 
     datadir: DataDir
-    board: Board
+    roster_store: RosterStore
     vacancy: Vacancy | NodeVacancy
     older_coordinators: tuple[str, ...]
     open_voter: Callable[[], AbstractContextManager[Voter]]
@@ -152,7 +152,12 @@ class Inviting:
             invitation = Invitation("", os.urandom(SECRET_BYTES))
             try:
                 inviter = Inviter(
-                    self.board, self.vacancy, invitation.meeting, os.urandom(32), now().wall_ms, after=inviter
+                    self.roster_store,
+                    self.vacancy,
+                    invitation.meeting,
+                    os.urandom(32),
+                    now().wall_ms,
+                    after=inviter,
                 )
             except ValueError as error:
                 raise UsageError(str(error), code="invalid-member-change") from None
@@ -186,8 +191,8 @@ class Inviting:
 
     def _propose(self, inviter: Inviter, edits: Edits) -> None:
         with self.open_voter() as voter:
-            board = voter.board()
-            inviter.check_unchanged(board)
+            roster_store = voter.roster_store()
+            inviter.check_unchanged(roster_store)
             voter.accepts_unreviewed = self.accepts_unreviewed
             hosts = {seat.name for seat in self.vacancy.seats if seat.kind == "coordinator"}
             coordinator = next((member for member in edits.added if member.name in hosts), None)
@@ -196,7 +201,7 @@ class Inviting:
             )  # a new coordinator starts only once it has the proposal
             if coordinator is not None:
                 name_carrier(self.datadir, CoordinatorAddress(coordinator.endpoint, coordinator.transport))
-            inviter.proposed(voter.board().proposals[board.me].statement)
+            inviter.proposed(voter.roster_store().proposals[roster_store.me].statement)
 
     @contextmanager
     def _meeting(self, inviter: Inviter, secret: bytes) -> Iterator[_Meeting]:
@@ -212,7 +217,7 @@ class Inviting:
             with calling(invitation, config.socks, message) as line:
                 yield _Meeting(inviter, line, MemberInvitation.to_coordinator(invitation), lambda: None)
             return
-        for listed in self.board.roster.coordinators:
+        for listed in self.roster_store.roster.coordinators:
             if listed.name in self.older_coordinators:
                 continue
             entry = replace(listed, endpoint=config.coordinators.get(listed.name, listed.endpoint))

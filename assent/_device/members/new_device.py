@@ -132,7 +132,7 @@ class NewDevice:
         if invitation.is_to_coordinator:
             local = loopback_of(self._options.bind or listening_at(endpoint))
             return {seat.name: local for seat, _ in self._places if seat.endpoint not in {"", local}}
-        entries = pending.plan.board(b"").roster.coordinators
+        entries = pending.plan.roster_store(b"").roster.coordinators
         return {
             e.name: endpoint
             for e in entries

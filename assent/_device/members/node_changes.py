@@ -15,11 +15,11 @@ from cluster.admin.node_changes import dealers_left
 from cluster.errors import UsageError
 from cluster.process.device_connection import now
 from cluster.process.party import own_identity_beside
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.channel_changes import change_obstacle
 from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.node_edits import node_edits
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, Member, NodeEdits, Resharing
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -30,9 +30,9 @@ __all__ = ["Cluster", "exit_of", "refreshment", "removal_of"]
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """What a proposer knows: its board, the view of it, and the wallets that can be dealt again."""
+    """What a proposer knows: its roster store, the view of it, and the wallets that can be dealt again."""
 
-    board: Board
+    roster_store: RosterStore
     shown: MembersShown
     origins: tuple[Origin, ...]
     wall_ms: int
@@ -42,17 +42,19 @@ class Cluster:
     @classmethod
     def at(cls, voter: Voter) -> Cluster:
         """Ask a node or an approver's device. A new node also names the wallets that are still being dealt to it."""
-        board = voter.board()
+        roster_store = voter.roster_store()
         awaited = (
             target.origin
-            for target in board.history.current.targets.values()
-            if board.me in target.holders and target.origin.wallet_id not in board.charters
+            for target in roster_store.history.current.targets.values()
+            if roster_store.me in target.holders and target.origin.wallet_id not in roster_store.charters
         )
-        return cls(board, voter.shown(), (*voter.origins(), *awaited), now().wall_ms, _writer_beside(voter))
+        return cls(
+            roster_store, voter.shown(), (*voter.origins(), *awaited), now().wall_ms, _writer_beside(voter)
+        )
 
     def holders(self, origin: Origin) -> tuple[bytes, ...]:
         """Return the nodes whose shares of a key count."""
-        chain = self.board.history.shares.get(origin.key_id)
+        chain = self.roster_store.history.shares.get(origin.key_id)
         return origin.members if chain is None else chain.current.target.holders
 
     def companions(self, node: bytes, way: Exit = Exit.RETIRED) -> tuple[Member, ...]:
@@ -60,14 +62,14 @@ class Cluster:
 
         A client that the proposer has, or can take over, survives that device, but its thief has the key.
         """
-        moved = b"" if way is Exit.STOLEN or node == self.board.me else self.writer
-        present = self.board.history.current.members.keys() - {moved}
-        return tuple(member for member in beside(self.board, node) if member.identity in present)
+        moved = b"" if way is Exit.STOLEN or node == self.roster_store.me else self.writer
+        present = self.roster_store.history.current.members.keys() - {moved}
+        return tuple(member for member in beside(self.roster_store, node) if member.identity in present)
 
     def dealable(self, leaving: Mapping[bytes, Exit], code: str) -> tuple[Origin, ...]:
         """Return the wallets of which enough holders could still deal. Raise UsageError if that excludes them all."""
         gone = [key for key, way in leaving.items() if way >= Exit.LOST]
-        counts = {origin: dealers_left(self.board, origin, gone) for origin in self.origins}
+        counts = {origin: dealers_left(self.roster_store, origin, gone) for origin in self.origins}
         able = tuple(origin for origin, (left, t) in counts.items() if left >= t)
         if counts and not able:
             origin, (left, t) = next(iter(counts.items()))
@@ -81,7 +83,7 @@ class Cluster:
 
     def check_trusted(self, origins: Collection[Origin]) -> None:
         """Raise UsageError if a node that would get new shares is suspended here, since none would be dealt."""
-        targets = self.board.history.current.targets
+        targets = self.roster_store.history.current.targets
         holders = {
             key for o in origins for key in (targets[o.key_id].holders if o.key_id in targets else o.members)
         }
@@ -111,8 +113,8 @@ def removal_of(
     cluster: Cluster, names: Sequence[str], way: Exit = Exit.RETIRED, t: int = 0, spares: Sequence[str] = ()
 ) -> Edits:
     """Return the edits that remove any members. A lost or stolen node takes the others on its device with it."""
-    board = cluster.board
-    nodes = {name: node for name in names if (node := node_named(board, name))}
+    roster_store = cluster.roster_store
+    nodes = {name: node for name in names if (node := node_named(roster_store, name))}
     others = removal(cluster.shown, [name for name in names if name not in nodes], spares)
     if not nodes:
         if t:
@@ -123,22 +125,22 @@ def removal_of(
     gone = (m.identity for key in leaving if way >= Exit.LOST for m in cluster.companions(key, way))
     others = Edits(removed=(*others.removed, *gone), spares=others.spares)
     origins = cluster.dealable(leaving, "node-not-removable")
-    edits = node_edits(board, cluster.wall_ms, origins, leaving=leaving, t=t, others=others)
+    edits = node_edits(roster_store, cluster.wall_ms, origins, leaving=leaving, t=t, others=others)
     try:
-        board.check(edits)
+        roster_store.check(edits)
     except RosterError as error:
         raise UsageError(str(error), code="node-not-removable") from None
     return edits
 
 
 def _check_leaving(cluster: Cluster, leaving: Mapping[bytes, Exit]) -> None:
-    nodes = cluster.board.history.current.nodes
+    nodes = cluster.roster_store.history.current.nodes
     for key, way in leaving.items():
         if key in nodes.departed and way <= nodes.departed[key].exit:
             raise UsageError(
                 f"{nodes.departed[key].entry.name} has already been removed", code="member-removed"
             )
-        if key == cluster.board.me and way >= Exit.LOST:
+        if key == cluster.roster_store.me and way >= Exit.LOST:
             raise UsageError(
                 f"{cluster.shown.me} is this node; report its loss or theft on another device",
                 code="own-node",
@@ -151,22 +153,22 @@ def refreshment(cluster: Cluster, wallet: str = "", t: int = 0, spares: Sequence
         origin for origin in cluster.dealable({}, "wallet-not-reshareable") if wallet in {"", origin.name}
     ]
     others = Edits(spares=spare_keys(cluster.shown, spares))
-    edits = node_edits(cluster.board, cluster.wall_ms, origins, t=t, others=others)
+    edits = node_edits(cluster.roster_store, cluster.wall_ms, origins, t=t, others=others)
     if not edits.wallets:
         raise _no_wallet(
-            cluster.board, wallet, replace(edits, wallets=tuple(Resharing(o, t) for o in origins))
+            cluster.roster_store, wallet, replace(edits, wallets=tuple(Resharing(o, t) for o in origins))
         )
     cluster.check_trusted([each.origin for each in edits.wallets])
     return edits
 
 
-def _no_wallet(board: Board, wallet: str, wanted: Edits) -> UsageError:
-    for first in board.charters.values():
+def _no_wallet(roster_store: RosterStore, wallet: str, wanted: Edits) -> UsageError:
+    for first in roster_store.charters.values():
         if wallet in {"", first.name}:
             why = resharing_obstacle(first) or "its set-up is unfinished, or too few of its holders are left"
             way = "use `assent wallet move`"
             if is_channel_wallet(first):
-                why = change_obstacle(board, first, wanted) or (
+                why = change_obstacle(roster_store, first, wanted) or (
                     "a successor or the threshold does not allow it, or this node is no member of it"
                 )
                 way = "close its channels first, empty it, and make another with `assent channel setup --name NAME`"

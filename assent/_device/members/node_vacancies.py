@@ -23,8 +23,8 @@ from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, Place
 from cluster.features.pairing.protocol.plan import client_name
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Member
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -66,18 +66,18 @@ def node_addition(voter: Voter, names: Sequence[str], options: NodeOptions) -> O
     check_names(*names)
     listen_endpoint(options.listen, is_needed=False)
     cluster = Cluster.at(voter)
-    board, origins = cluster.board, cluster.dealable({}, "node-not-addable")
-    if board.charters and not origins:
+    roster_store, origins = cluster.roster_store, cluster.dealable({}, "node-not-addable")
+    if roster_store.charters and not origins:
         raise UsageError(
             "no wallet here can get new shares, so a new node would hold none; create a wallet on all the devices "
             "with `assent start`, and pay the coins to it",
             code="node-not-addable",
         )
     cluster.check_trusted(origins)
-    source = _source(voter, board, options)
+    source = _source(voter, roster_store, options)
     choices = {name: source.choose(name, None, options.policy) for name in names}
     places = tuple(
-        Place((Seat("node", name, (name,)), *_new_client(board, name, options)), choice.policies)
+        Place((Seat("node", name, (name,)), *_new_client(roster_store, name, options)), choice.policies)
         for name, choice in choices.items()
     )
     return Offer(NodeVacancy(places, origins, t=options.t), choices)
@@ -100,7 +100,7 @@ def node_replacement(
     the coordinator on its device, whose identity key is `own_coordinator`. A retired node must be one that `works`.
     """
     cluster = Cluster.at(voter)
-    board, old = cluster.board, _nodes_named(cluster, names, way, works=works)
+    roster_store, old = cluster.roster_store, _nodes_named(cluster, names, way, works=works)
     if successor and len(old) != 1:
         raise UsageError("--with names the successor of one other node", code="conflicting-options")
     check_names(*filter(None, [successor]))
@@ -115,15 +115,15 @@ def node_replacement(
     endpoint = listen_endpoint(options.listen, is_needed=bool(hosts))
     phones = phones_of(voter) if way is Exit.RETIRED and options.is_phone else ()
     moving = [node.identity for node in old if node.name in phones]
-    source = _source(voter, board, options, moving)
+    source = _source(voter, roster_store, options, moving)
     choices, places = {}, []
     for node in old:
         name, parties = successor or node.name, beside[node.name] if options.has_client else []
         if node.identity in moving:
-            choices[name] = policy_for_move(source, board, name, node, options.policy)
+            choices[name] = policy_for_move(source, roster_store, name, node, options.policy)
         else:
             choices[name] = source.choose(name, node, options.policy)
-        clients = () if any(m.kind == "client" for m in parties) else _new_client(board, name, options)
+        clients = () if any(m.kind == "client" for m in parties) else _new_client(roster_store, name, options)
         seats = (_node_seat(node, name), *clients, *(_seat(member, endpoint) for member in parties))
         places.append(Place(seats, choices[name].policies))
     leaving = {node.identity: way for node in old}
@@ -136,14 +136,14 @@ def node_replacement(
         removed += [seat.replaces for seat in own.seats[1:] if seat.replaces]
     origins = cluster.dealable(leaving, "node-not-replaceable")
     if not options.has_client:
-        origins = _without_channel_wallets(board, origins)
+        origins = _without_channel_wallets(roster_store, origins)
     vacancy = NodeVacancy(tuple(places), origins, leaving, options.t, tuple(removed), own=own)
     return Offer(vacancy, choices)
 
 
-def renewed_node(datadir: DataDir, board: Board, names: Sequence[str]) -> NodeEntry:
+def renewed_node(datadir: DataDir, roster_store: RosterStore, names: Sequence[str]) -> NodeEntry:
     """Return this device's node for --new-words. Raise an error unless it is named, and free to take new words."""
-    node = board.history.current.nodes.present.get(board.me)
+    node = roster_store.history.current.nodes.present.get(roster_store.me)
     if node is None or node.name not in names:
         raise UsageError(
             "--new-words gives a new seed phrase to the node or client on which it is run; run it there, with its name",
@@ -153,9 +153,9 @@ def renewed_node(datadir: DataDir, board: Board, names: Sequence[str]) -> NodeEn
     return node
 
 
-def _without_channel_wallets(board: Board, origins: tuple[Origin, ...]) -> tuple[Origin, ...]:
+def _without_channel_wallets(roster_store: RosterStore, origins: tuple[Origin, ...]) -> tuple[Origin, ...]:
     """Leave out the wallets of which a phone or an air-gapped signer can be no member."""
-    barred = {charter.wallet_id for charter in board.charters.values() if is_channel_wallet(charter)}
+    barred = {charter.wallet_id for charter in roster_store.charters.values() if is_channel_wallet(charter)}
     return tuple(origin for origin in origins if origin.wallet_id not in barred)
 
 
@@ -166,7 +166,7 @@ def _companions(cluster: Cluster, node: NodeEntry, way: Exit) -> list[Member]:
 def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit, *, works: bool) -> list[NodeEntry]:
     nodes = []
     for name in dict.fromkeys(names):
-        if (node := node_named(cluster.board, name)) is None:
+        if (node := node_named(cluster.roster_store, name)) is None:
             raise UsageError(
                 f"{member_named(cluster.shown, name).name} is no node; a node's own client and coordinator are "
                 "replaced with it, and any other member in a separate change",
@@ -178,7 +178,7 @@ def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit, *, works: bo
                 "give --retire if it still works",
                 code="node-not-replaceable",
             )
-        if node.identity == cluster.board.me and way >= Exit.LOST:
+        if node.identity == cluster.roster_store.me and way >= Exit.LOST:
             raise UsageError(
                 f"{name} is this node; report its loss or theft on another device, or give --new-words",
                 code="own-node",
@@ -189,7 +189,7 @@ def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit, *, works: bo
 
 def _own_place(voter: Voter, cluster: Cluster, node: NodeEntry, coordinator: bytes) -> Place:
     assert isinstance(voter, NodeVoter)  # only a node has a seed phrase to renew
-    policies = own_policies(voter.node, cluster.board)
+    policies = own_policies(voter.node, cluster.roster_store)
     if not policies:
         raise UsageError("this node has no policy to keep; run `assent policy set` first", code="no-policy")
     parties = (
@@ -198,10 +198,16 @@ def _own_place(voter: Voter, cluster: Cluster, node: NodeEntry, coordinator: byt
     return Place((_node_seat(node, node.name), *(_seat(m, m.endpoint) for m in parties)), policies)
 
 
-def _source(voter: Voter, board: Board, options: NodeOptions, working: Sequence[bytes] = ()) -> PolicySource:
+def _source(
+    voter: Voter, roster_store: RosterStore, options: NodeOptions, working: Sequence[bytes] = ()
+) -> PolicySource:
     node = voter.node if isinstance(voter, NodeVoter) else None
     return PolicySource(
-        node, board, is_air_gapped=options.is_air_gapped, is_computer=options.has_client, working=working
+        node,
+        roster_store,
+        is_air_gapped=options.is_air_gapped,
+        is_computer=options.has_client,
+        working=working,
     )
 
 
@@ -213,8 +219,8 @@ def _seat(member: Member, endpoint: str) -> Seat:
     return Seat(member.kind, member.name, (), member.person, member.endpoint and endpoint, member.identity)
 
 
-def _new_client(board: Board, node: str, options: NodeOptions) -> tuple[Seat, ...]:
-    current = board.history.current
+def _new_client(roster_store: RosterStore, node: str, options: NodeOptions) -> tuple[Seat, ...]:
+    current = roster_store.history.current
     taken = {party.name for party in (*current.members.values(), *current.former.values())}
     is_offered = options.has_client and client_name(node) not in taken
     return (Seat("client", client_name(node)),) if is_offered else ()

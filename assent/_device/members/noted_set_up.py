@@ -12,7 +12,7 @@ from cluster.features.pairing.departures import Rules, departures, rules_in_note
 from cluster.features.pairing.protocol.set_ups import COMPANY, SPARE, TILL
 from cluster.features.pairing.protocol.tiers import TIERS, Tiers, tiers_in
 from cluster.features.pairing.ready_policies import Ready, payee_names, rebuilt, recognised
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.device_notes import DeviceNote, NotedPayees
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.signer.judge.noted_policy import noted_policy
@@ -42,15 +42,22 @@ class NotedSetUp:
     """The ready policies of a wallet's nodes, as the node with the policy `own` knows them."""
 
     def __init__(
-        self, board: Board, own: Profile | None, notes: Mapping[bytes, DeviceNote], *, is_air_gapped: bool
+        self,
+        roster_store: RosterStore,
+        own: Profile | None,
+        notes: Mapping[bytes, DeviceNote],
+        *,
+        is_air_gapped: bool,
     ) -> None:
         self._default = own
         self._is_air_gapped = is_air_gapped
-        self._roster, self._me = board.roster, board.me
-        self._first_roles = {node.role for node in board.history.first.nodes}
+        self._roster, self._me = roster_store.roster, roster_store.me
+        self._first_roles = {node.role for node in roster_store.history.first.nodes}
         self._notes = dict(notes)
         if own is not None:
-            self._notes[board.me] = DeviceNote.of(board.roster.name_of(board.me), noted_policy(own))
+            self._notes[roster_store.me] = DeviceNote.of(
+                roster_store.roster.name_of(roster_store.me), noted_policy(own)
+            )
 
     @cached_property
     def claimed(self) -> dict[bytes, Ready]:

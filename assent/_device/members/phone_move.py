@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from assent._device.members.starting_policies import Choice, PolicySource
 from cluster.features.pairing.protocol.admission.policies import Policies
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -41,7 +41,7 @@ _HOST_KNOWS = (
 
 
 def policy_for_move(
-    source: PolicySource, board: Board, name: str, old: NodeEntry, given: Texts | None
+    source: PolicySource, roster_store: RosterStore, name: str, old: NodeEntry, given: Texts | None
 ) -> Choice:
     """Return the policies of the phone that succeeds a working one, and say whether they are exactly the old ones."""
     choice, noted = source.choose(name, old, given), source.noted_digests_of(old)
@@ -54,7 +54,7 @@ def policy_for_move(
     policies = choice.policies
     if is_exact:
         policies = tuple(replace(at_hand[digest], wallet_id=wallet_id) for wallet_id, digest in noted)
-    if differing := _differing(policies, source, board, old):
+    if differing := _differing(policies, source, roster_store, old):
         advice = _ENTER_AGAIN.format(name=old.name, wallets=", ".join(differing))
         return Choice(choice.policies, choice.origin, (*choice.warnings, advice))
     if not is_exact and (noted or not source.digests_of(old)):
@@ -66,13 +66,15 @@ def policy_for_move(
     return Choice(policies, f"exactly the policy of the old {old.name}", warnings)
 
 
-def _differing(policies: Policies, source: PolicySource, board: Board, old: NodeEntry) -> list[str]:
+def _differing(
+    policies: Policies, source: PolicySource, roster_store: RosterStore, old: NodeEntry
+) -> list[str]:
     """Return the wallets, also future ones, in which `policies` are not the old phone's."""
     digests = {policy.wallet_id: policy.digest for policy in policies}
     default, reported = digests.get(NO_WALLET, b""), source.digests_of(old)
     differing = [
         f"wallet {charter.name}"
-        for charter in _held(board, old)
+        for charter in _held(roster_store, old)
         if not is_channel_wallet(charter)
         and reported.get(charter.name) != digests.get(charter.wallet_id, default).hex()
     ]
@@ -81,20 +83,20 @@ def _differing(policies: Policies, source: PolicySource, board: Board, old: Node
     return differing
 
 
-def old_share_warnings(board: Board, old: NodeEntry) -> Iterator[str]:
+def old_share_warnings(roster_store: RosterStore, old: NodeEntry) -> Iterator[str]:
     """Yield what the share of a phone that leaves the web page is still worth, and what ends that in each wallet."""
-    held = _held(board, old)
+    held = _held(roster_store, old)
     if held:
         yield _HOST_KNOWS.format(name=old.name)
     for charter in held:
         yield f"  wallet {charter.name}: {_remedy(charter, old.name)}"
-    for charter in board.current_charters():
+    for charter in roster_store.current_charters():
         if is_channel_wallet(charter) and charter not in held:
             yield f"  wallet {charter.name}: the old {old.name} has no share of these channels, so they can stay"
 
 
-def _held(board: Board, node: NodeEntry) -> list[Charter]:
-    return [charter for charter in board.current_charters() if charter.participants([node.identity])]
+def _held(roster_store: RosterStore, node: NodeEntry) -> list[Charter]:
+    return [charter for charter in roster_store.current_charters() if charter.participants([node.identity])]
 
 
 def _remedy(charter: Charter, name: str) -> str:

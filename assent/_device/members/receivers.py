@@ -11,8 +11,8 @@ from assent._device.members.vacancies import check_names
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.vacancies import Vacancy
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.quorum import majority, quorum_of
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, OneWallet
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.roster.roster import digest
@@ -22,15 +22,15 @@ from cluster.protocol.wallets.charter import Charter
 __all__ = ["keeping_wallet", "receiver_addition", "receiver_warnings"]
 
 
-def receiver_addition(name: str, wallet: str, board: Board) -> Vacancy:
+def receiver_addition(name: str, wallet: str, roster_store: RosterStore) -> Vacancy:
     """Return the vacancy for a receiver of this channel wallet, or of the only one. Raise UsageError if none fits."""
     check_names(name)
-    return Vacancy((Seat("viewer", name, receives_for=_channel_wallet(wallet, board)),))
+    return Vacancy((Seat("viewer", name, receives_for=_channel_wallet(wallet, roster_store)),))
 
 
-def keeping_wallet(vacancy: Vacancy, board: Board) -> Vacancy:
+def keeping_wallet(vacancy: Vacancy, roster_store: RosterStore) -> Vacancy:
     """Return a vacancy in which the successor of a receiver is a receiver of the same wallet."""
-    current = board.history.current
+    current = roster_store.history.current
     known = {**current.former, **current.members}
 
     def inherited(seat: Seat) -> Seat:
@@ -40,7 +40,7 @@ def keeping_wallet(vacancy: Vacancy, board: Board) -> Vacancy:
     return dataclasses.replace(vacancy, seats=tuple(map(inherited, vacancy.seats)))
 
 
-def receiver_warnings(board: Board, edits: Edits) -> Iterator[str]:
+def receiver_warnings(roster_store: RosterStore, edits: Edits) -> Iterator[str]:
     """Yield what the proposer of a receiver must know."""
     if not any(member.receives_for for member in edits.added):
         return
@@ -48,24 +48,26 @@ def receiver_warnings(board: Board, edits: Edits) -> Iterator[str]:
         "a receiver cannot spend, but it learns its wallet's descriptor: it can see that wallet's on-chain "
         "transactions for ever, even after its removal"
     )
-    if exposed := _proving_wallets(board):
+    if exposed := _proving_wallets(roster_store):
         yield (
             f"it can also learn the addresses of wallet {', '.join(exposed)}, since a change of members that no "
             "majority of the nodes signs carries that wallet as proof"
         )
 
 
-def _proving_wallets(board: Board) -> list[str]:
+def _proving_wallets(roster_store: RosterStore) -> list[str]:
     """Return the wallets that a link has as its proof, or that a later one could have."""
-    roster = board.history.current.roster
-    proofs = (link.wallet for link in board.history.links.values() if link.wallet is not None)
+    roster = roster_store.history.current.roster
+    proofs = (link.wallet for link in roster_store.history.links.values() if link.wallet is not None)
     names = {decode(proof.charter, Charter).name for proof in proofs}
-    names.update(it.name for it in board.current_charters() if quorum_of(it, roster) < majority(roster))
+    names.update(
+        it.name for it in roster_store.current_charters() if quorum_of(it, roster) < majority(roster)
+    )
     return sorted(names)
 
 
-def _channel_wallet(name: str, board: Board) -> OneWallet:
-    charters = [charter for charter in board.charters.values() if is_channel_wallet(charter)]
+def _channel_wallet(name: str, roster_store: RosterStore) -> OneWallet:
+    charters = [charter for charter in roster_store.charters.values() if is_channel_wallet(charter)]
     names = ", ".join(charter.name for charter in charters)
     fitting = [charter for charter in charters if name in {"", charter.name}]
     if not charters:

@@ -29,11 +29,11 @@ from cluster.errors import ClusterError, Refused, StateError
 from cluster.features.pairing.newcomer_policies import Knowledge, with_compared_policies
 from cluster.process.device_connection import now
 from cluster.process.party import own_identity_beside
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import fingerprint, lines
 from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.holders import epoch_after, targets_of
 from cluster.protocol.members.minor_changes import is_minor
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, NodeEdits
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.device_notes import Device
@@ -78,43 +78,47 @@ class Review(Struct, frozen=True):
 
 def review(voter: Voter, edits: Edits) -> Review:
     """Describe a change. Raise Refused if it leaves a wallet no way to pay or to change its policies."""
-    board, now_ms = voter.board(), now().wall_ms
+    roster_store, now_ms = voter.roster_store(), now().wall_ms
     known = known_policies(voter.node) if isinstance(voter, NodeVoter) else {}
-    known, named = with_newcomers(board, edits, known)
-    check_effects(board, edits, known, now_ms=now_ms)
+    known, named = with_newcomers(roster_store, edits, known)
+    check_effects(roster_store, edits, known, now_ms=now_ms)
     same = (
         change.id.hex()
-        for change in board.open.values()
-        if change.author != board.me
-        and not (isinstance(edits, NodeEdits) and board.linked(change.id))
+        for change in roster_store.open.values()
+        if change.author != roster_store.me
+        and not (isinstance(edits, NodeEdits) and roster_store.linked(change.id))
         and _essence(change.body.edits) == _essence(edits)
     )
     suspended = (
         [bytes.fromhex(m.identity) for m in voter.shown().members if m.suspended] if edits.wallets else []
     )
     return Review(
-        tuple(lines(edits, board)),
-        effects(board, edits, known, now_ms=now_ms),
+        tuple(lines(edits, roster_store)),
+        effects(roster_store, edits, known, now_ms=now_ms),
         tuple(same),
-        compared_with_notes(voter, board, edits, node_change(board, edits, known, named, suspended)),
-        dropped_client(voter, board, edits),
-        restored_holders(voter.node.status().heads, board, edits) if isinstance(voter, NodeVoter) else (),
+        compared_with_notes(
+            voter, roster_store, edits, node_change(roster_store, edits, known, named, suspended)
+        ),
+        dropped_client(voter, roster_store, edits),
+        restored_holders(voter.node.status().heads, roster_store, edits)
+        if isinstance(voter, NodeVoter)
+        else (),
     )
 
 
-def restored_holders(heads: Heads, board: Board, edits: Edits) -> tuple[str, ...]:
+def restored_holders(heads: Heads, roster_store: RosterStore, edits: Edits) -> tuple[str, ...]:
     """Return the nodes that must receive new shares, but may have lost records. Only a node knows of them."""
     restored = {peer.name for peer in heads.peers if peer.was_restored}
     if heads.lineage or heads.quarantine is not None:
-        restored.add(board.roster.name_of(board.me))
-    targets = targets_of(board, edits) if edits.wallets else ()
+        restored.add(roster_store.roster.name_of(roster_store.me))
+    targets = targets_of(roster_store, edits) if edits.wallets else ()
     holders = {key for _, after in targets for key in after.holders}
-    present = board.history.current.nodes.present
+    present = roster_store.history.current.nodes.present
     return tuple(node.name for key, node in present.items() if key in holders and node.name in restored)
 
 
 def compared_with_notes(
-    voter: Voter, board: Board, edits: Edits, change: NodeChange | None
+    voter: Voter, roster_store: RosterStore, edits: Edits, change: NodeChange | None
 ) -> NodeChange | None:
     """Return a change of nodes with each newcomer's policy compared with the notes that the voter's node holds."""
     if not isinstance(voter, NodeVoter) or not edits.nodes:
@@ -122,35 +126,36 @@ def compared_with_notes(
     own = None
     with suppress(ClusterError):  # the notes are compared all the same, and nothing may hold up a replacement
         own = next(
-            (profile_in(it) for it in own_policies(voter.node, board) if it.wallet_id == NO_WALLET), None
+            (profile_in(it) for it in own_policies(voter.node, roster_store) if it.wallet_id == NO_WALLET),
+            None,
         )
-    known = Knowledge(own, notes_of_node(voter.node, board), built_in_policy_texts())
-    return with_compared_policies(change, edits, board, known)
+    known = Knowledge(own, notes_of_node(voter.node, roster_store), built_in_policy_texts())
+    return with_compared_policies(change, edits, roster_store, known)
 
 
-def dropped_client(voter: Voter, board: Board, edits: Edits) -> str:
+def dropped_client(voter: Voter, roster_store: RosterStore, edits: Edits) -> str:
     """Return the name of this device's client if it has a state store, and a change would end its history."""
-    if not (isinstance(voter, NodeVoter) and any(map(board.roster.client, edits.removed))):
+    if not (isinstance(voter, NodeVoter) and any(map(roster_store.roster.client, edits.removed))):
         return ""
     client = voter.node.datadir.beside("client")
     if not uses_store(client) or (identity := own_identity_beside(client.database)) not in edits.removed:
         return ""
-    renewed = {member.identity for node in edits.renewed for member in beside(board, node)}
+    renewed = {member.identity for node in edits.renewed for member in beside(roster_store, node)}
     is_planned = False
     with suppress(StateError):  # a damaged plan must not hold up the answer to a theft
         plan = read_plan(client)
         is_planned = plan is not None and any(member.identity == plan.identity for member in edits.added)
-    return "" if is_planned or identity in renewed else board.roster.name_of(identity)
+    return "" if is_planned or identity in renewed else roster_store.roster.name_of(identity)
 
 
 def with_newcomers(
-    board: Board, edits: Edits, known: KnownPolicies
+    roster_store: RosterStore, edits: Edits, known: KnownPolicies
 ) -> tuple[KnownPolicies, dict[bytes, str]]:
     """Return the known policies with those of the new nodes that can be recognised, and these in words by digest."""
-    me, found, named = board.roster.name_of(board.me), {}, {}
+    me, found, named = roster_store.roster.name_of(roster_store.me), {}, {}
     own = {profile.digest: profile for profiles in known.values() if (profile := profiles.get(me))}
     for new in edits.nodes:
-        rosters = (epoch_after(board, edits).roster, board.roster, board.history.first)
+        rosters = (epoch_after(roster_store, edits).roster, roster_store.roster, roster_store.history.first)
         for roster, like in product(rosters, own.values()):
             if profile := recognise(new.policy.hex(), new.entry, roster, like):
                 is_own = replace(profile, name=like.name).digest == like.digest
@@ -173,10 +178,10 @@ def absent_nodes(voter: Voter, edits: Edits) -> tuple[str, ...]:
     """Return the nodes that are not connected, if a change would wait for them. Only a node can tell."""
     if not isinstance(voter, NodeVoter):
         return ()
-    status, board = voter.node.status(), voter.board()
-    if is_minor(edits, board, [view.profile for view in wallet_views(voter.node, status)]):
+    status, roster_store = voter.node.status(), voter.roster_store()
+    if is_minor(edits, roster_store, [view.profile for view in wallet_views(voter.node, status)]):
         return ()
-    spares = set(map(board.roster.name_of, (*edits.spares, *edits.removed)))
+    spares = set(map(roster_store.roster.name_of, (*edits.spares, *edits.removed)))
     absent = (peer.name for peer in status.heads.peers if peer.hidden or peer.heard_s is None)
     return tuple(name for name in absent if name not in spares)
 
@@ -212,13 +217,13 @@ def air_gapped_of(voter: Voter) -> Collection[str]:
     """Return the nodes whose notes say that they are air-gapped signers. Only a node can tell."""
     if not isinstance(voter, NodeVoter):
         return ()
-    notes = notes_of_node(voter.node, voter.board()).values()
+    notes = notes_of_node(voter.node, voter.roster_store()).values()
     return {note.name for note in notes if note.device is Device.AIR_GAPPED}
 
 
-def check_fingerprint(board: Board, proposal_id: bytes, typed: Mapping[int, str]) -> None:
+def check_fingerprint(roster_store: RosterStore, proposal_id: bytes, typed: Mapping[int, str]) -> None:
     """Raise Refused unless the words from a newcomer's screen, by position from 0, are those of the proposal."""
-    words = fingerprint(proposal_id, digest(encode(board.history.first)))
+    words = fingerprint(proposal_id, digest(encode(roster_store.history.first)))
     if not typed or any(words[position] != word.strip().lower() for position, word in typed.items()):
         raise Refused(
             "these are not the words of this change, so it may add somebody else's key; nothing was approved; "
@@ -227,16 +232,16 @@ def check_fingerprint(board: Board, proposal_id: bytes, typed: Mapping[int, str]
         )
 
 
-def own_fingerprint(board: Board) -> tuple[str, ...]:
+def own_fingerprint(roster_store: RosterStore) -> tuple[str, ...]:
     """Return the words of the change that added this device if a wallet still waits for approvals of it, else ().
 
     A wallet that is made later can open that change again, long after `assent join` has shown them.
     """
-    for change in board.open.values():
+    for change in roster_store.open.values():
         edits = change.body.edits
         keys = (*(member.identity for member in edits.added), *(new.entry.identity for new in edits.nodes))
-        if board.me in keys:
-            return fingerprint(change.id, digest(encode(board.history.first)))
+        if roster_store.me in keys:
+            return fingerprint(change.id, digest(encode(roster_store.history.first)))
     return ()
 
 

@@ -9,7 +9,7 @@ from assent.node import Node
 from cluster.errors import ConfigError, one_line
 from cluster.features.pairing.protocol.admission.policies import Policies, StartingPolicy
 from cluster.features.pairing.signer import starting_policy
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Texts
 from policy.linting.offline import offline
@@ -18,10 +18,12 @@ from policy.profile.profile import Profile
 __all__ = ["check_needs_no_clock", "own_policies", "policy_lines", "profile_in"]
 
 
-def own_policies(node: Node, board: Board) -> Policies:
+def own_policies(node: Node, roster_store: RosterStore) -> Policies:
     """Return a running node's default policy and its wallets' own, with their payee lists."""
-    ids = {charter.name: wallet_id for wallet_id, charter in board.charters.items()} | {None: NO_WALLET}
-    payees, network = node.payee_lists(), board.roster.network
+    ids = {charter.name: wallet_id for wallet_id, charter in roster_store.charters.items()} | {
+        None: NO_WALLET
+    }
+    payees, network = node.payee_lists(), roster_store.roster.network
     return tuple(
         starting_policy(Texts(shown.text, shown.base or "", payees), network, ids[shown.wallet])
         for shown in node.policies()

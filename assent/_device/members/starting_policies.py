@@ -38,7 +38,7 @@ from cluster.features.pairing.protocol.tiers import TIERS, Tiers, tiers_in, with
 from cluster.features.pairing.ready_policies import address_of, with_noted_figures, with_payees
 from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import NodeEntry
@@ -98,7 +98,7 @@ class PolicySource:
     def __init__(
         self,
         node: Node | None,
-        board: Board,
+        roster_store: RosterStore,
         *,
         is_air_gapped: bool = False,
         is_computer: bool = False,
@@ -106,15 +106,17 @@ class PolicySource:
     ) -> None:
         self._working = working
         self._is_air_gapped, self._is_computer = is_air_gapped, is_computer
-        self._node, self._board, self._network = node, board, board.roster.network
-        self._channel_wallets = {c.wallet_id: c for c in board.current_charters() if is_channel_wallet(c)}
-        own = () if node is None else own_policies(node, board)
+        self._node, self._roster_store, self._network = node, roster_store, roster_store.roster.network
+        self._channel_wallets = {
+            c.wallet_id: c for c in roster_store.current_charters() if is_channel_wallet(c)
+        }
+        own = () if node is None else own_policies(node, roster_store)
         self._own = tuple(policy for policy in own if policy.wallet_id not in self._channel_wallets)
         self._own_for_channels = tuple(policy for policy in own if policy.wallet_id in self._channel_wallets)
-        self._me = board.roster.name_of(board.me)
-        self._notes = {} if node is None else notes_of_node(node, board)
+        self._me = roster_store.roster.name_of(roster_store.me)
+        self._notes = {} if node is None else notes_of_node(node, roster_store)
         self._set_up = NotedSetUp(
-            board, next(map(profile_in, self._own), None), self._notes, is_air_gapped=is_air_gapped
+            roster_store, next(map(profile_in, self._own), None), self._notes, is_air_gapped=is_air_gapped
         )
 
     def choose(self, name: str, predecessor: NodeEntry | None, given: Texts | None = None) -> Choice:
@@ -254,13 +256,14 @@ class PolicySource:
             return heard
         own = dict(note.own_policies)
         return {
-            c.name: own.get(c.wallet_id, note.policy.digest).hex() for c in self._board.current_charters()
+            c.name: own.get(c.wallet_id, note.policy.digest).hex()
+            for c in self._roster_store.current_charters()
         }
 
     def noted_digests_of(self, peer: NodeEntry) -> list[tuple[bytes, bytes]]:
         """Return the wallet ids and digests of the policies in a peer's note, the default first, or [] without one."""
         note = self._notes.get(peer.identity)
-        return [] if note is None else noted_digests(note, peer.identity, self._board)
+        return [] if note is None else noted_digests(note, peer.identity, self._roster_store)
 
     def _is_unheard_spare(self, peer: NodeEntry) -> bool | None:
         """Return whether a peer that has reported no policy is a ready set-up's spare, or None if nothing shows it.
@@ -269,10 +272,10 @@ class PolicySource:
         """
         if self.digests_of(peer) or self._own_kind is None:
             return None
-        roles = {node.role for node in self._board.history.first.nodes}
+        roles = {node.role for node in self._roster_store.history.first.nodes}
         if self._own_kind != "solo" or len(roles) == 2 or peer.role not in roles:
             return False
-        others = (node for node in self._board.roster.nodes if node.role in roles - {peer.role})
+        others = (node for node in self._roster_store.roster.nodes if node.role in roles - {peer.role})
         kinds = [self._kind_at(node) for node in others]
         if SPARE in kinds:
             return False
@@ -280,7 +283,9 @@ class PolicySource:
 
     def _kind_at(self, node: NodeEntry) -> str | None:
         """Return the name of the ready policy that this node or a peer has for all its wallets, or None."""
-        policies = self._own if node.identity == self._board.me else self._ordinary(self._of_peer(node)[0])
+        policies = (
+            self._own if node.identity == self._roster_store.me else self._ordinary(self._of_peer(node)[0])
+        )
         digests = {policy.digest for policy in policies}
         ready = self._ready(node.name) if len(digests) == 1 else ()
         return next((kind for kind, text in ready if self._digest_of(text) in digests), None)
@@ -298,7 +303,7 @@ class PolicySource:
             texts.setdefault(policy.digest.hex(), policy)
         for policy in self._first_for_channels({texts[each] for each in digests.values() if each in texts}):
             texts.setdefault(policy.digest.hex(), policy)
-        held = [c for c in self._board.current_charters() if c.participants([peer.identity])]
+        held = [c for c in self._roster_store.current_charters() if c.participants([peer.identity])]
         known = {c.wallet_id: texts[digests[c.name]] for c in held if digests.get(c.name) in texts}
         return known, [charter.name for charter in held if charter.wallet_id not in known]
 
@@ -336,7 +341,7 @@ class PolicySource:
     def _ready(self, name: str) -> Iterator[tuple[str, str]]:
         """Yield the name and text of each ready policy that a node called `name` may have been given."""
         profiles = every_ready_text(with_tiers(built_in_policy_texts(), self._tiers))
-        rosters, rescues = (self._board.history.first, self._board.roster), (self._rescue, "")
+        rosters, rescues = (self._roster_store.history.first, self._roster_store.roster), (self._rescue, "")
         for (kind, text), roster, rescue in product(profiles, rosters, rescues):
             yield kind, ready_policy(text, name, roster, rescue, self._partners)
 
@@ -370,7 +375,7 @@ class PolicySource:
         if kind == "couple-spare" and predecessor is not None and predecessor.role in self._partners:
             kind = "couple"
         profiles = with_tiers(built_in_policy_texts(), self._tiers)
-        text = ready_policy(profiles[kind], name, self._board.roster, self._rescue, self._partners)
+        text = ready_policy(profiles[kind], name, self._roster_store.roster, self._rescue, self._partners)
         if self._set_up.own_kind == SPARE:
             text = with_noted_figures(text, self._set_up.figures(kind))
             text = with_payees(text, self._set_up.payees, self._network)
@@ -379,7 +384,7 @@ class PolicySource:
     @cached_property
     def _own_kind(self) -> str | None:
         """The ready policy for a further node, if this node has a ready one."""
-        me = self._board.history.nodes.get(self._board.me)
+        me = self._roster_store.history.nodes.get(self._roster_store.me)
         if len(self._own) == 1 and self._set_up.own_kind == SPARE:
             return self._set_up.kind
         return _FOR_NEWCOMERS.get(self._kind_at(me) or "") if me and len(self._own) == 1 else None

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from assent._device.members.reviewing import known_policies, suspendable
 from assent.node import Node, Signer
 from cluster.admin.member_effects import suspension_warnings
-from cluster.admin.member_files import board_of
+from cluster.admin.member_files import roster_store_of
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import ClusterError, UsageError
 from cluster.io.storage.datadir import DataDir
@@ -40,7 +40,7 @@ def suspend_members(
     for member in members:
         shown = node.suspend_member(member.identity, signer)
     try:
-        board, known = board_of(node.export_members()), known_policies(node)
+        roster_store, known = roster_store_of(node.export_members()), known_policies(node)
     except ClusterError as error:
         return shown, (f"cannot tell whether the wallets can still pay: {error}",)
-    return shown, tuple(suspension_warnings(board, shown.suspended or (), known, now_ms=now().wall_ms))
+    return shown, tuple(suspension_warnings(roster_store, shown.suspended or (), known, now_ms=now().wall_ms))

@@ -43,10 +43,10 @@ class Secured(Struct, frozen=True):
 
 def secure_wallets(voter: Voter, names: Sequence[str]) -> tuple[Secured, ...]:
     """Freeze everywhere each wallet in which a named node has ever held a share. A failure is in the result."""
-    board = voter.board()
-    stolen = {node.identity for name in names if (node := node_named(board, name))}
-    pairs = zip(board.charters.values(), board.current_charters(), strict=True)
-    charters = [charter for first, charter in pairs if stolen & ever_held(board.history, first)]
+    roster_store = voter.roster_store()
+    stolen = {node.identity for name in names if (node := node_named(roster_store, name))}
+    pairs = zip(roster_store.charters.values(), roster_store.current_charters(), strict=True)
+    charters = [charter for first, charter in pairs if stolen & ever_held(roster_store.history, first)]
     wallets = [charter.name for charter in charters]
     try:
         outcomes = _freeze(voter, wallets) if wallets else {}
@@ -54,7 +54,9 @@ def secure_wallets(voter: Voter, names: Sequence[str]) -> tuple[Secured, ...]:
         outcomes = dict.fromkeys(wallets, _Outcome({}, str(error)))
     secured = []
     for charter in charters:
-        others = [board.roster.name_of(m.identity) for m in charter.members if m.identity not in stolen]
+        others = [
+            roster_store.roster.name_of(m.identity) for m in charter.members if m.identity not in stolen
+        ]
         secured.append(_secured(voter, charter, others, outcomes.get(charter.name, _Outcome({}))))
     return tuple(secured)
 
@@ -68,7 +70,7 @@ class _Outcome(Struct, frozen=True):
 def _freeze(voter: Voter, wallets: Sequence[str]) -> dict[str, _Outcome]:
     """Freeze all wallets in one go, since each would otherwise wait for the stolen node's receipt for the last."""
     if isinstance(voter, ApproverVoter):
-        results = freeze_as_approver(voter.connection, voter.board().roster, wallets, FREEZE_MS)
+        results = freeze_as_approver(voter.connection, voter.roster_store().roster, wallets, FREEZE_MS)
         return {result.wallet: _Outcome(result.taken) for result in results}
     assert isinstance(voter, NodeVoter)  # the only other kind
     frozen, outcomes = freeze_as_owner(voter.node, wallets, FREEZE_MS), {}

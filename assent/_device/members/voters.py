@@ -14,7 +14,7 @@ from assent._device.renewal.renewal import retirement
 from assent.events import Progress
 from assent.node import Node, Signer
 from cluster.admin.member_checks import check_proposal
-from cluster.admin.member_files import board_of, origins_in
+from cluster.admin.member_files import origins_in, roster_store_of
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
 from cluster.admin.node_changes import check_acknowledged
@@ -25,7 +25,7 @@ from cluster.process.config import read_config
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now, Step
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, NodeEdits
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.origin import Origin, origin_of
@@ -51,7 +51,7 @@ class Voter(Protocol):
     def shown(self) -> MembersShown:
         """Return the members and the open changes."""
 
-    def board(self) -> Board:
+    def roster_store(self) -> RosterStore:
         """Return the links, proposals and votes, for reading."""
 
     def check(self, edits: Edits) -> None:
@@ -126,16 +126,20 @@ class NodeVoter:
         """Return the members and the open changes, with this node's suspensions and delays."""
         return self.node.members()
 
-    def board(self) -> Board:
-        """Return a copy of the node's board."""
-        return board_of(self.node.export_members())
+    def roster_store(self) -> RosterStore:
+        """Return a copy of the node's roster store."""
+        return roster_store_of(self.node.export_members())
 
     def check(self, edits: Edits) -> None:
         """Raise the error that `propose` would raise for these edits."""
-        shown, board = self.shown(), self.board()
+        shown, roster_store = self.shown(), self.roster_store()
         check_changeable(shown)
         listed = {change.id for change in shown.changes}
-        check_proposal(board, edits, (change for change in board.open.values() if change.id.hex() in listed))
+        check_proposal(
+            roster_store,
+            edits,
+            (change for change in roster_store.open.values() if change.id.hex() in listed),
+        )
 
     def propose(self, edits: Edits, *, wait: bool = True) -> bytes:
         """Propose and approve a change, and return its id."""
@@ -187,7 +191,7 @@ class RenewedVoter(NodeVoter):
                 self._old.node.refuse_members(proposal_id.hex())
 
     def _approve_at_old_node(self, proposal_id: bytes) -> None:
-        change, state = self.board().open.get(proposal_id), retirement(self.node.datadir)
+        change, state = self.roster_store().open.get(proposal_id), retirement(self.node.datadir)
         if change is None or not isinstance(change.body.edits, NodeEdits) or not (state and state.unfinished):
             return
         self._old.accepts_unreviewed = self.accepts_unreviewed
@@ -242,29 +246,31 @@ class ApproverVoter:
 
     def shown(self) -> MembersShown:
         """Return the members and the open changes."""
-        return members_shown(self._person.board, self._person.members, wall_ms=now().wall_ms)
+        return members_shown(self._person.roster_store, self._person.members, wall_ms=now().wall_ms)
 
-    def board(self) -> Board:
-        """Return this device's board."""
-        return self._person.board
+    def roster_store(self) -> RosterStore:
+        """Return this device's roster store."""
+        return self._person.roster_store
 
     def check(self, edits: Edits) -> None:
         """Raise the error that `propose` would raise for these edits."""
-        board = self.board()
+        roster_store = self.roster_store()
         check_changeable(self.shown())
-        check_proposal(board, edits, (c for c in board.open.values() if not c.body.edits.resumed))
+        check_proposal(
+            roster_store, edits, (c for c in roster_store.open.values() if not c.body.edits.resumed)
+        )
 
     def propose(self, edits: Edits, *, wait: bool = True) -> bytes:
         """Propose and approve a change, and return its id. Raise Waiting if no coordinator stores it."""
         self.check(edits)
-        check_acknowledged(self.board(), edits, is_accepted=self.accepts_unreviewed)
+        check_acknowledged(self.roster_store(), edits, is_accepted=self.accepts_unreviewed)
         self._send(lambda at, entropy: self._person.propose_members(edits, at, entropy), wait=wait)
-        return self.board().proposals[self.board().me].id
+        return self.roster_store().proposals[self.roster_store().me].id
 
     def answer(self, proposal_id: bytes, *, yes: bool) -> None:
         """Approve or refuse a change. Raise Waiting if no coordinator stores the vote."""
-        if yes and (change := self.board().open.get(proposal_id)):
-            check_acknowledged(self.board(), change.body.edits, is_accepted=self.accepts_unreviewed)
+        if yes and (change := self.roster_store().open.get(proposal_id)):
+            check_acknowledged(self.roster_store(), change.body.edits, is_accepted=self.accepts_unreviewed)
         self._send(lambda at, entropy: self._person.answer_members(proposal_id, yes, at, entropy))
 
     def wait(self, until: Callable[[MembersShown], bool], timeout_s: float) -> MembersShown:

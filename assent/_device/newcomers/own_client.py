@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from assent._client.client_device import first_client
 from assent._client.keeping import uses_store
-from assent._client.members.boards import present_roster
+from assent._client.members.roster_stores import present_roster
 from assent._client.relayed.connection import RelayError, ServiceConnection
 from assent._client.relayed.reading import fetch_report
 from assent._client.stored_log.role import Role, read_role, standby_text

@@ -8,7 +8,7 @@ from contextlib import ExitStack, closing, suppress
 
 from assent._client.addresses.lane_request import fetch_lanes
 from assent._client.datadir.records import wallets_of_client
-from assent._client.members.boards import known_board, node_beside
+from assent._client.members.roster_stores import known_roster_store, node_beside
 from assent._client.new_wallets.wallet_import import take_common_wallets
 from assent._client.session import ClientSession
 from assent._device.newcomers.own_client import wallet_records
@@ -85,11 +85,11 @@ def require_member(datadir: DataDir, unlock: Callable[[DataDir], Seed], progress
         stack.callback(seed.wipe)
         keys = party.keys(seed)
         secret = keys.transport().secret
-        board = pending.plan.board(party.part.identity)
-        for address in coordinators_to_ask(party, pending, board):
-            with closing(Carrier(address, board, secret, party.config.socks)) as carrier:
-                carrier.exchange(board.apply)
-            if enter_roster(party, pending, board):
+        roster_store = pending.plan.roster_store(party.part.identity)
+        for address in coordinators_to_ask(party, pending, roster_store):
+            with closing(Carrier(address, roster_store, secret, party.config.socks)) as carrier:
+                carrier.exchange(roster_store.apply)
+            if enter_roster(party, pending, roster_store):
                 if party.is_viewer:
                     _fetch_wallets(progress, party, keys)
                 return
@@ -110,10 +110,15 @@ def enter_if_admitted(datadir: DataDir, members_file: str | bytes = "") -> bool:
         with suppress(ClusterError):
             members_file = Coordinator(coordinator).export_members().file
     with opened(datadir) as party:
-        board = pending.plan.board(party.part.identity)
+        roster_store = pending.plan.roster_store(party.part.identity)
         if members_file:
-            accept(board, Offer(read_members_file(members_file, board).links), 0, board.apply)
-        return enter_roster(party, pending, board)
+            accept(
+                roster_store,
+                Offer(read_members_file(members_file, roster_store).links),
+                0,
+                roster_store.apply,
+            )
+        return enter_roster(party, pending, roster_store)
 
 
 def is_equipped(client: DataDir) -> bool:
@@ -150,13 +155,13 @@ def _import_at_waiting_node(datadir: DataDir, members_file: str | bytes) -> bool
 
 def _enter_beside(client: DataDir, pending: Pending, datadir: DataDir) -> bool:
     """Make a client a member, with the links and the wallets of the node beside it."""
-    board, node = known_board(datadir), Node(datadir)
+    roster_store, node = known_roster_store(datadir), Node(datadir)
     wallets = _complete(node) if node.is_running() else []
     records = wallet_records(
         node, {wallet.name: (wallet.next_receive, wallet.next_change) for wallet in wallets}
     )
     with opened(client) as party:
-        return enter_roster(party, pending, board, records)
+        return enter_roster(party, pending, roster_store, records)
 
 
 def _complete(node: Node) -> list[WalletShown]:

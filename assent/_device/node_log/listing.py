@@ -101,7 +101,9 @@ def read_log(datadir: DataDir, selection: Selection, progress: Progress = ignore
             reader = _Reader(state, scratch, selection)
             fault = reader.read(_reported(scan, progress), datadir)
             if fault is None:
-                _check_wallet(selection.wallet, [charter.name for charter in state.board.charters.values()])
+                _check_wallet(
+                    selection.wallet, [charter.name for charter in state.roster_store.charters.values()]
+                )
             yield Listing(part.name, reader.entries(), scan.head, reader.policy, fault)
     except sqlite3.Error as error:
         raise StateError(

@@ -57,7 +57,7 @@ class OtherChanges:
     def apply(self, number: int, entry: Body, wallet_id: bytes) -> Change | None:
         """Take the next record after the state has, and return its entry if it has one."""
         if isinstance(entry, LinkRecord) and is_share_link(entry.link):
-            wallet_id = self._state.board.history.shares[entry.link.proposal.author].origin.wallet_id
+            wallet_id = self._state.roster_store.history.shares[entry.link.proposal.author].origin.wallet_id
         words = (
             self._members(entry, wallet_id)
             or self._restraint(entry, wallet_id)
@@ -92,25 +92,29 @@ class OtherChanges:
                 return None
 
     def _epoch(self, link: Link) -> _Words | None:
-        board = self._state.board
-        epoch = board.history.epochs[id_of(link)]
+        roster_store = self._state.roster_store
+        epoch = roster_store.history.epochs[id_of(link)]
         if epoch.id in self._described:
             return None
         self._described.add(epoch.id)
-        name_of = board.roster.name_of
-        votes = board.votes(epoch.proposal_id).items()
+        name_of = roster_store.roster.name_of
+        votes = roster_store.votes(epoch.proposal_id).items()
         agreed = (link.proposal.author, *(key for key, vote in votes if vote.body.answer is Answer.YES))
         signers = ", ".join(name_of(signature.node) for signature in link.signatures)
-        details = [*describing.lines(epoch.edits, board), f"signed so far by the nodes {signers}"]
-        if not board.history.current.follows(epoch):
+        details = [*describing.lines(epoch.edits, roster_store), f"signed so far by the nodes {signers}"]
+        if not roster_store.history.current.follows(epoch):
             details.append("a rival change counts in its place, but its removals stand")
         by = tuple(name_of(key) for key in dict.fromkeys(agreed) if key not in self._state.suspended)
         summary = f"the members changed, to epoch {epoch.number}"
         return _Words("members", summary, tuple(details), by, epoch.proposal_id.hex())
 
     def _shares(self, wallet_id: bytes, at_ms: int) -> _Words | None:
-        board = self._state.board
-        chain = chain_of(board.history, board.charters[wallet_id]) if wallet_id in board.charters else None
+        roster_store = self._state.roster_store
+        chain = (
+            chain_of(roster_store.history, roster_store.charters[wallet_id])
+            if wallet_id in roster_store.charters
+            else None
+        )
         if chain is None or chain.current.parent is None or chain.current.id in self._described:
             return None
         self._described.add(chain.current.id)
@@ -121,7 +125,7 @@ class OtherChanges:
 
     def _leaves(self, wallet_id: bytes, at_ms: int) -> tuple[str, ...]:
         """Describe the recovery leaves, whose keys are those of the first charter for ever."""
-        charter = self._state.board.charters[wallet_id]
+        charter = self._state.roster_store.charters[wallet_id]
         names = participant_names(charter, self._state.roster)
         position = ChainPosition.estimated(self._state.network, at_ms // 1000)
         return tuple(leaf_line(leaf, names, position) for leaf in charter.leaves)

@@ -225,7 +225,7 @@ class Replies:
         self, trail: Trail, people: tuple[PersonSaid, ...], refusers: tuple[PersonSaid, ...], at_ms: int
     ) -> Facts:
         assert trail.spend is not None  # checked by the caller
-        roster, charter = self._state.roster, self._state.board.charters[trail.wallet_id]
+        roster, charter = self._state.roster, self._state.roster_store.charters[trail.wallet_id]
         requester = roster.person_of(trail.client)
         return Facts(
             trail.spend,

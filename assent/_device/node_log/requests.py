@@ -155,7 +155,7 @@ class Requests:
 
     def _psbt_id(self, request: Request, wallet_id: bytes) -> bytes:
         """Return an id that two requests share if one approval covers both."""
-        has_outsiders = bool(self._state.board.charters[wallet_id].outsiders)
+        has_outsiders = bool(self._state.roster_store.charters[wallet_id].outsiders)
         content = without_signing_fields(request.psbt) if has_outsiders else request.psbt
         return tagged_hash("assent/psbt", wallet_id, sized(request.leaf.encode()), content)
 

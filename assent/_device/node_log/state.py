@@ -10,7 +10,7 @@ from assent._device.node_log.entries import PolicyUsed
 from cluster.admin.policy_payees import payees_in
 from cluster.errors import ClusterError
 from cluster.io.settings.files import profile_of_texts
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.freezes import FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, PolicyRecord, RosterRecord, WalletRecord
@@ -81,7 +81,7 @@ class NodeState:
     def __init__(self, me: bytes, network: str, keys_of: KeysOf) -> None:
         self.me = me
         self.network = Network(network)
-        self.board = Board(Roster(1, network, NO_WALLET, 1, (), (), (), ()), me)
+        self.roster_store = RosterStore(Roster(1, network, NO_WALLET, 1, (), (), (), ()), me)
         self.keys: dict[bytes, PublicWallet | None] = {}
         self.suspended: set[bytes] = set()
         self.frozen_ms = defaultdict[bytes, list[int]](list)
@@ -90,12 +90,12 @@ class NodeState:
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take the next record."""
-        self.board.apply(entry)
+        self.roster_store.apply(entry)
         match entry:
             case RosterRecord():
-                self.board = Board(decode(entry.roster, Roster), self.me)
+                self.roster_store = RosterStore(decode(entry.roster, Roster), self.me)
             case WalletRecord():
-                self.keys[wallet_id] = self._keys_of(self.board.charters[wallet_id])
+                self.keys[wallet_id] = self._keys_of(self.roster_store.charters[wallet_id])
             case PolicyRecord():
                 self._policies[wallet_id] = PastPolicy(entry, self.wallet_name(wallet_id))
             case Suspended():
@@ -110,7 +110,7 @@ class NodeState:
     @property
     def roster(self) -> Roster:
         """The roster that the node obeyed."""
-        return self.board.roster
+        return self.roster_store.roster
 
     def policy_for(self, wallet_id: bytes) -> PastPolicy | None:
         """Return the wallet's own policy, or else the default one."""
@@ -120,7 +120,7 @@ class NodeState:
         """Return a wallet's name, "" for no wallet, or the start of the id if the node has no such wallet."""
         if wallet_id == NO_WALLET:
             return ""
-        charter = self.board.charters.get(wallet_id)
+        charter = self.roster_store.charters.get(wallet_id)
         return wallet_id.hex()[:16] if charter is None else charter.name
 
     def path_of(self, wallet_id: bytes, script: bytes) -> WalletPath | None:
@@ -135,7 +135,7 @@ class NodeState:
 
     def holders(self, wallet_id: bytes) -> tuple[bytes, Charter]:
         """Return the id of a wallet's share epoch, which is empty for the first, and its charter in that."""
-        first = self.board.charters[wallet_id]
+        first = self.roster_store.charters[wallet_id]
         later = next((it for it in self.roster.shares if it.wallet_id == wallet_id), None)
         return (b"", first) if later is None else (later.id, charter_with(first, later))
 

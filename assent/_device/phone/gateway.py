@@ -25,8 +25,8 @@ from cluster.process.coordinator_watches import PhoneServices
 from cluster.process.gateway_config import TEST_NETWORKS, AppGateway, GatewayConfig, listening
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import Keys
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.effective import chain_of
+from cluster.protocol.members.roster_store import RosterStore
 
 __all__ = ["app_address", "gateway_address", "open_phones"]
 
@@ -95,8 +95,8 @@ def open_phones(
             parcels = PhoneBackups(party.datadir.path)
             push.keep_only(names)
             # A phone's parcel may be the only copy of its seed.
-            parcels.drop_removed(roster, _possible_signers(party.need_board()))
-            links = links_answerer(party.need_board().history, party.part.identity, names)
+            parcels.drop_removed(roster, _possible_signers(party.need_roster_store()))
+            links = links_answerer(party.need_roster_store().history, party.part.identity, names)
             phones = stack.enter_context(
                 Phones(addresses, party.part.identity, names, push, bell, parcels, call_service, relay, links)
             )
@@ -117,10 +117,12 @@ def _contact(page: str) -> str:
     return f"https://{host}" if page.startswith("https:") else "https://localhost"
 
 
-def _possible_signers(board: Board) -> set[bytes]:
+def _possible_signers(roster_store: RosterStore) -> set[bytes]:
     """Return the nodes whose shares a wallet uses, or may go back to until its newest shares are final."""
-    signers = {member.identity for charter in board.current_charters() for member in charter.members}
-    for chain in filter(None, (chain_of(board.history, first) for first in board.charters.values())):
+    signers = {member.identity for charter in roster_store.current_charters() for member in charter.members}
+    for chain in filter(
+        None, (chain_of(roster_store.history, first) for first in roster_store.charters.values())
+    ):
         open_epochs = (epoch for epoch in chain.epochs.values() if epoch.follows(chain.final))
         signers.update(*(epoch.target.holders for epoch in open_epochs))
     return signers

@@ -15,8 +15,8 @@ from cluster.features.pairing.departures import Departure, Rules, departures, ru
 from cluster.features.pairing.ready_policies import rebuilt, recognised
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.copies import newest_roster, open_backup
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.device_notes import DeviceNote
 from cluster.protocol.roster.device_notes import newest_notes
 from cluster.protocol.roster.roster import Roster
@@ -76,11 +76,11 @@ def notes_in(file: bytes, roster: Roster) -> dict[bytes, DeviceNote]:
     return {key: noted.note for key, noted in newest_notes(rules_in(file).notes, roster).items()}
 
 
-def notes_of_node(node: Node, board: Board) -> dict[bytes, DeviceNote]:
+def notes_of_node(node: Node, roster_store: RosterStore) -> dict[bytes, DeviceNote]:
     """Return the notes that a running node holds, by identity key."""
-    for charter in board.charters.values():
+    for charter in roster_store.charters.values():
         with suppress(ClusterError):  # the node may not hold this wallet
-            if notes := notes_in(node.backup(charter.name).file.encode(), board.roster):
+            if notes := notes_in(node.backup(charter.name).file.encode(), roster_store.roster):
                 return notes
     return {}
 

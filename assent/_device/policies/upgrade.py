@@ -11,7 +11,7 @@ from typing import Literal
 
 from msgspec import Struct, structs
 
-from assent._client.members.boards import present_roster
+from assent._client.members.roster_stores import present_roster
 from assent._device.policies.allow_payee import own_changes
 from assent._device.policies.channel_policies import PolicyState, channel_policies, policy_state
 from assent._device.policies.channel_rescues import (

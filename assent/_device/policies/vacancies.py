@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from assent._client.members.boards import present_roster
+from assent._client.members.roster_stores import present_roster
 from assent.node import Node
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened

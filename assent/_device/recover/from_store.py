@@ -47,7 +47,7 @@ from cluster.io.storage.store import Store
 from cluster.process.config import Config
 from cluster.process.state_mirror import open_store, sealer_of, where_of
 from cluster.protocol.keys.seed import Keys, Seed
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.clocks import RecoveredRecord
@@ -241,9 +241,9 @@ def _restore(
     progress: Progress,
 ) -> RecoveredFromStore:
     summary, position = source.summary, source.found.position
-    board, part = _identify(summary, seed)
-    roster = board.roster
-    summary.wallets |= {charter.wallet_id: charter for charter in board.current_charters()}
+    roster_store, part = _identify(summary, seed)
+    roster = roster_store.roster
+    summary.wallets |= {charter.wallet_id: charter for charter in roster_store.current_charters()}
     if options.name not in {"", part.name}:
         raise UsageError(f"--name: this seed phrase belongs to node {part.name}", code="wrong-seed")
     datadir = unused_datadir(options.root, roster.network)
@@ -255,7 +255,7 @@ def _restore(
     config = Config("node", part.name, roster.network, anchor=anchor_path, state_store=source.location)
     config = restored_config(config, kept)
     companions = recover_companions(
-        options, datadir, seed, board.history, roster, passphrase, (), kept, progress
+        options, datadir, seed, roster_store.history, roster, passphrase, (), kept, progress
     )
     records, fill = _new_records(summary, options), partial(_fill, datadir, source)
     make_datadir(datadir, config, seed, part, passphrase, options.cost, records=records, fill=fill)
@@ -263,7 +263,7 @@ def _restore(
     seed.wipe()
     progress(RestoredFromStore(summary.has_solo_wallet, summary.needs_peers))
     progress(settings_restored(settings, summary.suspended, roster, companions))
-    progress(EpochRestored(board.history.current.number))
+    progress(EpochRestored(roster_store.history.current.number))
     if summary.has_solo_wallet:
         progress(NewWordsNeeded(part.name))
     return RecoveredFromStore(
@@ -293,13 +293,13 @@ def _with_client_store(
     return {**kept, "client": replace(config, state_store=location)}
 
 
-def _identify(summary: _Summary, seed: Seed) -> tuple[Board, PublicPart]:
+def _identify(summary: _Summary, seed: Seed) -> tuple[RosterStore, PublicPart]:
     """Return the epochs found in the state store, and the name and public keys of the node that `seed` belongs to."""
     try:
-        board = Board.of(summary.about_roster, NO_ID)
-        if board is None:
+        roster_store = RosterStore.of(summary.about_roster, NO_ID)
+        if roster_store is None:
             raise RosterError("there is none")
-        roster = board.roster
+        roster = roster_store.roster
         identity = seed.keys(roster.network).identity().public
         if roster.has_left(identity):
             raise removed(roster, identity)
@@ -314,7 +314,7 @@ def _identify(summary: _Summary, seed: Seed) -> tuple[Board, PublicPart]:
         raise StateError(
             f"the roster in the state store is invalid ({error})", code="invalid-roster"
         ) from None
-    return board, part
+    return roster_store, part
 
 
 def _checked_anchor(path: Path | None, keys: Keys, store_head: Head) -> str:

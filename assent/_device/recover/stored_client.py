@@ -30,7 +30,7 @@ from cluster.process import state_mirror
 from cluster.process.config import Config, read_config, write_config
 from cluster.process.kept_configs import with_kept
 from cluster.protocol.keys.seed import Keys
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import RosterError
@@ -89,21 +89,21 @@ def recover_stored_client(
             code="store-empty",
         )
     keys = seed.keys(network)
-    board = _stored_board(location, keys)
-    roster, identity = board.roster, keys.identity().public
+    roster_store = _stored_roster_store(location, keys)
+    roster, identity = roster_store.roster, keys.identity().public
     if roster.has_left(identity):
         raise removed(roster, identity)
     if (entry := roster.client(identity)) is None or options.name not in ("", entry.name):
         raise ConfigError("this is not that client's seed phrase; check --role and --name", code="wrong-seed")
     datadir = unused_datadir(options.root, network)
     config = replace(_with_saved(Config("client", entry.name, network), datadir), state_store=location)
-    part, records = part_of_entry(config, seed, entry), client_records(board.history, (), options)
+    part, records = part_of_entry(config, seed, entry), client_records(roster_store.history, (), options)
     make_datadir(datadir, config, seed, part, prompts.new_passphrase(), options.cost, records=records)
     become_standby(datadir, keys, roster.cluster_id, progress)
     seed.wipe()
     if not config.chain:
         progress(Caution("this client names no chain backend; to use your own, run `assent chain use` first"))
-    names = tuple(charter.name for charter in board.current_charters())
+    names = tuple(charter.name for charter in roster_store.current_charters())
     return RecoveredClient(*recovered_fields(config, datadir), wallets=names)
 
 
@@ -121,7 +121,7 @@ def _with_saved(config: Config, client: DataDir) -> Config:
     return with_kept(config, read_config(node.beside(_SAVED)))
 
 
-def _stored_board(location: StoreLocation, keys: Keys) -> Board:
+def _stored_roster_store(location: StoreLocation, keys: Keys) -> RosterStore:
     records: list[Record] = []
 
     def take(batch: Batch) -> None:
@@ -132,6 +132,6 @@ def _stored_board(location: StoreLocation, keys: Keys) -> Board:
     with closing(state_mirror.open_store(location, keys)) as store, explained(store.where):
         read_chain(store, state_mirror.sealer_of(location, keys), take, is_live=True)
     with suppress(RosterError, ValueError):
-        if (board := Board.of(records, NO_ID)) is not None:
-            return board
+        if (roster_store := RosterStore.of(records, NO_ID)) is not None:
+            return roster_store
     raise StateError("the state store has no valid roster; recover with --backup", code="invalid-roster")

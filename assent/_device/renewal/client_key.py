@@ -13,11 +13,11 @@ from typing import ClassVar
 from msgspec.structs import replace
 
 from assent._client.keeping import may_drive, uses_store
-from assent._client.members.boards import known_board, node_beside
+from assent._client.members.roster_stores import known_roster_store, node_beside
 from assent._device.directory.locating import NEXT_KEY
 from assent._device.renewal.client_plan import KeyPlan, delete_plan, plan_seed, read_plan, write_plan
 from assent._device.renewal.client_records import pass_on_everything, pass_on_history
-from assent._device.renewal.companions import share_board, write_keys
+from assent._device.renewal.companions import share_roster_store, write_keys
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError, StateError
 from cluster.features.pairing.process.carrier import Carrier
@@ -30,11 +30,11 @@ from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
 from cluster.process.party import opened, own_identity_beside, unseal_seed
 from cluster.protocol.keys.seed import Seed
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Offer, accept, everything
+from cluster.protocol.members.roster_store import RosterStore
 
 __all__ = [
-    "admitting_board",
+    "admitting_roster_store",
     "change_client_key",
     "check_present",
     "check_source",
@@ -58,7 +58,7 @@ class StoreUnread(Event, frozen=True):
 
 def check_present(client: DataDir) -> None:
     """Raise StateError if another key has replaced this copy's, so that its history may be outdated."""
-    members = known_board(node_beside(client) or client).history.current.members
+    members = known_roster_store(node_beside(client) or client).history.current.members
     if own_identity_beside(client.database) not in members:
         raise _outdated()
 
@@ -74,7 +74,7 @@ def _outdated() -> StateError:
 def check_source(client: DataDir, stolen_ms: int | None) -> None:
     """Raise StateError if this copy of a client has no history that its successor could take."""
     if stolen_ms is not None:
-        _trusted_board(client, stolen_ms)
+        _trusted_roster_store(client, stolen_ms)
     elif not may_drive(client):
         raise StateError(
             "this copy of the client is a standby; run this on the writer, or first run `assent client take-over`, "
@@ -106,18 +106,18 @@ def is_key_due(client: DataDir) -> bool:
     plan = read_plan(client)
     if plan is None or plan.obstacle:
         return False
-    return plan.identity in known_board(node_beside(client) or client).history.current.members
+    return plan.identity in known_roster_store(node_beside(client) or client).history.current.members
 
 
-def admitting_board(client: DataDir, plan: KeyPlan, passphrase: bytes) -> Board | None:
+def admitting_roster_store(client: DataDir, plan: KeyPlan, passphrase: bytes) -> RosterStore | None:
     """Return the verified links that make the successor a member, or None if there are none yet."""
     if (node := node_beside(client)) is not None:
-        board = known_board(node)
+        roster_store = known_roster_store(node)
     else:
-        board = _trusted_board(client, plan.stolen_ms)
-        if plan.identity not in board.history.current.members:
-            _ask_coordinators(client, board, passphrase)
-    return board if plan.identity in board.history.current.members else None
+        roster_store = _trusted_roster_store(client, plan.stolen_ms)
+        if plan.identity not in roster_store.history.current.members:
+            _ask_coordinators(client, roster_store, passphrase)
+    return roster_store if plan.identity in roster_store.history.current.members else None
 
 
 def change_client_key(client: DataDir, passphrase: bytes, progress: Progress) -> KeyPlan | None:
@@ -126,10 +126,10 @@ def change_client_key(client: DataDir, passphrase: bytes, progress: Progress) ->
         return None
     if own_identity_beside(client.database) != plan.identity:
         try:
-            if (board := admitting_board(client, plan, passphrase)) is None:
+            if (roster_store := admitting_roster_store(client, plan, passphrase)) is None:
                 _check_not_misled(client)
                 return None
-            _change(client, plan, board, passphrase, progress)
+            _change(client, plan, roster_store, passphrase, progress)
         except ClusterError as error:
             write_plan(client, replace(plan, obstacle=str(error)))
             raise
@@ -146,7 +146,9 @@ def _check_not_misled(client: DataDir) -> None:
         raise StateError("the change in this log is not valid; wait for the real one", code="invalid-roster")
 
 
-def _change(client: DataDir, plan: KeyPlan, board: Board, passphrase: bytes, progress: Progress) -> None:
+def _change(
+    client: DataDir, plan: KeyPlan, roster_store: RosterStore, passphrase: bytes, progress: Progress
+) -> None:
     if process_at(client.control_socket):
         raise StateError("its wallet service still runs; stop that", code="command-not-applicable")
     place = client.beside(NEXT_KEY)
@@ -156,15 +158,17 @@ def _change(client: DataDir, plan: KeyPlan, board: Board, passphrase: bytes, pro
         if new.keys(client.network).identity().public != plan.identity:
             raise StateError(f"{place.seed_file} is not the seed that was proposed", code="wrong-seed")
         if old.keys(client.network).identity().public != plan.identity:  # otherwise only public.json is left
-            _choose_log(client, plan, board, old, progress)
-            _pass_on(client, plan, board, old, new)
+            _choose_log(client, plan, roster_store, old, progress)
+            _pass_on(client, plan, roster_store, old, new)
         with opened(client, "client") as party:
             write_keys(
-                party, board.history.current.members[plan.identity], new, read_private(place.seed_file)
+                party, roster_store.history.current.members[plan.identity], new, read_private(place.seed_file)
             )
 
 
-def _choose_log(client: DataDir, plan: KeyPlan, board: Board, old: Seed, progress: Progress) -> None:
+def _choose_log(
+    client: DataDir, plan: KeyPlan, roster_store: RosterStore, old: Seed, progress: Progress
+) -> None:
     if plan.stolen_ms is not None:
         from assent._client.takeover.last_look import read_unseen
         from assent._device.renewal.log_cut import cut_log
@@ -173,8 +177,8 @@ def _choose_log(client: DataDir, plan: KeyPlan, board: Board, old: Seed, progres
         unseen, is_whole = read_unseen(client, keys) if uses_store(client) else ([], True)
         if not is_whole:
             progress(StoreUnread())
-        cut_log(client, plan.stolen_ms, keys, board, progress, unseen)
-    elif board.history.current.members[plan.identity].replaces != own_identity_beside(client.database):
+        cut_log(client, plan.stolen_ms, keys, roster_store, progress, unseen)
+    elif roster_store.history.current.members[plan.identity].replaces != own_identity_beside(client.database):
         raise _outdated()
     elif uses_store(client):
         from assent._client.stored_log.succeeding import is_moving_to
@@ -184,10 +188,10 @@ def _choose_log(client: DataDir, plan: KeyPlan, board: Board, old: Seed, progres
             take_newest_log(client, old.copy().keys(client.network), progress)
 
 
-def _pass_on(client: DataDir, plan: KeyPlan, board: Board, old: Seed, new: Seed) -> None:
+def _pass_on(client: DataDir, plan: KeyPlan, roster_store: RosterStore, old: Seed, new: Seed) -> None:
     pass_on = pass_on_everything if plan.stolen_ms is None else pass_on_history
     with opened(client, "client") as party:
-        share_board(board, party)
+        share_roster_store(roster_store, party)
         pass_on(party, old.keys(client.network), new.keys(client.network))
         if uses_store(client) or any(record.kind == "writer" for record in party.standing):
             from assent._client.stored_log.succeeding import begin_move
@@ -195,23 +199,28 @@ def _pass_on(client: DataDir, plan: KeyPlan, board: Board, old: Seed, new: Seed)
             begin_move(party, old, new.keys(client.network), is_stolen=plan.stolen_ms is not None)
 
 
-def _trusted_board(client: DataDir, stolen_ms: int | None) -> Board:
+def _trusted_roster_store(client: DataDir, stolen_ms: int | None) -> RosterStore:
     if stolen_ms is not None:
-        from assent._device.renewal.log_cut import trusted_board
+        from assent._device.renewal.log_cut import trusted_roster_store
 
-        if (board := trusted_board(client, stolen_ms)) is not None:
+        if (roster_store := trusted_roster_store(client, stolen_ms)) is not None:
             with suppress(ClusterError):  # the later links count only if they verify
-                accept(board, Offer(everything(known_board(client)).links), now().wall_ms, board.apply)
-            return board
-    return known_board(client)
+                accept(
+                    roster_store,
+                    Offer(everything(known_roster_store(client)).links),
+                    now().wall_ms,
+                    roster_store.apply,
+                )
+            return roster_store
+    return known_roster_store(client)
 
 
-def _ask_coordinators(client: DataDir, board: Board, passphrase: bytes) -> None:
+def _ask_coordinators(client: DataDir, roster_store: RosterStore, passphrase: bytes) -> None:
     """A coordinator admits only a member's key, so once the change counts, only the new key can learn of it."""
     config, seed = read_config(client), unseal_seed(client.beside(NEXT_KEY), passphrase)
     secret = seed.keys(client.network).transport().secret
     seed.wipe()
-    for entry in board.roster.coordinators:
+    for entry in roster_store.roster.coordinators:
         address = CoordinatorAddress(config.coordinators.get(entry.name, entry.endpoint), entry.transport)
-        with closing(Carrier(address, board, secret, config.socks)) as carrier:
-            carrier.exchange(board.apply)
+        with closing(Carrier(address, roster_store, secret, config.socks)) as carrier:
+            carrier.exchange(roster_store.apply)

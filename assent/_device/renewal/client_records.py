@@ -55,7 +55,7 @@ def _pass_on(party: Party, old: ConnectionKeys, new: ConnectionKeys) -> None:
 
 def _lane_records(client: Party) -> list[Record]:
     """Return the records that keep the addresses which the first roster gives only to the old key."""
-    history, identity = client.need_board().history, client.part.identity
+    history, identity = client.need_roster_store().history, client.part.identity
     if is_first_client(history, identity):
         return []
     return [

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from assent._device.directory.datadir import make_part
 from assent._device.renewal.client_plan import plan_seed, read_plan
 from cluster.io.storage.datadir import DataDir
@@ -17,21 +17,21 @@ from cluster.process.device_connection import now
 from cluster.process.party import Party, opened, own_identity_beside, public_file, seal_seed, unseal_seed
 from cluster.protocol.keys.sealed import cost_of
 from cluster.protocol.keys.seed import Seed
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.exchange import Offer, accept, everything
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Member
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.public_part import write_public_part
 
-__all__ = ["due_companions", "renew_companions", "share_board", "write_keys"]
+__all__ = ["due_companions", "renew_companions", "share_roster_store", "write_keys"]
 
 
-def due_companions(datadir: DataDir, board: Board) -> Iterator[tuple[DataDir, Member]]:
+def due_companions(datadir: DataDir, roster_store: RosterStore) -> Iterator[tuple[DataDir, Member]]:
     """Yield each directory beside a node whose keys were replaced with the node's, and that lacks its new seed."""
-    joined = (e.edits for e in board.history.current.line() if e.edits.renewed)
-    edits = next((e for e in joined if any(new.entry.identity == board.me for new in e.nodes)), None)
-    for member in () if edits is None else beside(board, board.me):
+    joined = (e.edits for e in roster_store.history.current.line() if e.edits.renewed)
+    edits = next((e for e in joined if any(new.entry.identity == roster_store.me for new in e.nodes)), None)
+    for member in () if edits is None else beside(roster_store, roster_store.me):
         place = datadir.beside(member.kind)
         if member.kind in COMPANION_ROLES and member.replaces == own_identity_beside(place.database):
             plan = read_plan(place)
@@ -41,8 +41,8 @@ def due_companions(datadir: DataDir, board: Board) -> Iterator[tuple[DataDir, Me
 
 def renew_companions(datadir: DataDir, passphrase: bytes) -> None:
     """Change the keys of a stopped device's coordinator, and give its client the seed for `change_client_key`."""
-    board = known_board(datadir)
-    for place, member in due_companions(datadir, board):
+    roster_store = known_roster_store(datadir)
+    for place, member in due_companions(datadir, roster_store):
         node_seed = unseal_seed(datadir, passphrase)
         seed = node_seed.beside(member.kind)
         node_seed.wipe()
@@ -52,21 +52,21 @@ def renew_companions(datadir: DataDir, passphrase: bytes) -> None:
         else:
             sealed = seal_seed(seed, passphrase, cost_of(read_private(datadir.seed_file), purpose="seed"))
             with opened(place) as party:
-                share_board(board, party)
+                share_roster_store(roster_store, party)
                 if is_here:  # otherwise its successor runs on another device
                     write_keys(party, member, seed, sealed)
         seed.wipe()
 
 
-def share_board(source: Board, party: Party) -> None:
-    """Store what a stopped party lacks of another board on its device. A client takes only the links."""
-    board, offer = party.need_board(), everything(source)
+def share_roster_store(source: RosterStore, party: Party) -> None:
+    """Store what a stopped party lacks of another roster store on its device. A client takes only the links."""
+    roster_store, offer = party.need_roster_store(), everything(source)
 
     def store(entry: Body) -> None:
         party.append_records(entry)
-        board.apply(entry)
+        roster_store.apply(entry)
 
-    accept(board, Offer(offer.links) if party.config.role == "client" else offer, now().wall_ms, store)
+    accept(roster_store, Offer(offer.links) if party.config.role == "client" else offer, now().wall_ms, store)
 
 
 def write_keys(party: Party, member: Member, seed: Seed, sealed: bytes) -> None:

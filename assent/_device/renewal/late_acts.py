@@ -9,7 +9,7 @@ from assent._client.stored_log.unsettled import Act, ActKind, read_acts, write_a
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.process.clock import system_clock
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.journal import AddressRecord
 from cluster.protocol.records.log import Body, Record
@@ -43,8 +43,10 @@ def list_late_acts(datadir: DataDir, trusted: Store, late: Sequence[Record]) -> 
                 and entry.index >= addresses.get(record.wallet_id, entry).index
             ):
                 addresses[record.wallet_id] = entry
-    board = Board.of([r for r in trusted.read() if r.kind in {"roster", "roster-link", "wallet"}], NO_ID)
-    names = {key: charter.name for key, charter in board.charters.items()} if board else {}
+    roster_store = RosterStore.of(
+        [r for r in trusted.read() if r.kind in {"roster", "roster-link", "wallet"}], NO_ID
+    )
+    names = {key: charter.name for key, charter in roster_store.charters.items()} if roster_store else {}
     for wallet_id, last in addresses.items():
         name = names.get(wallet_id, wallet_id.hex()[:12])
         text = f"handed out addresses of wallet {name} up to index {last.index}"

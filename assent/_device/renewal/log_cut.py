@@ -24,18 +24,18 @@ from cluster.io.storage.witness import Witness
 from cluster.process.clock import system_clock
 from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
 from cluster.protocol.keys.seed import Keys
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Offer, accept, everything
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.log import Body, Head, Record
 from cluster.protocol.records.payments import Origin, PaymentRecord
 from cluster.protocol.records.table import note, read
 
-__all__ = ["cut_log", "last_trusted_payment_ms", "trusted_board"]
+__all__ = ["cut_log", "last_trusted_payment_ms", "trusted_roster_store"]
 
 _STORED_AT_ONCE = 2_000
 
 
-def trusted_board(datadir: DataDir, since_ms: int) -> Board | None:
+def trusted_roster_store(datadir: DataDir, since_ms: int) -> RosterStore | None:
     """Return the members by the part of the log that `cut_log` keeps, or None if it keeps all.
 
     Raise StateError if this machine has no such part.
@@ -44,7 +44,7 @@ def trusted_board(datadir: DataDir, since_ms: int) -> Board | None:
         if (head := head_before(datadir, since_ms)) is None:
             return None
         with _records_up_to(datadir, head) as records:
-            return Board.of(records, b"")
+            return RosterStore.of(records, b"")
 
 
 def last_trusted_payment_ms(datadir: DataDir, since_ms: int) -> int | None:
@@ -62,11 +62,11 @@ def cut_log(
     datadir: DataDir,
     since_ms: int,
     keys: Keys,
-    board: Board,
+    roster_store: RosterStore,
     progress: Progress,
     unseen: Sequence[Record] = (),
 ) -> None:
-    """Go back to the log before the first download since a time, with the links of `board`.
+    """Go back to the log before the first download since a time, with the links of `roster_store`.
 
     Of the later records, and of those in `unseen`, keep the open loop outs and list the payments. This contacts no
     store, and can be repeated. Call `reset_derived` afterwards.
@@ -82,7 +82,7 @@ def cut_log(
             with _records_up_to(datadir, head) as records:
                 while part := list(islice(records, _STORED_AT_ONCE)):
                     log.append(part)
-            _add_links(log, board)
+            _add_links(log, roster_store)
             log.append(list(_former_stores(_present_records(datadir))))
             _salvage(datadir, log, chain(_present_records(datadir), unseen), keys)
         aside = set_log_aside(datadir.database)
@@ -135,12 +135,12 @@ def _present_records(datadir: DataDir) -> Iterator[Record]:
         yield from log.read()
 
 
-def _add_links(log: Store, source: Board) -> None:
-    board = Board.of(log.read(), b"")
-    assert board is not None  # a store is turned on only for a client with a roster
+def _add_links(log: Store, source: RosterStore) -> None:
+    roster_store = RosterStore.of(log.read(), b"")
+    assert roster_store is not None  # a store is turned on only for a client with a roster
 
     def store(entry: Body) -> None:
         log.append([note(entry)])
-        board.apply(entry)
+        roster_store.apply(entry)
 
-    accept(board, Offer(everything(source).links), system_clock().wall_ms, store)
+    accept(roster_store, Offer(everything(source).links), system_clock().wall_ms, store)

@@ -15,11 +15,11 @@ from itertools import count
 from pathlib import Path
 
 from assent._client.backups.copies import has_shares_outside
-from assent._client.members.boards import RESTARTING, known_board
+from assent._client.members.roster_stores import RESTARTING, known_roster_store
 from assent._device.directory.anchors import anchor_beside, anchored
 from assent._device.directory.datadir import clear_half_made, kdf_cost, make_datadir, make_part
 from assent._device.directory.locating import RETIRED, SUCCESSOR, finish_exchange
-from assent._device.renewal.companions import due_companions, renew_companions, share_board
+from assent._device.renewal.companions import due_companions, renew_companions, share_roster_store
 from assent._device.renewal.grants import MovedGrants, moved_grants
 from cluster.errors import ClusterError, Refused, StateError, UsageError, Waiting
 from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
@@ -33,10 +33,10 @@ from cluster.process.config import read_config, write_config
 from cluster.process.device_connection import now
 from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S, Party, opened, own_identity_beside, unseal_seed
 from cluster.protocol.keys.seed import Seed
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.copies import roster_records
 from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.effective import chain_of
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.members import NodeJoined, ProposalAnswered
 from cluster.protocol.records.table import note
@@ -158,10 +158,10 @@ def is_due(datadir: DataDir) -> bool:
     """Return True if the successor has become a member, and the device has not changed over to it completely."""
     place, coordinator = datadir.beside(SUCCESSOR), datadir.beside("coordinator")
     if not exists(place.seed_file):
-        return bool(_old_key(datadir)) and any(due_companions(datadir, known_board(datadir)))
+        return bool(_old_key(datadir)) and any(due_companions(datadir, known_roster_store(datadir)))
     # A coordinator that the link removes may be the only one on this device to have it.
     parties, key = (datadir, *_if_made(coordinator)), own_identity_beside(place.database)
-    return any(key in known_board(party).history.current.nodes.present for party in parties)
+    return any(key in known_roster_store(party).history.current.nodes.present for party in parties)
 
 
 def _if_made(place: DataDir) -> tuple[DataDir, ...]:
@@ -180,7 +180,7 @@ def _exchange(datadir: DataDir, passphrase: bytes) -> None:
     place, retired = datadir.beside(SUCCESSOR), datadir.beside(RETIRED)
     with opened(datadir, "node") as old, opened(place, "node") as new:
         for coordinator in _if_made(datadir.beside("coordinator")):
-            share_board(known_board(coordinator), old)
+            share_roster_store(known_roster_store(coordinator), old)
         old.load_roster()
         grants = _grants_to_move(old, new, passphrase)
         if new.roster is None:
@@ -198,7 +198,7 @@ def _exchange(datadir: DataDir, passphrase: bytes) -> None:
 
 def _first_records(old: Party) -> list[Record]:
     """Return the roster, the owner's approval of the successor, and what the old node passes on."""
-    at_ms, history = now().wall_ms, old.need_board().history
+    at_ms, history = now().wall_ms, old.need_roster_store().history
     change_id = history.current.nodes.departed[old.part.identity].proposal_id
     joined = ProposalAnswered(at_ms, change_id, yes=True, is_after_delay=False), NodeJoined(at_ms)
     kept = (record for record in old.standing if record.kind in _KEPT)
@@ -207,7 +207,7 @@ def _first_records(old: Party) -> list[Record]:
 
 def _grants_to_move(old: Party, new: Party, passphrase: bytes) -> MovedGrants:
     old_seed, new_seed = unseal_seed(old.datadir, passphrase), unseal_seed(new.datadir, passphrase)
-    successor, targets = new.keys(new_seed).identity(), old.need_board().history.current.targets
+    successor, targets = new.keys(new_seed).identity(), old.need_roster_store().history.current.targets
     dealt = {target.origin.wallet_id for target in targets.values() if successor.public in target.holders}
     with closing(Archive(old.store)) as archive:
         judge = policy_judge(old.need_roster(), old.part.identity, archive)
@@ -223,7 +223,7 @@ def retirement(datadir: DataDir) -> Retirement | None:
     retired = datadir.beside(RETIRED)
     if not exists(retired.seed_file):
         return None
-    old, new = known_board(retired), known_board(datadir)
+    old, new = known_roster_store(retired), known_roster_store(datadir)
     uncopied = (
         chain.origin.name
         for chain in new.history.shares.values()
@@ -233,7 +233,7 @@ def retirement(datadir: DataDir) -> Retirement | None:
     return replace(retirement_of(old, new), uncopied=tuple(uncopied))
 
 
-def retirement_of(old: Board, new: Board) -> Retirement:
+def retirement_of(old: RosterStore, new: RosterStore) -> Retirement:
     """Return the old node's wallets that need it, by what its successor knows. It is not told of the end itself."""
     unfinished, undealt, history = [], [], new.history
     for first in old.charters.values():
@@ -249,9 +249,13 @@ def retirement_of(old: Board, new: Board) -> Retirement:
 
 def reconnection_steps(datadir: DataDir) -> Iterator[str]:
     """Yield how other devices reach this one's coordinator, if that took new keys together with the node."""
-    board, place = known_board(datadir), datadir.beside("coordinator")
-    own = board.history.current.members.get(own_identity_beside(place.database))
-    if own is None or own not in beside(board, board.me) or own in beside(board, _old_key(datadir)):
+    roster_store, place = known_roster_store(datadir), datadir.beside("coordinator")
+    own = roster_store.history.current.members.get(own_identity_beside(place.database))
+    if (
+        own is None
+        or own not in beside(roster_store, roster_store.me)
+        or own in beside(roster_store, _old_key(datadir))
+    ):
         return
     yield (
         "this device's coordinator has new keys; a computer that cannot reach it runs "

@@ -16,7 +16,7 @@ from cluster.features.pairing.protocol.admission.plan import NodePlan
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 
 __all__ = ["TerminalNewcomer", "enter", "show_again"]
 
@@ -59,9 +59,9 @@ _NO_GATEWAY = "Only if a member is a phone: run `assent phone setup` here, and s
 class TerminalNewcomer(TerminalOwner, TerminalCodes):
     """The prompts of a set-up, and the screen with the codes. Implements `NewcomerOwner`."""
 
-    def accepts(self, plan: NodePlan, board: Board) -> bool:
+    def accepts(self, plan: NodePlan, roster_store: RosterStore) -> bool:
         """Show a new node's terms, and return True if the owner accepts them."""
-        return accepts_terms(self._call, plan, board)
+        return accepts_terms(self._call, plan, roster_store)
 
 
 def enter(call: Call, invitation: MemberInvitation, options: EnterOptions) -> None:

@@ -91,7 +91,7 @@ def _add_receiver(call: Call, name: str, wallet: str, options: NewcomerOptions) 
     from assent._device.members.receivers import receiver_addition
     from assent.cli.member.invitation import invite
 
-    invite(call, lambda shown, board: receiver_addition(name, wallet, board), options)
+    invite(call, lambda shown, roster_store: receiver_addition(name, wallet, roster_store), options)
 
 
 def _add_member(
@@ -101,4 +101,4 @@ def _add_member(
     from assent.cli.member.invitation import invite
 
     vacancy = addition(name, added_as, roles, person, options.listen)
-    invite(call, lambda shown, board: vacancy, options)
+    invite(call, lambda shown, roster_store: vacancy, options)

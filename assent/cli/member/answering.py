@@ -34,7 +34,7 @@ def approve_change(
     shown = voter.shown()
     if not any(shown.me in resharing.not_dealt for resharing in shown.resharings):
         check_changeable(shown)  # a node that has left the roster may still have to deal
-    change, changes = change_to_approve(shown, prefix), voter.board().open
+    change, changes = change_to_approve(shown, prefix), voter.roster_store().open
     call.output.talk(change_text(change, with_advice=False))
     if change.void or (proposal := changes.get(bytes.fromhex(change.id))) is None:
         why = change.void or "it has just been made or withdrawn"
@@ -44,7 +44,7 @@ def approve_change(
     if change.adds and (words or change.answer != "approved"):
         compare_fingerprint(call, voter, change.id, words)
     voter.accepts_unreviewed = acknowledge(
-        call, voter.board(), proposal.body.edits, is_given=accept_unreviewed
+        call, voter.roster_store(), proposal.body.edits, is_given=accept_unreviewed
     )
     confirm(call, "Approve this change?", "not approved", skip=yes)
     voter.answer(proposal.id, yes=True)

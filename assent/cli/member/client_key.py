@@ -16,7 +16,7 @@ from assent._client.takeover.starting import begin
 from assent._device.members.client_proposal import keys_text, open_proposal, succession
 from assent._device.processes.processes import parties_of
 from assent._device.renewal.client_key import (
-    admitting_board,
+    admitting_roster_store,
     change_client_key,
     check_present,
     check_source,
@@ -76,7 +76,7 @@ def renew_client(call: Call, client: DataDir, stolen_ms: int | None, spares: Seq
     else:
         call.keep_passphrase(client).wipe()
         client.next_key_date_file.touch(0o600)
-    if admitting_board(client, plan, call.passphrase.kept[0]) is not None:
+    if admitting_roster_store(client, plan, call.passphrase.kept[0]) is not None:
         _change_over(call, client, plan)
         return
     if plan.stolen_ms is None:
@@ -100,7 +100,7 @@ def renew_client(call: Call, client: DataDir, stolen_ms: int | None, spares: Seq
 def propose_keys(call: Call, name: str, keys: SeatKeys, spares: Sequence[str]) -> None:
     """Propose a client's next keys unless that has been done, and show the words for the approvers."""
     with as_voter(call) as voter:
-        if (change_id := open_proposal(voter.board(), keys.identity)) is not None:
+        if (change_id := open_proposal(voter.roster_store(), keys.identity)) is not None:
             report_outcome(call, voter, change_id.hex(), "proposed")
         else:
             shown = voter.shown()
@@ -110,8 +110,8 @@ def propose_keys(call: Call, name: str, keys: SeatKeys, spares: Sequence[str]) -
                 replace(succession(shown, name, keys), spares=spare_keys(shown, spares)),
                 yes=False,
             )
-        if (change_id := open_proposal(board := voter.board(), keys.identity)) is not None:
-            words = fingerprint_table(board, change_id)
+        if (change_id := open_proposal(roster_store := voter.roster_store(), keys.identity)) is not None:
+            words = fingerprint_table(roster_store, change_id)
             call.output.talk(
                 f"\nThe others run `assent member approve`, which asks for these words:\n\n{words}\n"
             )

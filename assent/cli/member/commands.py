@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
-from assent._client.members.boards import catch_up, known_board, known_members
 from assent._client.members.finished_steps import without_finished_steps
+from assent._client.members.roster_stores import catch_up, known_members, known_roster_store
 from assent._device.members.devices import node_named
 from assent._device.members.files import export_members, import_members
 from assent._device.members.node_changes import Cluster, exit_of, removal_of
@@ -94,7 +94,7 @@ def list_members(call: Call, *, no_sync: bool) -> None:
         for name, address in later_coordinators(datadir).items():
             call.output.talk(f"a device that does not know {name} yet runs `assent member connect {address}`")
     warn_of_other_releases(call.output, shown)
-    if shown.changes and (words := own_fingerprint(known_board(datadir))):
+    if shown.changes and (words := own_fingerprint(known_roster_store(datadir))):
         call.output.talk(
             f"\nWhoever approves the change that adds this device needs these words:\n\n{words_table(words)}"
         )
@@ -151,12 +151,12 @@ def remove(
     """
     way = exit_of(lost=lost, stolen=stolen)
     with as_voter(call) as voter:
-        confirm_if_repeated(call, voter.board(), names, "remove", yes=yes)
+        confirm_if_repeated(call, voter.roster_store(), names, "remove", yes=yes)
         if stolen:
             answer_theft(call, voter, names)
         cluster = Cluster.at(voter)
         edits = removal_of(cluster, names, way, threshold, spares)
-        nodes = (node.identity for name in names if (node := node_named(cluster.board, name)))
+        nodes = (node.identity for name in names if (node := node_named(cluster.roster_store, name)))
         if left := [
             m.name for key in nodes for m in cluster.companions(key) if m.identity not in edits.removed
         ]:

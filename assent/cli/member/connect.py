@@ -23,7 +23,7 @@ def connect(call: Call, *, address: str) -> None:
     Examples:
       assent member connect 192.168.1.30:7711/mfqwcylb-mfqwcylb-...
     """
-    from assent._client.members.boards import known_members
+    from assent._client.members.roster_stores import known_members
     from assent._device.members.connecting import connect_coordinator
     from assent.cli.member.screens import members_text
     from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress

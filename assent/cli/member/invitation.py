@@ -33,7 +33,7 @@ from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.steps import Compare
 from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.process.config import read_config
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.release import RELEASE, release_name
 
@@ -122,7 +122,7 @@ class FolderHost(TerminalHost):
 
 
 def invite(
-    call: Call, vacancy_of: Callable[[MembersShown, Board], Vacancy], options: NewcomerOptions
+    call: Call, vacancy_of: Callable[[MembersShown, RosterStore], Vacancy], options: NewcomerOptions
 ) -> None:
     """Check and show a change, invite its newcomer, and propose it."""
     datadir = call.locate()
@@ -130,8 +130,10 @@ def invite(
         call.keep_passphrase(datadir).wipe()
     open_voter = partial(as_voter, call, needs_coordinator=not options.listen)
     with open_voter() as voter:
-        shown, board = voter.shown(), voter.board()
-        vacancy = dataclasses.replace(vacancy_of(shown, board), spares=spare_keys(shown, options.spares))
+        shown, roster_store = voter.shown(), voter.roster_store()
+        vacancy = dataclasses.replace(
+            vacancy_of(shown, roster_store), spares=spare_keys(shown, options.spares)
+        )
         gateway = _gateway(call, vacancy, options) if options.is_phone else None
         edits = vacancy.trial_edits()
         voter.check(edits)
@@ -145,14 +147,14 @@ def invite(
         if gateway is not None and gateway.is_pinned:
             for key in filter(None, (seat.replaces for seat in vacancy.seats)):
                 call.output.talk(
-                    f"the old {PERSON_MOVES.format(name=board.roster.name_of(key))}", Level.WARNING
+                    f"the old {PERSON_MOVES.format(name=roster_store.roster.name_of(key))}", Level.WARNING
                 )
-        for warning in receiver_warnings(board, edits):
+        for warning in receiver_warnings(roster_store, edits):
             call.output.talk(warning, Level.WARNING)
         if is_interactive(call, yes=False):
             vacancy = dataclasses.replace(vacancy, spares=with_offered_spares(call, voter, edits).spares)
     call.output.interruption_advice = "`assent member list` shows whether the change was proposed"
-    inviting = Inviting(datadir, board, vacancy, shown.older_coordinators, open_voter, call.unlock)
+    inviting = Inviting(datadir, roster_store, vacancy, shown.older_coordinators, open_voter, call.unlock)
     plan = inviting.run(TerminalHost(call, gateway))
     with open_voter() as voter:
         voter.wait(lambda shown: shown.delivered, DELIVERY_S)

@@ -88,14 +88,14 @@ def invite_nodes(
         offer = offer_of(voter)
         for choice in offer.choices.values() if options.air_gapped else ():
             check_needs_no_clock(choice.policies)
-        shown, board = voter.shown(), voter.board()
+        shown, roster_store = voter.shown(), voter.roster_store()
         gateway = None
         if options.is_phone:
             gateway = gateway_for_newcomer(call, datadir, options.phone_link, for_app=options.app)
         vacancy = dataclasses.replace(offer.vacancy, spares=spare_keys(shown, options.spares))
         moving = _old_phones(voter, vacancy) if gateway is not None and gateway.is_pinned else []
         edits = _reviewed(call, voter, offer, vacancy, moving)
-        is_accepted = acknowledge(call, board, edits, is_given=options.accept_unreviewed)
+        is_accepted = acknowledge(call, roster_store, edits, is_given=options.accept_unreviewed)
     vacancy = dataclasses.replace(vacancy, spares=edits.spares)
     call.output.interruption_advice = "`assent member list` shows whether the change was proposed"
     if vacancy.own is not None:
@@ -103,7 +103,7 @@ def invite_nodes(
     if vacancy.places:
         inviting = Inviting(
             datadir,
-            board,
+            roster_store,
             vacancy,
             shown.older_coordinators,
             open_voter,
@@ -122,7 +122,7 @@ def invite_nodes(
     with open_voter() as voter:
         if not vacancy.places:
             voter.accepts_unreviewed = is_accepted
-            proposal_id = voter.propose(vacancy.edits(voter.board(), now().wall_ms, ()))
+            proposal_id = voter.propose(vacancy.edits(voter.roster_store(), now().wall_ms, ()))
             advice = "the others now run `assent member approve`, which asks for these words"
         voter.wait(lambda shown: shown.delivered, DELIVERY_S)
         report_outcome(call, voter, proposal_id.hex(), "proposed")
@@ -137,12 +137,14 @@ def invite_nodes(
             f"once `assent member list` waits for {name} to receive, run: assent offline export --to {name}"
         )
     if vacancy.own is not None:
-        finish_proposing(call, datadir, board, proposal_id)
+        finish_proposing(call, datadir, roster_store, proposal_id)
 
 
 def _has_only_air_gapped_voters(voter: Voter, edits: Edits) -> bool:
-    roster = voter.board().roster
-    others = {node.name for node in roster.nodes if node.identity not in {*edits.removed, voter.board().me}}
+    roster = voter.roster_store().roster
+    others = {
+        node.name for node in roster.nodes if node.identity not in {*edits.removed, voter.roster_store().me}
+    }
     return bool(others) and not roster.people and others.issubset(air_gapped_of(voter))
 
 
@@ -158,7 +160,7 @@ def _unexplained_absences(call: Call, voter: Voter, edits: Edits) -> list[str]:
 
 def _old_phones(voter: Voter, vacancy: NodeVacancy) -> list[NodeEntry]:
     """Return the leaving nodes that are phones, or may be, since an approver's device cannot tell."""
-    phones, nodes = phones_of(voter), voter.board().history.nodes
+    phones, nodes = phones_of(voter), voter.roster_store().history.nodes
     leaving = (nodes[key] for key, way in vacancy.leaving.items() if way is not Exit.RENEWED)
     return [node for node in leaving if node.name in phones or not isinstance(voter, NodeVoter)]
 
@@ -170,8 +172,8 @@ def _reviewed(
 
     The phones in `moving` get a successor with the Android app.
     """
-    talk, board = call.output.talk, voter.board()
-    edits = vacancy.trial_edits(board, now().wall_ms)
+    talk, roster_store = call.output.talk, voter.roster_store()
+    edits = vacancy.trial_edits(roster_store, now().wall_ms)
     voter.check(edits)
     reviewed = review(voter, edits)
     if not sys.stdin.isatty():
@@ -179,7 +181,7 @@ def _reviewed(
             "this command needs a terminal, for the codes or the seed phrase", code="no-terminal"
         )
     talk("\n".join(("you propose to", *(f"  {one_line(line)}" for line in reviewed.lines))))
-    wallets = {wallet_id: charter.name for wallet_id, charter in board.charters.items()}
+    wallets = {wallet_id: charter.name for wallet_id, charter in roster_store.charters.items()}
     for name, choice in offer.choices.items():
         rows = (f"  {one_line(line)}" for line in policy_lines(choice.policies, wallets))
         talk("\n".join((f"the new node {name} starts with {choice.origin}:", *rows)))
@@ -188,7 +190,7 @@ def _reviewed(
     assert reviewed.nodes is not None  # these are edits of nodes
     show_review(call.output, replace(reviewed, nodes=replace(reviewed.nodes, newcomers=())))
     for old in moving:
-        if warnings := list(old_share_warnings(board, old)):
+        if warnings := list(old_share_warnings(roster_store, old)):
             talk("warning: " + "\n".join(warnings), Level.WARNING)
     if vacancy.own is not None and (absent := _unexplained_absences(call, voter, edits)):
         talk(absence_warning(voter.shown().me, absent), Level.WARNING)

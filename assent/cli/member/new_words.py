@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import may_drive, uses_store
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from assent._client.settings.service_config import has_public_routes
 from assent._client.syncing.state import open_wallet
 from assent._device.directory.locating import SUCCESSOR
@@ -27,8 +27,8 @@ from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened, own_identity_beside
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import fingerprint
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.roster import digest
 
@@ -112,9 +112,9 @@ def book_receipts(call: Call, client: DataDir) -> None:
                     fetch_public_receipts(call, wallet)
 
 
-def finish_proposing(call: Call, datadir: DataDir, board: Board, proposal_id: bytes) -> None:
+def finish_proposing(call: Call, datadir: DataDir, roster_store: RosterStore, proposal_id: bytes) -> None:
     """Show the words for the approvers, and restart the device so that it can change over by itself."""
-    call.output.talk(f"\n{fingerprint_table(board, proposal_id)}\n")
+    call.output.talk(f"\n{fingerprint_table(roster_store, proposal_id)}\n")
     call.output.talk(
         "KEEP BOTH seed phrases for now. `assent run` changes over by itself once the change counts, and "
         "`assent member list` shows these words again, and says when the old phrase may be destroyed.",
@@ -172,14 +172,14 @@ def _node_note(datadir: DataDir) -> str:
     place = datadir.beside(SUCCESSOR)
     if not exists(place.seed_file):
         return ""
-    board, key = known_board(datadir), own_identity_beside(place.database)
-    for change in board.open.values():
+    roster_store, key = known_roster_store(datadir), own_identity_beside(place.database)
+    for change in roster_store.open.values():
         if any(new.entry.identity == key for new in change.body.edits.nodes):
-            words = fingerprint_table(board, change.id)
+            words = fingerprint_table(roster_store, change.id)
             return f"KEEP BOTH seed phrases; approvers are asked for these words:\n\n{words}"
     return "no open change names this device's new seed phrase; `assent member replace NAME --new-words` proposes it"
 
 
-def fingerprint_table(board: Board, proposal_id: bytes) -> str:
+def fingerprint_table(roster_store: RosterStore, proposal_id: bytes) -> str:
     """Return the words for which the approvers of a change are asked."""
-    return words_table(fingerprint(proposal_id, digest(encode(board.history.first))))
+    return words_table(fingerprint(proposal_id, digest(encode(roster_store.history.first))))

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import click
 
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from assent._device.members.devices import node_named
 from assent._device.members.node_changes import exit_of
 from assent._device.members.node_vacancies import Offer, node_replacement, renewed_node
@@ -31,8 +31,8 @@ from cluster.errors import StateError, UsageError
 from cluster.features.pairing.protocol.admission.inviter import Vacancy
 from cluster.process.config import read_config
 from cluster.process.party import own_identity_beside
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 
 __all__ = ["Replacement", "run_replacement"]
 
@@ -64,10 +64,10 @@ def run_replacement(call: Call, wish: Replacement, options: NewcomerOptions) -> 
     )
     if wish.new_words and not options.air_gapped and resume_exchange(call, call.locate()):
         return
-    board = known_board(call.locate())
-    confirm_if_repeated(call, board, wish.names, "replace")
-    if wish.new_words or any(node_named(board, name) for name in wish.names):
-        _replace_nodes(call, board, wish, options)
+    roster_store = known_roster_store(call.locate())
+    confirm_if_repeated(call, roster_store, wish.names, "replace")
+    if wish.new_words or any(node_named(roster_store, name) for name in wish.names):
+        _replace_nodes(call, roster_store, wish, options)
     else:
         _replace_member(call, wish, options)
 
@@ -96,13 +96,17 @@ def _replace_client_key(call: Call, wish: Replacement, options: NewcomerOptions)
     stolen_ms = theft_time(wish.since, read_plan(call.locate("client"))) if wish.stolen else None
     if planning_client(call.locate()) is None:
         with suppress(StateError):  # a thief may have ruined the client's log
-            confirm_if_repeated(call, known_board(call.locate()), wish.names, "replace")
+            confirm_if_repeated(call, known_roster_store(call.locate()), wish.names, "replace")
     renew_client(call, call.locate("client"), stolen_ms, options.spares)
 
 
-def _replace_nodes(call: Call, board: Board, wish: Replacement, options: NewcomerOptions) -> None:
+def _replace_nodes(
+    call: Call, roster_store: RosterStore, wish: Replacement, options: NewcomerOptions
+) -> None:
     datadir, way = call.locate(), _exit_of(wish, options)
-    renewed = renewed_node(datadir, board, wish.names) if wish.new_words and not options.air_gapped else None
+    renewed = (
+        renewed_node(datadir, roster_store, wish.names) if wish.new_words and not options.air_gapped else None
+    )
     others = [name for name in wish.names if renewed is None or name != renewed.name]
     if not others:
         given = {
@@ -172,8 +176,8 @@ def _replace_member(call: Call, wish: Replacement, options: NewcomerOptions) -> 
     options.check_not_for_nodes()
     refuse_given({"--retire": wish.retire}, "is only for a node")
 
-    def vacancy_of(shown: MembersShown, board: Board) -> Vacancy:
-        vacancy = keeping_wallet(replacement(shown, wish.names, wish.successor, options.listen), board)
+    def vacancy_of(shown: MembersShown, roster_store: RosterStore) -> Vacancy:
+        vacancy = keeping_wallet(replacement(shown, wish.names, wish.successor, options.listen), roster_store)
         if wish.stolen:
             advice = f"run `assent member suspend {' '.join(wish.names)}` on every node now (on a phone, use Members)"
             call.output.talk(f"warning: the thief can act until this change counts; {advice}", Level.WARNING)

@@ -11,8 +11,8 @@ from assent.cli.call import Call
 from assent.events import Level
 from cluster.admin.member_checks import member_named
 from cluster.errors import UsageError, one_line
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.device_members import beside
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.wallets.channel_wallet import how_to_empty
 from policy.profile.wording import remaining
 
@@ -22,11 +22,11 @@ __all__ = ["answer_theft"]
 def answer_theft(call: Call, voter: Voter, names: Sequence[str]) -> None:
     """Freeze each wallet of which a named node holds a share, and offer the rescue or else a move."""
     for name in names:  # a typing error must not freeze anything
-        if node_named(voter.board(), name) is None:
+        if node_named(voter.roster_store(), name) is None:
             member_named(voter.shown(), name)
         elif name == voter.shown().me:
             raise UsageError(f"{name} is this node; report its theft on another device", code="own-node")
-    secured, gone = secure_wallets(voter, names), _last_coordinator_on(voter.board(), names)
+    secured, gone = secure_wallets(voter, names), _last_coordinator_on(voter.roster_store(), names)
     for wallet in secured:
         call.output.talk(_frozen(wallet), Level.WARNING)
         call.output.talk(_way_out(wallet, has_coordinator=not gone), Level.WARNING)
@@ -47,11 +47,13 @@ def answer_theft(call: Call, voter: Voter, names: Sequence[str]) -> None:
     )
 
 
-def _last_coordinator_on(board: Board, names: Sequence[str]) -> tuple[str, ...]:
+def _last_coordinator_on(roster_store: RosterStore, names: Sequence[str]) -> tuple[str, ...]:
     """Return the coordinators and clients on these nodes' devices if no other coordinator is left, or else ()."""
-    members = board.history.current.members
-    nodes = filter(None, (node_named(board, name) for name in names))
-    stolen = {m.identity: m for node in nodes for m in beside(board, node.identity) if m.identity in members}
+    members = roster_store.history.current.members
+    nodes = filter(None, (node_named(roster_store, name) for name in names))
+    stolen = {
+        m.identity: m for node in nodes for m in beside(roster_store, node.identity) if m.identity in members
+    }
     if any(member.kind == "coordinator" and key not in stolen for key, member in members.items()):
         return ()
     return tuple(member.name for member in stolen.values())

@@ -91,7 +91,7 @@ def propose(call: Call, voter: Voter, edits: Edits, *, yes: bool, accept_unrevie
         )
     if is_interactive(call, yes=yes):
         edits = with_offered_spares(call, voter, edits)
-    voter.accepts_unreviewed = acknowledge(call, voter.board(), edits, is_given=accept_unreviewed)
+    voter.accepts_unreviewed = acknowledge(call, voter.roster_store(), edits, is_given=accept_unreviewed)
     confirm(call, "Propose and approve this change?", "not proposed", skip=yes)
     report_outcome(call, voter, voter.propose(edits).hex(), "proposed")
 
@@ -124,7 +124,9 @@ def with_offered_spares(call: Call, voter: Voter, edits: Edits) -> Edits:
             call.output.talk(
                 f"The app on {name} is closed. Open it once this is proposed, or the delay is long."
             )
-        elif is_needed(voter.board(), edits, (*edits.spares, *spare_keys(voter.shown(), (*names, name)))):
+        elif is_needed(
+            voter.roster_store(), edits, (*edits.spares, *spare_keys(voter.shown(), (*names, name)))
+        ):
             call.output.talk(
                 f"{name} is not connected, and too few nodes can sign without it. Approve on {name} once this is "
                 "proposed; its own delay begins when it hears of the change."
@@ -152,13 +154,13 @@ def compare_fingerprint(call: Call, voter: Voter, change_id: str, words: str) ->
             "this change adds a member; give the words on the newcomer's screen with --fingerprint",
             code="fingerprint-required",
         )
-    check_fingerprint(voter.board(), bytes.fromhex(change_id), typed)
+    check_fingerprint(voter.roster_store(), bytes.fromhex(change_id), typed)
 
 
 def report_outcome(call: Call, voter: Voter, change_id: str, answer: str) -> None:
     """Print this device's answer, and the state of the change after it."""
     shown = voter.wait(_has_settled(change_id), _RECEIPTS_S)
-    in_force = voter.board().linked(bytes.fromhex(change_id)) is not None
+    in_force = voter.roster_store().linked(bytes.fromhex(change_id)) is not None
     if in_force and answer in {"proposed", "approved"}:
         shown = voter.wait(lambda shown: _is_dealt(shown, change_id), _DEALING_S)
     change = next((change for change in shown.changes if change.id == change_id), None)

@@ -33,7 +33,7 @@ from cluster.admin.request_details import approvals_at_node, named_payments, req
 from cluster.errors import Refused, one_line
 from cluster.features.airgap.protocol.refusals import others_can_sign
 from cluster.protocol.machine.step import ApprovalPrompt, Now
-from cluster.protocol.members.board import Change
+from cluster.protocol.members.roster_store import Change
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.roster.roster import match_words
 from cluster.signer.node.owner_commands import Answer

@@ -13,9 +13,9 @@ from math import inf
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.dealing_statements import Certified, Contributed
 from cluster.protocol.members.lies import rival_acknowledgements
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.messages.members import Link, NodeSignature
 from cluster.protocol.records.clocks import RecoveredRecord
@@ -38,17 +38,17 @@ class Steps:
     highest: dict[bytes, tuple[int, bytes]] = field(default_factory=dict)
     has_forgotten: bool = False
 
-    def fault(self, entry: Entry, board: Board) -> str:
+    def fault(self, entry: Entry, roster_store: RosterStore) -> str:
         """Take in the node's next record, and return the rule that it breaks, or ""."""
         body = entry.body
         if isinstance(body, LinkSigned):
             self.signed.add(body.proposal_id)
         self.has_forgotten |= is_loss(entry)
-        return self._step_fault(body, board) if isinstance(body, ShareDealt | ShareCertified) else ""
+        return self._step_fault(body, roster_store) if isinstance(body, ShareDealt | ShareCertified) else ""
 
-    def _step_fault(self, step: ShareDealt | ShareCertified, board: Board) -> str:
+    def _step_fault(self, step: ShareDealt | ShareCertified, roster_store: RosterStore) -> str:
         verb = "dealt its share" if isinstance(step, ShareDealt) else "certified new shares"
-        attempt = board.dealings.attempts.get(step.proposal_id)
+        attempt = roster_store.dealings.attempts.get(step.proposal_id)
         if attempt is None:
             return f"{verb} for a change that was not open in its log"
         key_id, own = attempt.target.key_id, (attempt.proposal.number, step.proposal_id)

@@ -35,7 +35,7 @@ class Loosenings:
     """Follows the policies in one node's log, with its proposed changes and their consents."""
 
     def __init__(self, run: Run, standing: Standing) -> None:
-        self._run, self._standing, self._me = run, standing, standing.board.me
+        self._run, self._standing, self._me = run, standing, standing.roster_store.me
         self._policies: dict[bytes, PolicyRecord] = {}
         self._proposed: dict[bytes, Terms] = {}
         self._agreed: dict[bytes, set[bytes]] = {}
@@ -101,7 +101,7 @@ class Loosenings:
         if old is None or new is None:
             return ""  # N4 reports it
         agreed = {self._me} | self._consents(old, new, wallet_id)
-        lacking = next(missing_consents(rule_of(old), self._standing.board.roster, agreed), "")
+        lacking = next(missing_consents(rule_of(old), self._standing.roster_store.roster, agreed), "")
         if not lacking or not self._is_looser(_with_proposal(before, old, applied), new):
             return ""
         return f"loosened its policy without the consents that the old one asks for: {lacking}"
@@ -116,7 +116,7 @@ class Loosenings:
         return {who for who in agreed if self._standing.counts(who, wallet_id)}
 
     def _is_looser(self, old: Profile, new: Profile) -> bool:
-        roles = self._standing.board.roster.later_roles
+        roles = self._standing.roster_store.roster.later_roles
         old, new = with_later_roles(old, roles), with_later_roles(new, roles)
         if old.digest == new.digest or compare(old, new).direction not in {Direction.LOOSER, Direction.BOTH}:
             return False

@@ -62,8 +62,8 @@ def _check_node(run: Run, identity: bytes, result: Result) -> None:
         steps, payees, policies = Steps(), AddedPayees(identity), Loosenings(run, known)
         for entry in chain.entries:
             fault = policies.fault(entry, payees.applied)
-            fault = payees.fault(entry, known.board.roster, known.suspended) or fault
-            if fault := steps.fault(entry, known.board) or _fault(run, entry, known) or fault:
+            fault = payees.fault(entry, known.roster_store.roster, known.suspended) or fault
+            if fault := steps.fault(entry, known.roster_store) or _fault(run, entry, known) or fault:
                 request_id = entry.body.request_id if isinstance(entry.body, SignedRecord) else b""
                 result.findings.append(Finding(chain.name, chain.file, fault, entry.height, request_id))
             _apply(entry, known)
@@ -83,7 +83,9 @@ def _apply(entry: Entry, known: _Known) -> None:
     known.apply(entry)
     match entry.body:
         case NodeJoined():
-            known.inherited = inherited_changes(known.board.history, known.board.me, known.approved)
+            known.inherited = inherited_changes(
+                known.roster_store.history, known.roster_store.me, known.approved
+            )
         case ProposalAnswered(proposal_id=proposal_id, yes=True):
             known.approved.add(proposal_id)
         case ProposalAnswered(proposal_id=proposal_id) | ProposalSeen(proposal_id=proposal_id):
@@ -99,7 +101,7 @@ def _fault(run: Run, entry: Entry, known: _Known) -> str:
 
 
 def _signature_fault(run: Run, record: SignedRecord, wallet_id: bytes, known: _Known) -> str:
-    subject, roster = run.subject(record.request_id), known.board.roster
+    subject, roster = run.subject(record.request_id), known.roster_store.roster
     if isinstance(subject, str):
         return ""  # reported with the request
     name = run.roster.name_of(subject.client)
@@ -123,9 +125,9 @@ def _signers(run: Run, record: SignedRecord) -> set[bytes]:
 def _link_fault(signed: LinkSigned, known: _Known) -> str:
     if signed.proposal_id not in known.approved:
         return "signed a change of members that its owner had not approved"
-    history = known.board.history
+    history = known.roster_store.history
     parent = history.epochs.get(signed.parent)
-    is_late = known.board.linked(signed.proposal_id) == _id_of_signed(signed)
+    is_late = known.roster_store.linked(signed.proposal_id) == _id_of_signed(signed)
     if parent is not None and not parent.follows(history.final) and not is_late:
         return f"signed a change of members that forks behind epoch {history.final.number}, which it knew to be final"
     return ""

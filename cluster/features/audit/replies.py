@@ -41,7 +41,8 @@ class Replies:
         people = [
             person.roles
             for who, wallet_id in self._approvers.get(spend_id, {}).items()
-            if self._standing.counts(who, wallet_id) and (person := self._standing.board.roster.person(who))
+            if self._standing.counts(who, wallet_id)
+            and (person := self._standing.roster_store.roster.person(who))
         ]
         return (
             (by_owner or not ask.owner)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.features.audit.record_logs import Entry
 from cluster.features.audit.run import Run
 from cluster.features.audit.sharings import fits
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.records.members import LinkRecord, Resumed, StatementRecord, Suspended
@@ -16,19 +16,19 @@ class Standing:
 
     def __init__(self, run: Run, node: bytes) -> None:
         self._run = run
-        self.board = Board(run.history.first, node)
+        self.roster_store = RosterStore(run.history.first, node)
         self.suspended: set[bytes] = set()
 
     def apply(self, entry: Entry) -> None:
         """Take the log's next record."""
         match entry.body:
             case LinkRecord(link=link) if link not in self._run.false_links:
-                if fits(self.board.history, link):
-                    self.board.apply(entry.body)
+                if fits(self.roster_store.history, link):
+                    self.roster_store.apply(entry.body)
             case StatementRecord(statement=statement) if self._run.statement(statement) is not None:
-                self.board.apply(entry.body)
+                self.roster_store.apply(entry.body)
             case WalletRecord() if wallet := self._run.wallets.get(entry.wallet_id):
-                self.board.apply(WalletRecord(0, encode(wallet.charter), b""))
+                self.roster_store.apply(WalletRecord(0, encode(wallet.charter), b""))
             case Suspended(member=member):
                 self.suspended.add(member)
             case Resumed(member=member):
@@ -38,4 +38,4 @@ class Standing:
 
     def counts(self, who: bytes, wallet_id: bytes) -> bool:
         """Return True if a party's approval or consent counts in a wallet."""
-        return who not in self.suspended and self.board.roster.counts_in(who, wallet_id)
+        return who not in self.suspended and self.roster_store.roster.counts_in(who, wallet_id)

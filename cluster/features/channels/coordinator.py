@@ -24,10 +24,10 @@ class Hosting(Part):
     pace = Pace.LATE
 
     def __init__(self, coordinator: Coordinator) -> None:
-        self._roster, self._presence, self._board = (
+        self._roster, self._presence, self._roster_store = (
             coordinator.roster,
             coordinator.presence,
-            coordinator.board,
+            coordinator.roster_store,
         )
         self._wallets, self._known_wallets = coordinator.keygen.wallets, 0
         self.host = Host(
@@ -66,7 +66,7 @@ class Hosting(Part):
     def tick(self, turn: Turn) -> int | None:
         """Let the host do what is due, and return the time of its next turn."""
         due_ms = self.host.tick(turn)
-        self.host.keep_shares(self._board, turn)
+        self.host.keep_shares(self._roster_store, turn)
         return due_ms
 
     def _can_reach(self, node: bytes, now_ms: int) -> bool:

@@ -14,8 +14,8 @@ from cluster.features.pairing.departures import Rules, choices_text, departures,
 from cluster.features.pairing.protocol.admission.policies import combined_digest
 from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.features.pairing.ready_policies import has_ranges, recognised
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.holders import epoch_after
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, NewNode
 from cluster.protocol.messages.device_notes import Device, DeviceNote, NotedPolicy
 from cluster.protocol.records.log import NO_WALLET
@@ -46,22 +46,24 @@ def compared_at(
     """Return the review of a change on a phone or an air-gapped signer, with the newcomers' policies compared."""
     notes = {key: noted.note for key, noted in node.notes.by_node.items()}
     known = Knowledge(node.judge.profiles.profile_for(NO_WALLET), notes, ready_texts)
-    return replace(review, nodes=with_compared_policies(review.nodes, edits, node.members.board, known))
+    return replace(
+        review, nodes=with_compared_policies(review.nodes, edits, node.members.roster_store, known)
+    )
 
 
 def with_compared_policies(
-    change: NodeChange | None, edits: Edits, board: Board, known: Knowledge
+    change: NodeChange | None, edits: Edits, roster_store: RosterStore, known: Knowledge
 ) -> NodeChange | None:
     """Return a change of nodes that names each newcomer's policy, and warns of how it departs from the others."""
     if change is None or not edits.nodes:
         return change
-    rules = _rules_by_node(board, known)
+    rules = _rules_by_node(roster_store, known)
     staying = [it for key, it in rules.items() if key not in edits.removed]
     newcomers, warnings, risks = [], list(change.warnings), list(change.risks)
     for shown, new in zip(change.newcomers, edits.nodes, strict=True):
-        policy = _policy_of(new, board, edits, list(rules.values()), known)
+        policy = _policy_of(new, roster_store, edits, list(rules.values()), known)
         for key in _predecessors(new, edits):
-            for code, text in _unlike_old_phone(new, key, policy, board, edits, known):
+            for code, text in _unlike_old_phone(new, key, policy, roster_store, edits, known):
                 warnings.append(f"the policy of the new node {shown.name} {text}")
                 risks.append(Risk(code, "", name=shown.name))
         if policy is None:
@@ -73,28 +75,28 @@ def with_compared_policies(
             for key, it in rules.items()
             if key == new.replaces and not any(s.choices.signer for s in staying)
         ]
-        found = departures(policy, new.entry.role, staying, board.roster.network) + unconfirmed(
+        found = departures(policy, new.entry.role, staying, roster_store.roster.network) + unconfirmed(
             policy, staying
         )
         found += [
             it
-            for it in departures(policy, new.entry.role, old, board.roster.network)
+            for it in departures(policy, new.entry.role, old, roster_store.roster.network)
             if it.code == "drops-signer"
         ]
         warnings += [f"the policy of the new node {shown.name} {it.text}" for it in found]
         risks += [Risk(it.code, "", name=shown.name) for it in found]
-        newcomers.append(replace(shown, known_as=_described(policy, () if found else staying, board)))
+        newcomers.append(replace(shown, known_as=_described(policy, () if found else staying, roster_store)))
     return replace(change, newcomers=tuple(newcomers), warnings=tuple(warnings), risks=tuple(risks))
 
 
-def noted_digests(note: DeviceNote, node: bytes, board: Board) -> list[tuple[bytes, bytes]]:
+def noted_digests(note: DeviceNote, node: bytes, roster_store: RosterStore) -> list[tuple[bytes, bytes]]:
     """Return the wallet id and digest of a node's default policy, and then those of its wallets' own policies.
 
     An inviter lists an exact successor's policies in this order, so that approvers can compute their digest.
     """
     if note.policy is None:
         return []
-    held = {charter.wallet_id for charter in board.current_charters() if charter.participants([node])}
+    held = {charter.wallet_id for charter in roster_store.current_charters() if charter.participants([node])}
     return [(NO_WALLET, note.policy.digest), *sorted(pair for pair in note.own_policies if pair[0] in held)]
 
 
@@ -106,7 +108,7 @@ def _predecessors(new: NewNode, edits: Edits) -> list[bytes]:
 
 
 def _unlike_old_phone(
-    new: NewNode, key: bytes, policy: Rules | None, board: Board, edits: Edits, known: Knowledge
+    new: NewNode, key: bytes, policy: Rules | None, roster_store: RosterStore, edits: Edits, known: Knowledge
 ) -> Iterator[tuple[str, str]]:
     """Yield a risk's code and text unless the successor of a phone gets exactly that phone's policies.
 
@@ -116,40 +118,48 @@ def _unlike_old_phone(
     old = known.notes.get(key)
     if old is None or old.device is not Device.PHONE:
         return
-    if key == board.me and known.own:
+    if key == roster_store.me and known.own:
         old = replace(old, policy=noted_policy(known.own))
-    digests = noted_digests(old, key, board)
+    digests = noted_digests(old, key, roster_store)
     if not digests or combined_digest(digests) == new.policy:
         return
-    if key != board.me and key in {*edits.lost, *edits.stolen}:
+    if key != roster_store.me and key in {*edits.lost, *edits.stolen}:
         yield "unlike-lost-phone", _UNLIKE_LOST.format(name=old.name)
         return
     texts = [f"is NOT the one that the old {old.name} has, and may be looser"]
     if policy is not None and len(digests) == 1:
-        [rules] = rules_in_notes([old], board.roster, known.ready_texts)
+        [rules] = rules_in_notes([old], roster_store.roster, known.ready_texts)
         named = with_fields(rules, node=f"the old {old.name}")
-        texts += (it.text for it in departures(policy, new.entry.role, [named], board.roster.network))
+        texts += (it.text for it in departures(policy, new.entry.role, [named], roster_store.roster.network))
     yield "not-its-policy", "; it ".join(texts)
 
 
-def _rules_by_node(board: Board, known: Knowledge) -> dict[bytes, Rules]:
+def _rules_by_node(roster_store: RosterStore, known: Knowledge) -> dict[bytes, Rules]:
     """Return each node's policy. This node's is its active one, which its note may not show yet."""
     notes = dict(known.notes)
-    if known.own is not None and board.roster.node(board.me) is not None:
-        notes[board.me] = DeviceNote.of(board.roster.name_of(board.me), noted_policy(known.own))
+    if known.own is not None and roster_store.roster.node(roster_store.me) is not None:
+        notes[roster_store.me] = DeviceNote.of(
+            roster_store.roster.name_of(roster_store.me), noted_policy(known.own)
+        )
     return {
         key: rules
         for key, note in notes.items()
-        for rules in rules_in_notes([note], board.roster, known.ready_texts, board.roster.name_of(board.me))
+        for rules in rules_in_notes(
+            [note], roster_store.roster, known.ready_texts, roster_store.roster.name_of(roster_store.me)
+        )
     }
 
 
 def _policy_of(
-    new: NewNode, board: Board, edits: Edits, rules: Sequence[Rules], known: Knowledge
+    new: NewNode, roster_store: RosterStore, edits: Edits, rules: Sequence[Rules], known: Knowledge
 ) -> Rules | None:
-    name, roster = new.entry.name, epoch_after(board, edits).roster
+    name, roster = new.entry.name, epoch_after(roster_store, edits).roster
     if ready := recognised(
-        new.policy, name, _likely_choices(rules, board.roster.name_of(board.me)), roster, known.ready_texts
+        new.policy,
+        name,
+        _likely_choices(rules, roster_store.roster.name_of(roster_store.me)),
+        roster,
+        known.ready_texts,
     ):
         return Rules.of(name, ready.choices, ready)
     if known.own and new.policy in {known.own.digest, with_fields(known.own, name=name).digest}:
@@ -171,9 +181,9 @@ def _likely_choices(rules: Sequence[Rules], me: str) -> Iterator[NotedPolicy]:
         yield from (choices, with_usual, replace(choices, rescue=()), replace(with_usual, rescue=()))
 
 
-def _described(policy: Rules, agreeing: Sequence[Rules], board: Board) -> str:
+def _described(policy: Rules, agreeing: Sequence[Rules], roster_store: RosterStore) -> str:
     what = f"the ready policy `{policy.kind}`" if policy.kind else "the same as this node's"
-    text = f"{what} ({choices_text(policy.choices, board.roster.network)})"
+    text = f"{what} ({choices_text(policy.choices, roster_store.roster.network)})"
     text += f", with changed amounts ({'; '.join(policy.changed)})" if policy.changed else ""
     same = "the same tiers as" if policy.choices.signer else "which agrees with"
     names = [it.node for it in agreeing if it.kind and (it.choices.signer or not policy.choices.signer)]

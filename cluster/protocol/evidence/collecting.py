@@ -1,4 +1,4 @@
-"""Collects the evidence of lies in resharing from a whole record log, which keeps what the board has dropped."""
+"""Collects the evidence of lies in resharing from a whole record log, which keeps what the roster store has dropped."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from cluster.protocol.evidence.dealing import DealingEvidence
 from cluster.protocol.members.attempt import Attempt, Lie, LieKind, Said
-from cluster.protocol.members.board import RECORD_KINDS, Board
 from cluster.protocol.members.history import History
 from cluster.protocol.members.lies import contradictions, false_copies, lies_in, rival_acknowledgements
+from cluster.protocol.members.roster_store import RECORD_KINDS, RosterStore
 from cluster.protocol.members.share_chain import ShareEpoch, is_share_link
 from cluster.protocol.members.statements import Countdown, Proposal, Vote, read_statement, statement_id
 from cluster.protocol.messages.codec import encode
@@ -40,13 +40,13 @@ class Archive:
     """All the links and statements about dealing that a machine has ever stored."""
 
     def __init__(self, first: Roster, records: Iterable[Record]) -> None:
-        self._board = Board(first, NO_ID)
+        self._roster_store = RosterStore(first, NO_ID)
         self._said: dict[bytes, dict[bytes, Said]] = {}
         self._attempts: dict[bytes, Attempt] = {}
         self._stored_ms: dict[bytes, int] = {}
         for record in records:
             if record.kind in RECORD_KINDS:
-                self._board.apply(entry := read(record))
+                self._roster_store.apply(entry := read(record))
                 if isinstance(entry, StatementRecord):
                     self._add_statement(entry)
                 elif isinstance(entry, LinkRecord) and is_share_link(entry.link):
@@ -56,7 +56,7 @@ class Archive:
     @property
     def history(self) -> History:
         """The links."""
-        return self._board.history
+        return self._roster_store.history
 
     def _add_statement(self, entry: StatementRecord) -> None:
         statement, body = entry.statement, read_statement(entry.statement)
@@ -65,7 +65,7 @@ class Archive:
         key = statement_id(statement)
         self._said.setdefault(body.topic, {})[key] = Said(key, statement, body)
         self._stored_ms.setdefault(statement.signature, entry.at_ms)
-        if attempt := self._board.dealings.attempts.get(body.topic):
+        if attempt := self._roster_store.dealings.attempts.get(body.topic):
             self._attempts[body.topic] = attempt
 
     def lies(self) -> list[Caught]:

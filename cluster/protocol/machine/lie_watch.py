@@ -1,4 +1,4 @@
-"""Tells the owner of a node or coordinator when its board proves that somebody lied while a key was dealt."""
+"""Tells the owner of a node or coordinator when its roster store proves that somebody lied while a key was dealt."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.attempt import Attempt, Lie
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.dealing_statements import WalletCopy
 from cluster.protocol.members.lies import false_copies, lies_in, rival_acknowledgements
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.journal import ComplaintRecord
 from cluster.protocol.records.log import Body
 
@@ -20,8 +20,8 @@ LIE_PROVEN = "lie-proven"
 class LieWatch:
     """Gives one notice for each liar and kind of lie. The proof stays in the records of statements and links."""
 
-    def __init__(self, board: Board) -> None:
-        self._board = board
+    def __init__(self, roster_store: RosterStore) -> None:
+        self._roster_store = roster_store
         self._version = -1
         self._attempts: Mapping[bytes, Attempt] = {}
         self._counts: dict[bytes, int] = {}
@@ -35,19 +35,21 @@ class LieWatch:
 
     def tick(self, turn: Turn) -> None:
         """Give the notices that are due."""
-        board = self._board
-        if self._version == board.version or not (board.history.shares or board.highest_number):
+        roster_store = self._roster_store
+        if self._version == roster_store.version or not (
+            roster_store.history.shares or roster_store.highest_number
+        ):
             return
-        self._version = board.version
+        self._version = roster_store.version
         for wallet, lie in list(self._new_lies()):
             if (lie.liar, lie.what.code) not in self._told:
                 turn.store(ComplaintRecord(turn.now.wall_ms, lie.liar, lie.what.code, ()))
-                name = f"{board.roster.name_of(lie.liar)} (key {lie.liar.hex()[:8]})"
+                name = f"{roster_store.roster.name_of(lie.liar)} (key {lie.liar.hex()[:8]})"
                 text = f"{name} {lie.what} during a change of nodes; see `assent evidence list`"
                 turn.notify(Notice(lie.liar, wallet, text, LIE_PROVEN))
 
     def _new_lies(self) -> Iterator[tuple[str, Lie]]:
-        history, dealings = self._board.history, self._board.dealings
+        history, dealings = self._roster_store.history, self._roster_store.dealings
         # An attempt may have ended in the step that brought the lie.
         attempts, self._attempts = {**self._attempts, **dealings.attempts}, dealings.attempts
         counts, self._counts = self._counts, {topic: len(attempt.said) for topic, attempt in attempts.items()}

@@ -1,4 +1,4 @@
-"""Keeps a machine's board of roster changes level with those of its peers, by exchanging inventories.
+"""Keeps a machine's roster store of roster changes level with those of its peers, by exchanging inventories.
 
 Nothing is sent while no change has ever been proposed and all machines run one release.
 """
@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.release_gate import NotAdmitted, ReleaseGate
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import (
     Item,
     Offer,
@@ -25,6 +24,7 @@ from cluster.protocol.members.exchange import (
     optional_slots,
     without_countdowns,
 )
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import statement_id
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Header, Kind
@@ -49,11 +49,11 @@ class _Peer:
     inventory: frozenset[Held] | None = None
     wants_reply: bool = False
     sent: tuple[int, frozenset[Held] | None] | None = None
-    """The board's version and the peer's inventory when the last message was sent."""
+    """The roster store's version and the peer's inventory when the last message was sent."""
     due_ms: int = 0
     sent_lists: tuple[tuple[OtherRelease, ...], tuple[bytes, ...]] = ((), ())
     offered: frozenset[Held] = frozenset()
-    """The statements in its last message. The board had the version `offered_at` once it had read them."""
+    """The statements in its last message. The roster store had the version `offered_at` once it had read them."""
     offered_at: int = -1
 
 
@@ -61,14 +61,18 @@ class MemberSync:
     """Exchanges links, proposals and votes with the peers that have greeted this machine."""
 
     def __init__(
-        self, board: Board, *, with_statements: Callable[[bytes], bool], peers_only_reply: bool = False
+        self,
+        roster_store: RosterStore,
+        *,
+        with_statements: Callable[[bytes], bool],
+        peers_only_reply: bool = False,
     ) -> None:
         """`with_statements(peer)` says whether proposals and votes are exchanged with a peer, or only links.
 
         With `peers_only_reply`, a peer's silence does not mean that it is gone.
         """
-        self.board = board
-        self.gate = ReleaseGate(board)
+        self.roster_store = roster_store
+        self.gate = ReleaseGate(roster_store)
         self.reported: dict[bytes, tuple[OtherRelease, ...]] = {}
         """The machines of another release, as each coordinator lists them."""
         self.unnoted: dict[bytes, tuple[bytes, ...]] = {}
@@ -105,7 +109,7 @@ class MemberSync:
 
     def mismatches(self) -> dict[bytes, str]:
         """Return, for each machine that this one or a coordinator refuses, the line that names both releases."""
-        roster = self.board.roster
+        roster = self.roster_store.roster
         lines = {
             other.identity: mismatch_text(roster.name_of(other.identity), other.release, entry.name)
             for entry in roster.coordinators
@@ -122,23 +126,23 @@ class MemberSync:
         statements = (
             body.statements if self._with_statements(sender) else tuple(filter(is_countdown, body.statements))
         )
-        accept(self.board, Offer(body.links, statements), turn.now.wall_ms, turn.store)
+        accept(self.roster_store, Offer(body.links, statements), turn.now.wall_ms, turn.store)
         peer = self._peers[sender]
         peer.inventory, peer.wants_reply = frozenset(body.inventory), body.wants_reply
         versions = {statement_id(statement)[:16] for statement in statements}
         peer.offered = frozenset(held for held in body.inventory if held.version in versions)
-        peer.offered_at = self.board.version
+        peer.offered_at = self.roster_store.version
         self.reported[sender] = body.refused
         self.unnoted[sender] = body.unnoted
 
     def assemble(self, proofs: Callable[[], Iterable[WalletProof]], turn: Turn) -> None:
         """Store the links that the nodes' votes and certificates complete. `proofs` lists the finished wallets."""
-        if self._assembled_version != self.board.version:
-            for link in assembled(self.board, proofs):
+        if self._assembled_version != self.roster_store.version:
+            for link in assembled(self.roster_store, proofs):
                 turn.store(LinkRecord(turn.now.wall_ms, link))
-            for link in assembled_shares(self.board):
+            for link in assembled_shares(self.roster_store):
                 turn.store(LinkRecord(turn.now.wall_ms, link))
-            self._assembled_version = self.board.version
+            self._assembled_version = self.roster_store.version
 
     def send(
         self, turn: Turn, refused: tuple[OtherRelease, ...] = (), unnoted: tuple[bytes, ...] = ()
@@ -151,10 +155,12 @@ class MemberSync:
         now_ms = turn.now.monotonic_ms
         for key, peer in self._peers.items():
             is_gone = not self._peers_only_reply and now_ms - peer.heard_at_ms > SILENT_AFTER_MS
-            if is_gone or (peer.inventory is None and self.board.is_empty and listed == peer.sent_lists):
+            if is_gone or (
+                peer.inventory is None and self.roster_store.is_empty and listed == peer.sent_lists
+            ):
                 continue
             items, inventory = self._catalogue(key)
-            differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)
+            differs, state = peer.inventory != inventory, (self.roster_store.version, peer.inventory)
             is_fresh = state != peer.sent or now_ms >= peer.due_ms
             if ((differs or peer.wants_reply) and is_fresh) or listed != peer.sent_lists:
                 offer = Offer() if peer.inventory is None else lacking(items, peer.inventory)
@@ -177,7 +183,7 @@ class MemberSync:
         if peer is None:
             return False
         differing = (peer.inventory or frozenset()) ^ self._catalogue(key)[1]
-        if peer.offered_at == self.board.version:
+        if peer.offered_at == self.roster_store.version:
             differing -= peer.offered
         return not (differing if with_countdowns else without_countdowns(differing))
 
@@ -188,7 +194,7 @@ class MemberSync:
             return True
         theirs = peer.inventory or frozenset()
         missing = without_countdowns(self._catalogue(key)[1] - theirs)
-        optional = optional_slots(self.board, {held.key for held in theirs}) if missing else set()
+        optional = optional_slots(self.roster_store, {held.key for held in theirs}) if missing else set()
         return any(held.key not in optional for held in missing)
 
     def has_link(self, key: bytes, epoch_id: bytes) -> bool:
@@ -198,7 +204,7 @@ class MemberSync:
 
     def has_left(self, proposal_id: bytes) -> bool:
         """Return True unless this machine has a vote on the proposal that no peer is known to have stored."""
-        vote = self.board.votes(proposal_id).get(self.board.me)
+        vote = self.roster_store.votes(proposal_id).get(self.roster_store.me)
         inventories = (self.carried, *(peer.inventory for peer in self._peers.values()))
         return vote is None or any(held_statement(vote) in (inventory or ()) for inventory in inventories)
 
@@ -206,13 +212,16 @@ class MemberSync:
     def is_carried(self) -> bool:
         """True if a coordinator that is not in the roster yet holds the same items as this machine."""
         return (
-            self.carried is not None and without_countdowns(self.carried) == self._catalogue(self.board.me)[1]
+            self.carried is not None
+            and without_countdowns(self.carried) == self._catalogue(self.roster_store.me)[1]
         )
 
     def _catalogue(self, key: bytes) -> tuple[dict[Held, Item], frozenset[Held]]:
-        wanted = with_statements, with_countdowns = self._with_statements(key), key != self.board.me
+        wanted = with_statements, with_countdowns = self._with_statements(key), key != self.roster_store.me
         cached = self._catalogues.get(wanted)
-        if cached is None or cached[0] != self.board.version:
-            items = catalogue(self.board, with_statements=with_statements, with_countdowns=with_countdowns)
-            cached = self._catalogues[wanted] = (self.board.version, items, frozenset(items))
+        if cached is None or cached[0] != self.roster_store.version:
+            items = catalogue(
+                self.roster_store, with_statements=with_statements, with_countdowns=with_countdowns
+            )
+            cached = self._catalogues[wanted] = (self.roster_store.version, items, frozenset(items))
         return cached[1], cached[2]

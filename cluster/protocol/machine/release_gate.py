@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster.protocol.machine.held import Held
 from cluster.protocol.machine.step import Notice, Now, Outgoing, Step, joined
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import (
     BadMessage,
     check_signature,
@@ -51,8 +51,8 @@ class ReleaseGate:
     It is kept by key and not by boot id, because a stored request or approval is resent as an earlier run signed it.
     """
 
-    def __init__(self, board: Board) -> None:
-        self._board = board
+    def __init__(self, roster_store: RosterStore) -> None:
+        self._roster_store = roster_store
         self.admitted: set[bytes] = set()
         self.refused: dict[bytes, int] = {}
         """The peers that run another release, each with that release."""
@@ -89,7 +89,7 @@ class ReleaseGate:
         if sender not in self.admitted:
             if sender not in self.refused:
                 self._received[sender].add(
-                    Outgoing(self._board.me, message, signature), turn.now.monotonic_ms
+                    Outgoing(self._roster_store.me, message, signature), turn.now.monotonic_ms
                 )
             raise NotAdmitted(self.text(sender), is_greeting=hello is not None)
 
@@ -116,7 +116,7 @@ class ReleaseGate:
         """Return False for a message that `withhold` drops."""
         if outgoing.addressee in self.admitted:
             return True
-        is_node = self._board.roster.node(outgoing.addressee) is not None
+        is_node = self._roster_store.roster.node(outgoing.addressee) is not None
         if is_node and self.refused.get(outgoing.addressee, RELEASE) < UNNUMBERED:  # 0.15 greets with 10
             return False  # it would count itself connected, and end a cooldown without the vetoes
         kind = header_of(outgoing.letter).kind
@@ -126,10 +126,10 @@ class ReleaseGate:
 
     def text(self, peer: bytes) -> str:
         """Say why a peer is not admitted."""
-        name_of = self._board.roster.name_of
+        name_of = self._roster_store.roster.name_of
         if peer not in self.refused:
             return f"{name_of(peer)} has not stated its release yet"
-        return mismatch_text(name_of(peer), self.refused[peer], name_of(self._board.me))
+        return mismatch_text(name_of(peer), self.refused[peer], name_of(self._roster_store.me))
 
     def _admits(self, sender: bytes, message: bytes, signature: bytes) -> bool:
         hello = self._hello_in(sender, message)
@@ -142,7 +142,7 @@ class ReleaseGate:
             header = header_of(message)
         except BadMessage:
             return None
-        expected = (Kind.HELLO, self._board.roster.cluster_id, sender, self._board.me)
+        expected = (Kind.HELLO, self._roster_store.roster.cluster_id, sender, self._roster_store.me)
         return (
             header if (header.kind, header.cluster_id, header.sender, header.addressee) == expected else None
         )

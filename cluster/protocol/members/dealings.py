@@ -1,4 +1,4 @@
-"""The part of a board that holds the statements about dealing keys, for as long as they are needed."""
+"""The part of a roster store that holds the statements about dealing keys, for as long as they are needed."""
 
 from __future__ import annotations
 

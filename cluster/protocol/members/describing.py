@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.history import History
 from cluster.protocol.members.holders import chosen_by, key_holders, targets_of
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.statements import Edits, Member
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.roster import match_words
@@ -35,15 +35,15 @@ def epoch_fingerprint(history: History) -> tuple[str, ...]:
     return match_words("epoch", history.current.id)
 
 
-def summary(change: Change, board: Board) -> str:
+def summary(change: Change, roster_store: RosterStore) -> str:
     """Return all of a proposal's edits in one line."""
-    return "; ".join(lines(change.body.edits, board))
+    return "; ".join(lines(change.body.edits, roster_store))
 
 
-def lines(edits: Edits, board: Board) -> Iterator[str]:
-    """Yield one line for each edit, and one for each key that is dealt. The edits must be possible on this board."""
-    name_of = board.roster.name_of
-    yield from _node_lines(edits, board)
+def lines(edits: Edits, roster_store: RosterStore) -> Iterator[str]:
+    """Yield one line for each edit, and one for each key that is dealt. The edits must be possible in this roster."""
+    name_of = roster_store.roster.name_of
+    yield from _node_lines(edits, roster_store)
     for member in edits.added:
         if member.replaces is None:
             yield f"add {_described(member)}"
@@ -51,9 +51,11 @@ def lines(edits: Edits, board: Board) -> Iterator[str]:
             yield f"replace {name_of(member.replaces)} with a new {_described(member)}"
     replaced = {member.replaces for member in edits.added}
     yield from (
-        f"remove {name_of(key)}" for key in edits.removed if key not in replaced | board.history.nodes.keys()
+        f"remove {name_of(key)}"
+        for key in edits.removed
+        if key not in replaced | roster_store.history.nodes.keys()
     )
-    yield from _key_lines(edits, board) if edits.wallets else ()
+    yield from _key_lines(edits, roster_store) if edits.wallets else ()
     yield from (f"end the suspension of {name_of(key)}" for key in edits.resumed)
     if edits.spares:
         later = "; each holder must be on afterwards, to receive its share" if edits.wallets else ""
@@ -61,19 +63,19 @@ def lines(edits: Edits, board: Board) -> Iterator[str]:
         yield f"do not wait for {spares} as a spare, unless it must sign or was on lately{later}"
 
 
-def overtaken_wallets(edits: Edits, board: Board) -> dict[str, int]:
+def overtaken_wallets(edits: Edits, roster_store: RosterStore) -> dict[str, int]:
     """Return, with the threshold that these edits chose, each wallet to which a later change gave other holders."""
-    targets = ((chosen_by(board, edits, last), last) for _, last in targets_of(board, edits))
+    targets = ((chosen_by(roster_store, edits, last), last) for _, last in targets_of(roster_store, edits))
     return {
         key.wallet: own.t
-        for key, (own, last) in zip(key_holders(board, edits), targets, strict=True)
+        for key, (own, last) in zip(key_holders(roster_store, edits), targets, strict=True)
         if (own.t, own.holders) != (last.t, last.holders)
     }
 
 
-def _key_lines(edits: Edits, board: Board) -> Iterator[str]:
-    overtaken = overtaken_wallets(edits, board)
-    for key in key_holders(board, edits):
+def _key_lines(edits: Edits, roster_store: RosterStore) -> Iterator[str]:
+    overtaken = overtaken_wallets(edits, roster_store)
+    for key in key_holders(roster_store, edits):
         if key.wallet in overtaken:
             chose = f"this change chose any {overtaken[key.wallet]} of {', '.join(key.after)}"
             yield f"for wallet {key.wallet} {chose}; a later change has replaced that"
@@ -81,8 +83,8 @@ def _key_lines(edits: Edits, board: Board) -> Iterator[str]:
             yield str(key)
 
 
-def _node_lines(edits: Edits, board: Board) -> Iterator[str]:
-    nodes = board.history.nodes
+def _node_lines(edits: Edits, roster_store: RosterStore) -> Iterator[str]:
+    nodes = roster_store.history.nodes
     leaving = {
         key: f"node {nodes[key].name} ({_EXITS[Exit.in_edits(edits, key)]})"
         for key in edits.removed

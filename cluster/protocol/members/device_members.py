@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.epoch import Epoch
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Member
 
 __all__ = ["beside", "client_name", "parts_of"]
@@ -16,13 +16,13 @@ def client_name(node: str) -> str:
     return f"{node[:24]}-client"
 
 
-def beside(board: Board, node: bytes) -> tuple[Member, ...]:
+def beside(roster_store: RosterStore, node: bytes) -> tuple[Member, ...]:
     """Return the clients and coordinators that have ever run on the device of the node with this identity key.
 
     They are named after its seat. A successor keeps that name on another device, so the name says where a party
     runs only if it joined together with the node. A node that took a new seed phrase has kept its device.
     """
-    line = list(board.history.current.line())
+    line = list(roster_store.history.current.line())
     joined = next((epoch for epoch in reversed(line) if node in epoch.nodes.present), None)
     if joined is None:
         return ()
@@ -30,14 +30,14 @@ def beside(board: Board, node: bytes) -> tuple[Member, ...]:
     members = joined.members.values() if joined.parent is None else joined.edits.added
     own = (m for m in members if m.name in names and m.kind in {"client", "coordinator"})
     renewed = (n.replaces for n in joined.edits.nodes if n.entry.identity == node)
-    kept = (m for key in renewed if key and key in joined.edits.renewed for m in beside(board, key))
+    kept = (m for key in renewed if key and key in joined.edits.renewed for m in beside(roster_store, key))
     return (*kept, *own)
 
 
-def parts_of(board: Board, key: bytes) -> tuple[bytes, ...]:
+def parts_of(roster_store: RosterStore, key: bytes) -> tuple[bytes, ...]:
     """Return the keys of the clients and coordinators on a node's device, or of a person's clients."""
-    roster = board.roster
-    parts = [member.identity for member in beside(board, key)] if roster.node(key) else []
+    roster = roster_store.roster
+    parts = [member.identity for member in beside(roster_store, key)] if roster.node(key) else []
     if roster.person(key):
         parts += (client.identity for client in roster.clients if client.person == roster.name_of(key))
     return tuple(part for part in dict.fromkeys(parts) if roster.role_of(part))

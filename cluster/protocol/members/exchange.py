@@ -1,4 +1,4 @@
-"""Brings two boards level: what one lists, what it offers the other, and what it accepts.
+"""Brings two roster stores level: what one lists, what it offers the other, and what it accepts.
 
 The result of accepting is records, which the caller stores and applies one by one.
 """
@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from cluster.protocol.members.attempt import Said
-from cluster.protocol.members.board import Board, Signed, Versioned
 from cluster.protocol.members.finality import final_rival
 from cluster.protocol.members.history import id_of
 from cluster.protocol.members.quorum import counted_signatures, majority, suffices_with
+from cluster.protocol.members.roster_store import RosterStore, Signed, Versioned
 from cluster.protocol.members.statements import (
     LINK,
     MAX_SERIAL,
@@ -51,7 +51,7 @@ _COUNTDOWN_SLOT = b"countdn:"
 
 
 Store = Callable[[Body], None]
-"""Stores a record and applies it to the board at once."""
+"""Stores a record and applies it to the roster store at once."""
 
 Item = Link | Statement
 
@@ -64,22 +64,30 @@ class Offer:
     statements: tuple[Statement, ...] = ()
 
 
-def catalogue(board: Board, *, with_statements: bool, with_countdowns: bool = False) -> dict[Held, Item]:
-    """Return what a board can offer, in the order in which it must be sent.
+def catalogue(
+    roster_store: RosterStore, *, with_statements: bool, with_countdowns: bool = False
+) -> dict[Held, Item]:
+    """Return what a roster store can offer, in the order in which it must be sent.
 
     Clients and viewers get only links, and the countdowns for those that a wallet still waits for.
     """
-    history = board.history
+    history = roster_store.history
     needed = history.needed_links()
     links = [(key, link) for key, link in history.losers_first() if key in needed]
     links += (pair for chain in history.shares.values() for pair in chain.needed_links())
     items: dict[Held, Item] = {_held_link(key, link): link for key, link in links}
     if with_statements:
-        items |= {held_statement(s): s.statement for s in _proposals_and_votes(board)}
-        items |= {Held(said.id[:16], 0, said.id[16:]): said.statement for said in board.dealings.live()}
-    for key in board.open if with_countdowns else ():
-        if with_statements or board.linked(key):
-            countdowns = (said for said in board.countdowns(key).values() if board.roster.node(said.author))
+        items |= {held_statement(s): s.statement for s in _proposals_and_votes(roster_store)}
+        items |= {
+            Held(said.id[:16], 0, said.id[16:]): said.statement for said in roster_store.dealings.live()
+        }
+    for key in roster_store.open if with_countdowns else ():
+        if with_statements or roster_store.linked(key):
+            countdowns = (
+                said
+                for said in roster_store.countdowns(key).values()
+                if roster_store.roster.node(said.author)
+            )
             items |= {held_statement(said): said.statement for said in countdowns}
     return dict(list(items.items())[:MAX_INVENTORY])
 
@@ -97,30 +105,30 @@ def is_countdown(statement: Statement) -> bool:
         return False
 
 
-def _proposals_and_votes(board: Board) -> Iterator[Signed[Proposal | Vote]]:
+def _proposals_and_votes(roster_store: RosterStore) -> Iterator[Signed[Proposal | Vote]]:
 
-    votes = (vote for change in board.open.values() for vote in board.votes(change.id).values())
-    statements: tuple[Signed[Proposal | Vote], ...] = (*board.proposals.values(), *votes)
-    return (signed for signed in statements if board.hears(signed.author))
+    votes = (vote for change in roster_store.open.values() for vote in roster_store.votes(change.id).values())
+    statements: tuple[Signed[Proposal | Vote], ...] = (*roster_store.proposals.values(), *votes)
+    return (signed for signed in statements if roster_store.hears(signed.author))
 
 
-def optional_slots(board: Board, listed: set[bytes]) -> set[bytes]:
+def optional_slots(roster_store: RosterStore, listed: set[bytes]) -> set[bytes]:
     """Return the inventory keys of the statements that can stop no change at a node which lists these keys.
 
     A node outside some wallet never accepts those that only this wallet still needs.
     """
-    slots = {said.id[:16] for said in board.dealings.live()}
+    slots = {said.id[:16] for said in roster_store.dealings.live()}
     # A node that still has a change open lists at least its own vote on it.
     finished = {
         key
-        for key in filter(board.linked, board.open)
-        if listed.isdisjoint(_slot(node.identity, key) for node in board.roster.nodes)
+        for key in filter(roster_store.linked, roster_store.open)
+        if listed.isdisjoint(_slot(node.identity, key) for node in roster_store.roster.nodes)
     }
-    for signed in _proposals_and_votes(board):
+    for signed in _proposals_and_votes(roster_store):
         if isinstance(signed.body, Vote):
             is_optional = signed.body.answer != Answer.NO or signed.body.proposal_id in finished
         else:
-            is_optional = not board.history.current.has(signed.author)
+            is_optional = not roster_store.history.current.has(signed.author)
         if is_optional:
             slots.add(held_statement(signed).key)
     return slots - listed
@@ -174,19 +182,19 @@ def _fitting(items: Iterable[Item]) -> int:
     return count
 
 
-def everything(board: Board, *, with_statements: bool = True) -> Offer:
-    """Return all that a board can offer, for a file or a newcomer."""
-    items = catalogue(board, with_statements=with_statements, with_countdowns=True).values()
-    share_links = (link for chain in board.history.shares.values() for link in chain.links.values())
+def everything(roster_store: RosterStore, *, with_statements: bool = True) -> Offer:
+    """Return all that a roster store can offer, for a file or a newcomer."""
+    items = catalogue(roster_store, with_statements=with_statements, with_countdowns=True).values()
+    share_links = (link for chain in roster_store.history.shares.values() for link in chain.links.values())
     return Offer(
-        (*_roster_links(board), *share_links),
+        (*_roster_links(roster_store), *share_links),
         tuple(item for item in items if isinstance(item, Statement)),
     )
 
 
-def _roster_links(board: Board) -> Iterator[Link]:
+def _roster_links(roster_store: RosterStore) -> Iterator[Link]:
     """Yield the roster links, losers first, so that a reader ends in the same final epoch even after a split."""
-    history = board.history
+    history = roster_store.history
     rivals = []
     for key, link in history.losers_first():
         if history.is_final_rival(history.epochs[key], link):
@@ -197,7 +205,7 @@ def _roster_links(board: Board) -> Iterator[Link]:
     yield from rivals[:1]
 
 
-def accept(board: Board, offer: Offer, wall_ms: int, store: Store) -> tuple[str, ...]:
+def accept(roster_store: RosterStore, offer: Offer, wall_ms: int, store: Store) -> tuple[str, ...]:
     """Verify and store what is new in an offer. Return why any link was left out.
 
     An honest peer may offer what this device cannot use, such as a vote on a proposal that has been replaced.
@@ -205,40 +213,46 @@ def accept(board: Board, offer: Offer, wall_ms: int, store: Store) -> tuple[str,
     faults = []
     for offered in offer.links:
         try:
-            link = board.history.verified(offered)
+            link = roster_store.history.verified(offered)
         except RosterError as error:
             faults.append(str(error))
             continue
         if link is not None:
             store(LinkRecord(wall_ms, link))
-    if faults and board.history.split is None and (rival := final_rival(board.history, offer.links)):
+    if (
+        faults
+        and roster_store.history.split is None
+        and (rival := final_rival(roster_store.history, offer.links))
+    ):
         store(RosterSplit(wall_ms, rival))
     for statement in offer.statements:
-        if _is_news(board, statement, wall_ms):
+        if _is_news(roster_store, statement, wall_ms):
             store(StatementRecord(wall_ms, statement))
     return tuple(faults)
 
 
-def _is_news(board: Board, statement: Statement, wall_ms: int) -> bool:
-    if not board.hears(statement.author) and not board.history.is_coordinator(statement.author):
+def _is_news(roster_store: RosterStore, statement: Statement, wall_ms: int) -> bool:
+    if not roster_store.hears(statement.author) and not roster_store.history.is_coordinator(statement.author):
         return False
     try:
         body = read_statement(statement)
     except ValueError:
         return False
     if not isinstance(body, Proposal | Vote | Countdown):
-        is_authentic = board.dealings.is_live(body.topic) and board.history.signatures.is_authentic(statement)
-        return is_authentic and board.dealings.admits(Said(statement_id(statement), statement, body))
-    if not board.hears(statement.author):
+        is_authentic = roster_store.dealings.is_live(
+            body.topic
+        ) and roster_store.history.signatures.is_authentic(statement)
+        return is_authentic and roster_store.dealings.admits(Said(statement_id(statement), statement, body))
+    if not roster_store.hears(statement.author):
         return False
-    if not isinstance(body, Proposal) and body.proposal_id not in board.open:
+    if not isinstance(body, Proposal) and body.proposal_id not in roster_store.open:
         return False
-    if isinstance(body, Countdown) and board.roster.node(statement.author) is None:
+    if isinstance(body, Countdown) and roster_store.roster.node(statement.author) is None:
         return False
-    old = board.replaced_by(statement, body)
+    old = roster_store.replaced_by(statement, body)
     if old is not None and (old.rank >= (body.serial, statement_id(statement)) or old.is_crowded(wall_ms)):
         return False
-    return board.history.signatures.is_authentic(statement)
+    return roster_store.history.signatures.is_authentic(statement)
 
 
 def next_serial(old: Versioned | None, wall_ms: int) -> int:
@@ -252,47 +266,49 @@ def next_serial(old: Versioned | None, wall_ms: int) -> int:
     return old.body.serial + 1
 
 
-def publish(board: Board, body: StatementBody, identity: Identity, wall_ms: int, store: Store) -> bytes:
+def publish(
+    roster_store: RosterStore, body: StatementBody, identity: Identity, wall_ms: int, store: Store
+) -> bytes:
     """Sign and store this device's own statement, and return its id."""
-    statement = board.history.signatures.statement(body, identity)
+    statement = roster_store.history.signatures.statement(body, identity)
     store(StatementRecord(wall_ms, statement))
     return statement_id(statement)
 
 
-def assembled(board: Board, proofs: Callable[[], Iterable[WalletProof]]) -> Iterator[Link]:
+def assembled(roster_store: RosterStore, proofs: Callable[[], Iterable[WalletProof]]) -> Iterator[Link]:
     """Yield the links that the signatures in votes complete or add to. `proofs` lists the finished wallets."""
-    history = board.history
-    for change in list(board.open.values()):
+    history = roster_store.history
+    for change in list(roster_store.open.values()):
         by_parent: dict[bytes, list[NodeSignature]] = {}
-        for author, vote in board.votes(change.id).items():
+        for author, vote in roster_store.votes(change.id).items():
             if (endorsement := vote.body.endorsement) and author in history.nodes:
                 by_parent.setdefault(endorsement.parent, []).append(
                     NodeSignature(author, endorsement.signature)
                 )
         for parent in sorted(by_parent.keys() & history.epochs.keys()):
             link = Link(parent, history.epochs[parent].number + 1, change.statement, ())
-            if complete := _completed(board, link, change.body.edits, by_parent[parent], proofs):
+            if complete := _completed(roster_store, link, change.body.edits, by_parent[parent], proofs):
                 yield complete
 
 
-def assembled_shares(board: Board) -> Iterator[Link]:
-    """Yield the share links that the certificates on a board complete."""
-    for attempt in list(board.dealings.attempts.values()):
+def assembled_shares(roster_store: RosterStore) -> Iterator[Link]:
+    """Yield the share links that the certificates on a roster store complete."""
+    for attempt in list(roster_store.dealings.attempts.values()):
         try:
-            if (link := attempt.link()) and (verified := board.history.verified(link)):
+            if (link := attempt.link()) and (verified := roster_store.history.verified(link)):
                 yield verified
         except RosterError:
             continue
 
 
 def _completed(
-    board: Board,
+    roster_store: RosterStore,
     link: Link,
     edits: Edits,
     offered: list[NodeSignature],
     proofs: Callable[[], Iterable[WalletProof]],
 ) -> Link | None:
-    history, key = board.history, id_of(link)
+    history, key = roster_store.history, id_of(link)
     known = history.links.get(key)
     fresh = [signed for signed in offered if known is None or signed not in known.signatures]
     valid = tuple(signed for signed in fresh if history.signatures.verifies(LINK, key, signed))

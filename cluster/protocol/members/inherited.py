@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.history import History
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Answer
 
 
@@ -25,17 +25,21 @@ def inherited_changes(history: History, me: bytes, approved: Collection[bytes]) 
     return frozenset(key for key in changes if key in approved or seat & history.signers(key))
 
 
-def links_to_sign(board: Board, inherited: Collection[bytes]) -> Iterator[bytes]:
+def links_to_sign(roster_store: RosterStore, inherited: Collection[bytes]) -> Iterator[bytes]:
     """Yield the ids of the inherited links that lack signatures only in wallets which this node helped to make.
 
     A wallet that is older than this node needs its owner's approval and the delay, as for any change. A change that
     its owner has refused is left out.
     """
-    own = {c.name for c in board.charters.values() if c.participants({board.me})}
-    for change in board.open.values():
-        vote = board.votes(change.id).get(board.me)
+    own = {c.name for c in roster_store.charters.values() if c.participants({roster_store.me})}
+    for change in roster_store.open.values():
+        vote = roster_store.votes(change.id).get(roster_store.me)
         is_refused = vote is not None and vote.body.answer is Answer.NO
-        if change.id in inherited and not is_refused and board.me not in board.history.signers(change.id):
-            short, link = board.short_wallets(change), board.linked(change.id)
+        if (
+            change.id in inherited
+            and not is_refused
+            and roster_store.me not in roster_store.history.signers(change.id)
+        ):
+            short, link = roster_store.short_wallets(change), roster_store.linked(change.id)
             if link is not None and short and short.keys() <= own:
                 yield link

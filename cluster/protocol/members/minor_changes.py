@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, Member, NodeEdits
 
 if TYPE_CHECKING:
     from policy.profile.profile import Profile
 
 
-def is_minor(edits: Edits, board: Board, profiles: Collection[Profile]) -> bool:
+def is_minor(edits: Edits, roster_store: RosterStore, profiles: Collection[Profile]) -> bool:
     """Return True if a change concerns only viewers, coordinators and clients that no policy tells apart."""
     if isinstance(edits, NodeEdits):
         return False
-    current = board.history.current
+    current = roster_store.history.current
     known = {**current.former, **current.members}
     parties = (*edits.added, *(known[key] for key in edits.removed))
     return not edits.resumed and not any(_is_named(party, edits, profiles) for party in parties)

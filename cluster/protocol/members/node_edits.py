@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import (
     MAX_RESHARED,
     MAX_SERIAL,
@@ -29,7 +29,7 @@ _FIRST_HOUR = 472_000
 
 
 def node_edits(
-    board: Board,
+    roster_store: RosterStore,
     wall_ms: int,
     origins: Iterable[Origin],
     *,
@@ -49,7 +49,7 @@ def node_edits(
     """
     leaving = leaving or {}
     is_of_all = not leaving or any(new.replaces is None for new in joining)
-    concerned = (origin for origin in origins if is_of_all or _has_held(board, origin, leaving))
+    concerned = (origin for origin in origins if is_of_all or _has_held(roster_store, origin, leaving))
     left = {way: tuple(key for key in leaving if leaving[key] is way) for way in Exit}
     edits = NodeEdits(
         added=others.added,
@@ -61,29 +61,29 @@ def node_edits(
         stolen=left[Exit.STOLEN],
         renewed=left[Exit.RENEWED],
         wallets=tuple(Resharing(origin, t) for origin in concerned)[:MAX_RESHARED],
-        number=next_number(board, wall_ms),
+        number=next_number(roster_store, wall_ms),
     )
-    if any(map(is_channel_wallet, board.charters.values())):
+    if any(map(is_channel_wallet, roster_store.charters.values())):
         from cluster.protocol.members.channel_changes import without_unsafe
 
-        edits = without_unsafe(board, edits)
+        edits = without_unsafe(roster_store, edits)
     while edits.wallets and len(encode(proposal_of(MAX_SERIAL, edits))) > MAX_STATEMENT_BYTES:
         edits = replace(edits, wallets=edits.wallets[:-1])
     return edits
 
 
-def next_number(board: Board, wall_ms: int) -> int:
+def next_number(roster_store: RosterStore, wall_ms: int) -> int:
     """Return the number for a new change of nodes.
 
     It follows the clock, so that it also exceeds that of a withdrawn change which only its dealers remember.
     """
-    highest = highest_number(board.history.current.targets)
-    wanted = max(wall_ms // 3_600_000 - _FIRST_HOUR, board.highest_number + 1, highest + 1)
+    highest = highest_number(roster_store.history.current.targets)
+    wanted = max(wall_ms // 3_600_000 - _FIRST_HOUR, roster_store.highest_number + 1, highest + 1)
     return min(wanted, highest + MAX_NUMBER_STEP)
 
 
-def _has_held(board: Board, origin: Origin, keys: Collection[bytes]) -> bool:
-    target = board.history.current.targets.get(origin.key_id)
+def _has_held(roster_store: RosterStore, origin: Origin, keys: Collection[bytes]) -> bool:
+    target = roster_store.history.current.targets.get(origin.key_id)
     return any(
         key in (origin.members if target is None else (*target.holders, *target.exits)) for key in keys
     )

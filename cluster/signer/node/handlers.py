@@ -136,7 +136,7 @@ class Handlers:
             self.beats,
             anchored,
             records,
-            lambda: self.members.board.history,
+            lambda: self.members.roster_store.history,
         )
         self.signing = SigningHandler(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
         self.chain = ChainHandler(judge, wallets, self.signing.tickets, roster.network)
@@ -153,7 +153,7 @@ class Handlers:
         self.members = MemberHandler(roster, identity, judge, self.beats, wallets, self._wallet_proofs)
         self.dealing = DealingHandler(roster, identity, vault, judge, self.members, self.keygen, self.heads)
         self.settings = SettingsKeeper(vault)
-        self._lies = LieWatch(self.members.board)
+        self._lies = LieWatch(self.members.roster_store)
         self.courier = Courier()
         self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""
@@ -201,7 +201,7 @@ class Handlers:
     @property
     def next_roster(self) -> Roster | None:
         """The roster with which this node must be rebuilt from its records, or None while its own is current."""
-        roster = self.members.board.roster
+        roster = self.members.roster_store.roster
         return None if roster is self.roster or roster == self.roster else roster
 
     def take_over(self, previous: Handlers) -> None:

@@ -122,7 +122,7 @@ class Node(Handlers):
                 self.members.obey(answer, turn)
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, MembersImported):
-                accept(self.members.board, answer.offer, now.wall_ms, turn.store)
+                accept(self.members.roster_store, answer.offer, now.wall_ms, turn.store)
             elif isinstance(answer, SetShadow | AddressesUsed):
                 self._store_setting(answer, turn)
             else:

@@ -182,14 +182,14 @@ def test_commands_without_a_wallet_keep_the_ordinary_one(home, at_home):
 
 
 def test_a_channel_wallet_is_neither_moved_nor_a_successor(home):
-    board, book = home.world.client.board, home.world.client.book
-    assert plan_move(board, book, "", Wishes()).old.charter.name == "vault"
+    roster_store, book = home.world.client.roster_store, home.world.client.book
+    assert plan_move(roster_store, book, "", Wishes()).old.charter.name == "vault"
     for name, wishes, code in (
         ("channels", Wishes(), "channel-wallet-fixed"),
         ("", Wishes("channels"), "invalid-successor"),
     ):
         with pytest.raises(UsageError) as caught:
-            plan_move(board, book, name, wishes)
+            plan_move(roster_store, book, name, wishes)
         assert caught.value.code == code
 
 

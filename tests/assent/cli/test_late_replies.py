@@ -161,7 +161,7 @@ def test_a_treasurer_who_proposes_a_change_of_members_is_told_of_the_spare_optio
     world.look_up("ann")
     world.propose_members("ann", world.edits(removed=["cara"], spares=spares))
     world.look_up("ann")
-    [change] = members_shown(world.board("ann"), wall_ms=world.now.wall_ms).changes
+    [change] = members_shown(world.roster_store("ann"), wall_ms=world.now.wall_ms).changes
     assert ("propose it again with `--spare node2`" in change_text(change)) == is_advised
 
 
@@ -171,14 +171,14 @@ def test_a_change_without_a_delay_gets_no_advice_about_the_spare(world, proposer
     world.look_up("ann")
     world.propose_members(proposer, world.edits(standby))
     world.look_up("ann")
-    [change] = members_shown(world.board(proposer), wall_ms=world.now.wall_ms).changes
+    [change] = members_shown(world.roster_store(proposer), wall_ms=world.now.wall_ms).changes
     assert (change.own, change.may_be_spares) == (True, ())
     assert "delay is long" not in change_text(change)
 
 
 def test_the_inbox_notes_no_change_that_it_asks_about_in_any_words(world, monkeypatch):
     world.propose_members("node0", world.edits(removed=["cara"]))
-    shown, notes = members_shown(world.board("node1"), wall_ms=world.now.wall_ms), []
+    shown, notes = members_shown(world.roster_store("node1"), wall_ms=world.now.wall_ms), []
     news = [it._replace(text="in other words") for it in member_news(shown) if it.change_id]
     inbox = SimpleNamespace(member_changes=shown.changes, members=shown)
     monkeypatch.setattr(node_inbox, "member_news", lambda _: news)

@@ -32,10 +32,15 @@ def world():
     theft = world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=Exit.STOLEN)
     theft = replace(theft, wallets=tuple(w for w in theft.wallets if w.origin.name == "vault"))
     world.theft = world.change_nodes(theft, OPEN, "node0", "node2").hex()
-    growth, board = world.node_edits("node0", world.new_node("office"), t=3), world.board("node0")
+    growth, roster_store = (
+        world.node_edits("node0", world.new_node("office"), t=3),
+        world.roster_store("node0"),
+    )
     known = {"later": {"node0": profile_of_text(OPEN)}}
-    world.reviews = [effects(board, growth, policies, now_ms=world.now.wall_ms) for policies in (known, {})]
-    world.warnings = node_change(board, growth).warnings
+    world.reviews = [
+        effects(roster_store, growth, policies, now_ms=world.now.wall_ms) for policies in (known, {})
+    ]
+    world.warnings = node_change(roster_store, growth).warnings
     proposal = world.propose_members("node0", growth)
     world.vote(proposal, "new1")
     world.wait(15 * DAY_MS)
@@ -59,7 +64,9 @@ def run_at(world, seat, monkeypatch, *words):
     """Run a member command at a terminal, with a voter that can only read."""
     cluster = cluster_at(world, seat)
     voter = SimpleNamespace(
-        board=lambda: cluster.board, shown=lambda: cluster.shown, origins=lambda: cluster.origins
+        roster_store=lambda: cluster.roster_store,
+        shown=lambda: cluster.shown,
+        origins=lambda: cluster.origins,
     )
     monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True))
     monkeypatch.setattr(commands, "as_voter", lambda call: nullcontext(voter))

@@ -87,8 +87,8 @@ def run_on(world, seat, monkeypatch, *words):
         deeds.append(args)
         raise UsageError("stopped")
 
-    voter = SimpleNamespace(board=lambda: world.board(seat))
-    monkeypatch.setattr(replacing, "known_board", lambda datadir: world.board(seat))
+    voter = SimpleNamespace(roster_store=lambda: world.roster_store(seat))
+    monkeypatch.setattr(replacing, "known_roster_store", lambda datadir: world.roster_store(seat))
     monkeypatch.setattr(replacing, "invite_nodes", deed)
     monkeypatch.setattr(commands, "as_voter", lambda call: nullcontext(voter))
     monkeypatch.setattr(commands, "answer_theft", deed)
@@ -117,7 +117,7 @@ def test_a_repeat_names_the_open_change_and_holds_up_no_freeze(
 def test_a_short_delay_warns_that_a_node_which_is_switched_off_lengthens_it():
     world = started()
     propose(world, world.node_edits("node0"))
-    world.vote(world.board("node0").proposals[world.key("node0")].id, "node1")
+    world.vote(world.roster_store("node0").proposals[world.key("node0")].id, "node1")
     [change] = shown(world).changes
     assert "to do: keep node2 on until then, or approve there" in change_text(change)
 
@@ -148,7 +148,7 @@ def test_nothing_is_called_final_or_done_while_a_change_of_nodes_is_unfinished()
 def test_a_backup_speaks_of_shares_only_if_they_changed_and_calls_only_the_present_ones_final(replaced):
     def said_of(backup):
         events = []
-        report_epoch(Path("copy"), backup, replaced.board("node0").history, events.append)
+        report_epoch(Path("copy"), backup, replaced.roster_store("node0").history, events.append)
         return " ".join(event.describe() for event in events)
 
     assert said_of(backup_at(replaced, "later")) == ""
@@ -170,12 +170,12 @@ def test_thaw_checks_the_wallet_before_it_asks(replaced, terminal, monkeypatch, 
 
 def test_a_threshold_that_is_too_high_names_the_highest(replaced):
     with pytest.raises(UsageError, match="--threshold of at most 3, or add nodes"):
-        check_proposal(replaced.board("node0"), refreshment(cluster_at(replaced), "vault", 9), ())
+        check_proposal(replaced.roster_store("node0"), refreshment(cluster_at(replaced), "vault", 9), ())
 
 
 def test_the_line_about_a_spare_says_when_it_must_be_on(replaced):
     edits = replaced.node_edits("node0", spares=["node2"])
-    assert "must be on afterwards" in list(lines(edits, replaced.board("node0")))[-1]
+    assert "must be on afterwards" in list(lines(edits, replaced.roster_store("node0")))[-1]
 
 
 def test_untested_shares_come_with_the_command_that_tests_them():
@@ -185,7 +185,7 @@ def test_untested_shares_come_with_the_command_that_tests_them():
 def test_a_command_states_the_limit_once(proposed, capsys):
     voter = SimpleNamespace(
         check=lambda edits: None,
-        board=lambda: proposed.board("node2"),
+        roster_store=lambda: proposed.roster_store("node2"),
         shown=lambda: shown(proposed, "node2"),
         wait=lambda until, seconds: shown(proposed, "node2"),
         propose=lambda edits: bytes.fromhex(shown(proposed).changes[0].id),
@@ -200,7 +200,7 @@ def test_a_command_states_the_limit_once(proposed, capsys):
 
 def voter_at(world, seat):
     return SimpleNamespace(
-        board=lambda: world.board(seat),
+        roster_store=lambda: world.roster_store(seat),
         shown=lambda: shown(world, seat),
         wait=lambda until, seconds: shown(world, seat),
     )
@@ -254,7 +254,7 @@ def test_the_proposer_is_told_first_of_a_recovered_holder_even_if_that_is_off(tm
 
 
 def restored(world, seat, edits):
-    return restored_holders(heads_facts(world.node(seat), world.now), world.board(seat), edits)
+    return restored_holders(heads_facts(world.node(seat), world.now), world.roster_store(seat), edits)
 
 
 @pytest.mark.parametrize("is_needed", [False, True])
@@ -263,7 +263,7 @@ def test_a_spare_is_offered_only_if_the_others_are_enough(is_needed, monkeypatch
     edits = replacement(world) if is_needed else world.node_edits("node0")
     said = []
     call = SimpleNamespace(output=SimpleNamespace(talk=said.append))
-    voter = SimpleNamespace(board=lambda: world.board("node0"), shown=lambda: shown(world))
+    voter = SimpleNamespace(roster_store=lambda: world.roster_store("node0"), shown=lambda: shown(world))
     monkeypatch.setattr(voting, "disconnected_nodes", lambda *_: ("node2",))
     monkeypatch.setattr(voting, "phones_of", lambda _: ())
     monkeypatch.setattr("click.confirm", lambda *_, **__: True)

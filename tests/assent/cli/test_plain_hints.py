@@ -48,7 +48,7 @@ def test_only_a_computer_that_is_really_off_may_be_a_spare(tmp_path, monkeypatch
     )
     monkeypatch.setattr(voting, "absent_nodes", absent)
     monkeypatch.setattr(voting, "air_gapped_of", lambda _: ())
-    monkeypatch.setattr(NodeVoter, "board", lambda _: None)
+    monkeypatch.setattr(NodeVoter, "roster_store", lambda _: None)
     monkeypatch.setattr(voting, "is_needed", lambda *_: False)
     monkeypatch.setattr(voting, "spare_keys", lambda _, names: [name.encode() for name in names])
     monkeypatch.setattr(click, "confirm", lambda question, err: not asked.append(question.split()[0]))

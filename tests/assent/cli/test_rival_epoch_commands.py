@@ -12,7 +12,7 @@ from worlds.seeded import SeededNodeWorld, datadir_in, recovered
 from assent.cli.commands import run
 from assent.node import Node
 from cluster.admin.member_files import write_members_file
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.members import LinkRecord
 
@@ -31,9 +31,9 @@ def device(tmp_path, capsys):
         return code, json.loads(capsys.readouterr().out or "{}")
 
     def take(link):
-        board = Board(world.roster, b"")
-        board.apply(LinkRecord(0, link))
-        (tmp_path / "members.json").write_text(write_members_file(board))
+        roster_store = RosterStore(world.roster, b"")
+        roster_store.apply(LinkRecord(0, link))
+        (tmp_path / "members.json").write_text(write_members_file(roster_store))
         return command("member", "import", str(tmp_path / "members.json"))
 
     unlock = "--passphrase-file", str(tmp_path / "passphrase")
@@ -43,7 +43,7 @@ def device(tmp_path, capsys):
 def test_a_members_file_from_the_other_side_of_a_split_fails_the_doctor(device, monkeypatch):
     monkeypatch.setattr("assent._device.checks.doctor._check_backend", lambda *_: ())
     world = device.world
-    forger, first = Forger(world, world.node_names), world.board("coord").history.current
+    forger, first = Forger(world, world.node_names), world.roster_store("coord").history.current
     edits = [world.edits(world.newcomer(name, "viewer")) for name in "ab"]
     ours, theirs = (forger.link(forger.proposal("node0", change), first) for change in edits)
     _, before = device.take(ours)

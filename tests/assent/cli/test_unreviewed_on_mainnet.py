@@ -72,9 +72,11 @@ def voter_at(world, seat, monkeypatch):
 
 
 def has_approved(world, seat):
-    board = world.board(seat)
-    votes = (board.votes(change).get(board.me) for change in board.open)
-    return board.me in board.proposals or any(vote and vote.body.answer is Answer.YES for vote in votes)
+    roster_store = world.roster_store(seat)
+    votes = (roster_store.votes(change).get(roster_store.me) for change in roster_store.open)
+    return roster_store.me in roster_store.proposals or any(
+        vote and vote.body.answer is Answer.YES for vote in votes
+    )
 
 
 @pytest.mark.parametrize("seat", ["node1", "ann"])
@@ -104,7 +106,7 @@ def test_a_program_that_skips_the_prompt_is_refused(world, monkeypatch, seat):
 @pytest.mark.parametrize("typed", ["yes", "unreviewed"])
 def test_an_invitation_needs_it_first_and_passes_it_on(world, monkeypatch, typed):
     def invite(invitation, host):
-        inviter = SimpleNamespace(check_unchanged=lambda board: None, proposed=lambda statement: None)
+        inviter = SimpleNamespace(check_unchanged=lambda roster_store: None, proposed=lambda statement: None)
         invitation._propose(inviter, world.node_edits("node0", world.new_node("office")))
         raise InterruptedError
 
@@ -127,7 +129,7 @@ def test_a_new_computer_or_air_gapped_signer_must_type_it(world, monkeypatch, ty
     monkeypatch.setattr("click.confirm", lambda *args, **more: True)
     edits = world.node_edits("node0", world.new_node("new2", replaces="node2"), node2=Exit.LOST)
     plan = SimpleNamespace(proposal=SimpleNamespace(edits=edits), policies=(policy(),))
-    assert accepts_terms(command(), plan, world.board("node0")) == (typed == "unreviewed")
+    assert accepts_terms(command(), plan, world.roster_store("node0")) == (typed == "unreviewed")
 
 
 def policy():

@@ -13,7 +13,7 @@ import pytest
 from worlds.codes import has_code
 from worlds.renewing import RenewingWorld
 
-from assent._client.members.boards import known_board, known_members
+from assent._client.members.roster_stores import known_members, known_roster_store
 from assent._device.directory.locating import RETIRED
 from assent._device.renewal.renewal import delete_retired
 from cluster.admin.member_views import members_shown
@@ -78,10 +78,10 @@ def test_a_second_process_is_refused_at_once(node, monkeypatch):
 def test_a_lock_that_stays_is_reported(node, monkeypatch):
     monkeypatch.setattr(parties, "UNSERVED_LOCK_TIMEOUT_S", 0.1)
     with node.lock(), pytest.raises(StateError, check=has_code("datadir-in-use")):
-        known_board(node)
+        known_roster_store(node)
 
 
-@pytest.mark.parametrize("read", [known_board, known_members])
+@pytest.mark.parametrize("read", [known_roster_store, known_members])
 def test_the_records_answer_for_a_node_that_stops_before_it_replies(node, read):
     lock, listener = node.lock(), listen(node.control_socket, 8)
     listener.setblocking(True)
@@ -98,7 +98,7 @@ def test_the_records_answer_for_a_node_that_stops_before_it_replies(node, read):
 
 
 def test_a_node_that_was_starting_answers_itself(world, node):
-    shown, servers = members_shown(world.board("node1")), []
+    shown, servers = members_shown(world.roster_store("node1")), []
 
     def answer():
         while not is_read.is_set():

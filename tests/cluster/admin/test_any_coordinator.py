@@ -306,7 +306,7 @@ def test_only_the_client_that_was_asked_is_believed(world, asked):
 def changed(world, edits):
     world.vote(world.propose_members("node0", edits), "node1")
     assert world.epochs() == {2}
-    return world.board("node1").roster
+    return world.roster_store("node1").roster
 
 
 def test_removing_the_first_coordinator_changes_no_devices_client(world):

@@ -38,7 +38,7 @@ def company():
 
 def refusal(world, edits, known, node="home"):
     try:
-        check_effects(world.board(node), edits, known, now_ms=world.now.wall_ms)
+        check_effects(world.roster_store(node), edits, known, now_ms=world.now.wall_ms)
     except Refused as error:
         return error.code
     return None
@@ -53,7 +53,7 @@ def test_one_of_three_treasurers_may_go_and_a_second_only_with_a_successor(compa
 
 def test_the_screen_shows_that_a_single_loss_would_then_lock_the_wallet(company):
     edits = company.edits(removed=["tara"])
-    [effect] = effects(company.board("home"), edits, company.known, now_ms=company.now.wall_ms)
+    [effect] = effects(company.roster_store("home"), edits, company.known, now_ms=company.now.wall_ms)
     changed = [after for before, after in zip(effect.before, effect.after, strict=True) if before != after]
     assert any("lock" in line and "theo" in line and "tess" in line for line in changed)
     assert (effect.assumed, effect.warnings) == ("", ())
@@ -61,7 +61,7 @@ def test_the_screen_shows_that_a_single_loss_would_then_lock_the_wallet(company)
 
 def test_the_screen_says_that_a_newcomer_has_no_role(company):
     edits = company.edits(company.newcomer("cara", "person"))
-    [effect] = effects(company.board("home"), edits, company.known, now_ms=company.now.wall_ms)
+    [effect] = effects(company.roster_store("home"), edits, company.known, now_ms=company.now.wall_ms)
     assert "cara (no role)" in effect.after[0]
 
 
@@ -71,7 +71,7 @@ def test_a_guess_about_unknown_policies_warns_but_does_not_refuse(company):
         {"savings": {"home": company.known["savings"]["home"]}},
     )
     assert refusal(company, edits, own) is None
-    [effect] = effects(company.board("home"), edits, own, now_ms=company.now.wall_ms)
+    [effect] = effects(company.roster_store("home"), edits, own, now_ms=company.now.wall_ms)
     assert "office" in effect.assumed
     assert len(effect.warnings) == 1
 
@@ -79,7 +79,9 @@ def test_a_guess_about_unknown_policies_warns_but_does_not_refuse(company):
 def test_a_suspension_warns_only_if_the_rest_cannot_pay(company):
     def warnings(*names):
         return list(
-            suspension_warnings(company.board("home"), names, company.known, now_ms=company.now.wall_ms)
+            suspension_warnings(
+                company.roster_store("home"), names, company.known, now_ms=company.now.wall_ms
+            )
         )
 
     assert (len(warnings("tara")), len(warnings("tara", "theo"))) == (0, 1)
@@ -91,5 +93,5 @@ def test_the_last_way_to_change_is_kept_and_a_locked_wallet_can_still_change_mem
     name = world.make_wallet().charter.name
     known = {name: dict.fromkeys(world.node_names, profile_of_text(policy))}
     assert refusal(world, world.edits(removed=["ann"]), known, "node0") == code
-    with_client = removal(members_shown(world.board("node0")), ["ben"])
+    with_client = removal(members_shown(world.roster_store("node0")), ["ben"])
     assert with_client == world.edits(removed=["ben", "client"])

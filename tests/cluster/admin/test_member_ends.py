@@ -45,7 +45,7 @@ def shown(world: NodeWorld, seat: str) -> MemberChange:
         return change
     if seat != "coord":
         world.look_up(seat)
-    [change] = members_shown(world.board(seat), wall_ms=world.now.wall_ms).changes
+    [change] = members_shown(world.roster_store(seat), wall_ms=world.now.wall_ms).changes
     return change
 
 
@@ -61,10 +61,10 @@ def end_everywhere(world: NodeWorld, *nodes: str) -> ChangeEnd:
 
 def happens_at(world: NodeWorld, change_id: bytes, until_ms: int) -> None:
     world.wait(until_ms - world.now.wall_ms - 2 * MINUTE_MS)
-    assert not world.board("node0").linked(change_id)
+    assert not world.roster_store("node0").linked(change_id)
     assert shown(world, "node0").end.until_ms == pytest.approx(until_ms, abs=MINUTE_MS)
     world.wait(3 * MINUTE_MS)
-    assert world.board("node0").linked(change_id)
+    assert world.roster_store("node0").linked(change_id)
 
 
 def replacing_eva(world: NodeWorld, *spares: str) -> bytes:
@@ -80,7 +80,7 @@ def test_a_spare_that_must_sign_gets_the_act_and_then_the_true_date() -> None:
     edits = world.node_edits(
         "node0", world.new_node("next", replaces="node1"), spares=["node2"], node1=Exit.LOST
     )
-    assert is_needed(world.board("node0"), edits, [world.key("node2")])
+    assert is_needed(world.roster_store("node0"), edits, [world.key("node2")])
     change_id = world.propose_members("node0", edits)
     world.wait(2 * DAY_MS + HOUR_MS)
     assert end_everywhere(world, "node0") == ChangeEnd(None, (Act("approve-unseen", "node2", 2 * DAY_MS),))
@@ -111,7 +111,7 @@ def test_a_spare_that_must_sign_gets_the_act_and_then_the_true_date() -> None:
 
 def test_an_accepted_spare_may_stay_off() -> None:
     world = started("node2")
-    assert not is_needed(world.board("node0"), world.edits(removed=["eva"]), [world.key("node2")])
+    assert not is_needed(world.roster_store("node0"), world.edits(removed=["eva"]), [world.key("node2")])
     change_id = replacing_eva(world, "node2")
     end = end_everywhere(world, "node0", "node1")
     assert end.until_ms - world.now.wall_ms == pytest.approx(2 * DAY_MS, abs=MINUTE_MS)
@@ -180,9 +180,9 @@ def test_a_client_gets_the_date_at_which_a_change_reaches_its_wallet() -> None:
     world.make_wallet()
     change_id = replacing_eva(world)
     world.look_up("client")
-    assert not members_shown(world.board("client"), wall_ms=world.now.wall_ms).changes
+    assert not members_shown(world.roster_store("client"), wall_ms=world.now.wall_ms).changes
     world.wait(2 * DAY_MS)
-    assert world.board("node0").linked(change_id)
+    assert world.roster_store("node0").linked(change_id)
     assert (
         shown(world, "client").end == shown(world, "node0").end == ChangeEnd(None, (Act("approve", "node2"),))
     )
@@ -191,22 +191,22 @@ def test_a_client_gets_the_date_at_which_a_change_reaches_its_wallet() -> None:
 def test_a_false_countdown_shortens_no_delay_and_only_nodes_give_one() -> None:
     world = started()
     change_id = replacing_eva(world)
-    board = world.board("node0")
+    roster_store = world.roster_store("node0")
     lie = Countdown(99, change_id, world.now.wall_ms, 30 * DAY_MS, Answer.YES, False, Timing.CALENDAR)
     for liar in ("node2", "eva"):
-        statement = board.history.signatures.statement(lie, world.seats[liar].identity)
-        accept(board, Offer((), (statement,)), world.now.wall_ms, board.apply)
-    assert board.countdowns(change_id)[world.key("node2")].body == lie
-    assert world.key("eva") not in board.countdowns(change_id)
+        statement = roster_store.history.signatures.statement(lie, world.seats[liar].identity)
+        accept(roster_store, Offer((), (statement,)), world.now.wall_ms, roster_store.apply)
+    assert roster_store.countdowns(change_id)[world.key("node2")].body == lie
+    assert world.key("eva") not in roster_store.countdowns(change_id)
     world.wait(2 * DAY_MS - HOUR_MS)
-    assert not board.linked(change_id)
+    assert not roster_store.linked(change_id)
 
 
 def test_a_new_coordinator_exchanges_countdowns() -> None:
     world = started()
     replacing_eva(world)
-    board = world.board("node0")
-    assert sum(map(is_countdown, members_for(board, ()).statements)) == 3
+    roster_store = world.roster_store("node0")
+    assert sum(map(is_countdown, members_for(roster_store, ()).statements)) == 3
 
 
 def own_changes(world: NodeWorld) -> list:

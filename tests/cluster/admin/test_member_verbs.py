@@ -12,7 +12,7 @@ from assent.cli.commands import run
 from assent.node import Node
 from cluster.admin import member_requests as requests
 from cluster.admin.member_checks import change_with, removal, resumption
-from cluster.admin.member_files import board_of, write_members_file
+from cluster.admin.member_files import roster_store_of, write_members_file
 from cluster.admin.member_views import members_shown
 from cluster.admin.requests import Decide
 from cluster.coordinator.awaited import awaited
@@ -170,14 +170,14 @@ def test_a_person_is_suspended_with_their_clients(world):
 def test_a_node_and_an_approver_show_the_same_change_and_then_the_same_epoch(world):
     change = remove(world, "ben")
     world.vote(change, "ann", "eve", "node1")
-    [at_node], [at_eve] = shown(world, "node2").changes, members_shown(world.board("eve")).changes
+    [at_node], [at_eve] = shown(world, "node2").changes, members_shown(world.roster_store("eve")).changes
     assert at_node.approved == at_eve.approved == ("ann", "eve", "node0", "node1")
     assert (at_node.needs_answer, at_eve.needs_answer, at_node.delay.reasons) == (True, False, ())
     assert awaited(world.coordinator, world.now)[change] == {world.key("node2"), world.key("ben")}
     world.stop("node2")
     world.wait(14 * DAY_MS)
     world.look_up("eve")
-    for view in (shown(world), members_shown(world.board("eve"))):
+    for view in (shown(world), members_shown(world.roster_store("eve"))):
         assert (view.epoch, view.final, view.unacknowledged, view.changes) == (2, False, ("node2",), ())
         assert [member.name for member in view.former] == ["ben"]
     assert code_of(lambda: removal(shown(world), ["ben"])) == "member-removed"
@@ -192,7 +192,7 @@ def test_bad_input_has_a_stable_code_and_changes_nothing(world):
     assert code_of(lambda: resumption(view, ["ben"])) == "member-not-suspended"
     assert code_of(lambda: remove(world, "coord")) == "invalid-member-change"
     assert code_of(lambda: call(world, "node0", requests.ImportMembers("[]"))) == "invalid-members-file"
-    assert world.board("node0").is_empty
+    assert world.roster_store("node0").is_empty
     remove(world, "ben")
     assert code_of(lambda: remove(world, "eve")) == "member-change-open"
     assert shown(world).suspended == ("ben",)
@@ -208,22 +208,22 @@ def test_a_file_brings_a_node_that_no_coordinator_reaches_into_the_epoch(world):
     world.stop("coord")
     world.restart("node2")
     copy = call(world, "node0", requests.ExportMembers())
-    assert members_shown(board_of(copy)).members == shown(world).members
+    assert members_shown(roster_store_of(copy)).members == shown(world).members
     assert shown(world, "node2").epoch == 1
     assert call(world, "node2", requests.ImportMembers(copy.file)).epoch == 2
     assert world.node("node2").roster.role_of(world.key("dora")) == "client"
-    foreign = requests.ImportMembers(write_members_file(World().node("node0").members.board))
+    foreign = requests.ImportMembers(write_members_file(World().node("node0").members.roster_store))
     assert code_of(lambda: call(world, "node2", foreign)) == "foreign-members-file"
 
 
 def test_other_releases_are_named_and_a_refused_coordinator_stops_changes(world):
-    board, sync = world.board("node0"), world.node("node0").members.sync
+    roster_store, sync = world.roster_store("node0"), world.node("node0").members.sync
     sync.reported[world.key("coord")] = (
         OtherRelease(world.key("node2"), 1),
         OtherRelease(world.key("ann"), 1),
     )
     assert (shown(world).older_nodes, shown(world).can_change) == (("node2",), True)
-    alone = type(sync)(board, with_statements=lambda _: True)
+    alone = type(sync)(roster_store, with_statements=lambda _: True)
     alone.gate.refused[world.key("coord")] = 1
-    view = members_shown(board, alone)
+    view = members_shown(roster_store, alone)
     assert (view.older_coordinators, view.can_change) == (("coord",), False)

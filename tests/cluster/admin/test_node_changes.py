@@ -46,7 +46,7 @@ def known(text, names=THREE):
 
 def refusal(world, edits, policies):
     try:
-        check_effects(world.board("node0"), edits, policies, now_ms=world.now.wall_ms)
+        check_effects(world.roster_store("node0"), edits, policies, now_ms=world.now.wall_ms)
     except Refused as error:
         return error.code
     return None
@@ -70,7 +70,7 @@ def test_on_mainnet_a_node_proposes_and_approves_only_with_the_acknowledgement(m
         code_of(lambda: call(world, "node0", requests.ProposeMembers(edits), as_owner=True))
         == "invalid-field"
     )
-    assert world.board("node0").is_empty
+    assert world.roster_store("node0").is_empty
     change = bytes.fromhex(call(world, "node0", requests.ProposeNodes(edits, True), as_owner=True).id)
     assert "reviewed" in shown(world, "node1").changes[0].nodes.unreviewed
     approval = requests.AnswerMembers(change, True)
@@ -90,15 +90,15 @@ def test_only_the_passphrase_proposes_a_change_of_nodes(unchanged):
 def test_the_review_of_growth_names_the_holders_the_old_threshold_and_the_limit(unchanged):
     world, profile = unchanged, profile_of_text(OPEN)
     office, shop = replace(world.new_node("office"), policy=profile.digest), world.new_node("shop")
-    edits, board = world.node_edits("node0", office, shop, t=3), world.board("node0")
-    policies, named = with_newcomers(board, edits, known(OPEN))
-    change = node_change(board, edits, policies, named)
+    edits, roster_store = world.node_edits("node0", office, shop, t=3), world.roster_store("node0")
+    policies, named = with_newcomers(roster_store, edits, known(OPEN))
+    change = node_change(roster_store, edits, policies, named)
     assert change.keys == (KeyHolders("vault", THREE, 2, (*THREE, "office", "shop"), 3),)
-    assert list(lines(edits, board)) == ["add node office", "add node shop", str(change.keys[0])]
+    assert list(lines(edits, roster_store)) == ["add node office", "add node shop", str(change.keys[0])]
     assert [new.known_as for new in change.newcomers] == ["the same as this node's", ""]
     assert [warning for warning in change.warnings if "2 old seed phrases still spend" in warning]
     assert (list(change.notes())[-1], change.unreviewed) == (LIMIT, "")
-    [effect] = effects(board, edits, policies, now_ms=world.now.wall_ms)
+    [effect] = effects(roster_store, edits, policies, now_ms=world.now.wall_ms)
     assert "nodes: any 2 of node0, node1, node2" in effect.before
     assert "nodes: any 3 of node0, node1, node2, office, shop" in effect.after
     assert "shop" in effect.assumed and "office" not in effect.assumed
@@ -106,24 +106,28 @@ def test_the_review_of_growth_names_the_holders_the_old_threshold_and_the_limit(
 
 def test_the_review_warns_if_the_newcomers_alone_could_spend_or_a_holder_is_suspended(unchanged):
     edits = unchanged.node_edits("node0", unchanged.new_node("office"), unchanged.new_node("shop"))
-    warnings = node_change(unchanged.board("node0"), edits, suspended=[unchanged.key("node1")]).warnings
+    warnings = node_change(
+        unchanged.roster_store("node0"), edits, suspended=[unchanged.key("node1")]
+    ).warnings
     assert ["node1 is suspended" in warnings[0], "2 new nodes ALONE" in warnings[1]] == [True, True]
 
 
 def test_a_successor_is_not_taken_to_have_its_predecessors_policy(unchanged):
     edits = unchanged.node_edits("node0", unchanged.new_node("new1", replaces="node1"), node1=Exit.STOLEN)
-    board = unchanged.board("node0")
-    [effect] = effects(board, edits, known(OPEN), now_ms=unchanged.now.wall_ms)
+    roster_store = unchanged.roster_store("node0")
+    [effect] = effects(roster_store, edits, known(OPEN), now_ms=unchanged.now.wall_ms)
     assert "the policy of node1 is not known" in effect.assumed
-    change = node_change(board, edits)
+    change = node_change(roster_store, edits)
     assert change.keys[0].before == ("node0", "node1 (old)", "node2")
-    assert next(lines(edits, board)) == "replace node node1 (STOLEN) with a new node node1 (role role1)"
+    assert (
+        next(lines(edits, roster_store)) == "replace node node1 (STOLEN) with a new node node1 (role role1)"
+    )
     assert "thief's share" in change.warnings[-1]
 
 
 def test_a_wallet_that_the_change_leaves_out_is_named(unchanged):
     edits = replace(unchanged.node_edits("node0", node2=Exit.LOST), wallets=())
-    [left_out] = node_change(unchanged.board("node0"), edits).left_out
+    [left_out] = node_change(unchanged.roster_store("node0"), edits).left_out
     assert (left_out.wallet, "wallet refresh" in left_out.do) == ("vault", True)
 
 
@@ -179,7 +183,9 @@ def test_bad_arguments_have_stable_codes(unchanged):
 def test_replacing_a_node_needs_lost_or_stolen(unchanged):
     cluster = cluster_at(unchanged)
     voter = SimpleNamespace(
-        board=lambda: cluster.board, shown=lambda: cluster.shown, origins=lambda: cluster.origins
+        roster_store=lambda: cluster.roster_store,
+        shown=lambda: cluster.shown,
+        origins=lambda: cluster.origins,
     )
     way = exit_of(lost=False, stolen=False)
     assert code_of(lambda: node_replacement(voter, ["node1"], way, NodeOptions())) == "node-not-replaceable"
@@ -245,7 +251,7 @@ def test_on_mainnet_yes_does_not_stand_for_the_acknowledgement(
     command = SimpleNamespace(output=SimpleNamespace(talk=lambda text, *level: said.append(text)))
     voter = SimpleNamespace(
         check=lambda edits: None,
-        board=lambda: mainnet.board("node0"),
+        roster_store=lambda: mainnet.roster_store("node0"),
         shown=lambda: shown(mainnet),
         propose=lambda edits: accepted.append(voter.accepts_unreviewed) or b"",
     )

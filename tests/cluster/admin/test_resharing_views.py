@@ -107,7 +107,7 @@ def test_newcomers_that_never_come_are_named_and_the_advised_command_ends_the_wa
     assert (newest(world).stage, newest(world).not_certified) == ("receiving", ("office", "shop"))
     assert "`assent member remove office shop --lost --threshold 2`" in advice(world)
     world.look_up("client")
-    at_client = members_shown(world.board("client")).resharings[-1]
+    at_client = members_shown(world.roster_store("client")).resharings[-1]
     assert (at_client.holders, at_client.not_dealt, at_client.not_certified) == (
         newest(world).holders,
         (),
@@ -159,8 +159,8 @@ def test_too_few_dealers_are_a_dead_end_that_points_to_a_move():
 def test_a_liar_is_named_with_the_command_that_replaces_it():
     world = started(3, 3)
     carry_out(world, refreshment(cluster_at(world)), "node1")
-    [topic] = world.board("node0").dealings.attempts
-    lie = world.board("node0").history.signatures.statement(
+    [topic] = world.roster_store("node0").dealings.attempts
+    lie = world.roster_store("node0").history.signatures.statement(
         Contributed(topic, b"x"), world.seats["node2"].identity
     )
     world.answer("node0", MembersImported(Offer((), (lie,))))
@@ -207,7 +207,7 @@ def test_a_node_that_has_left_the_roster_can_still_approve_in_order_to_deal(monk
     assert shown(world, "node2").removed and change.needs_answer
     voter = SimpleNamespace(
         shown=lambda: shown(world, "node2"),
-        board=lambda: world.board("node2"),
+        roster_store=lambda: world.roster_store("node2"),
         answer=lambda proposal_id, yes: world.vote(proposal_id, "node2"),
     )
     monkeypatch.setattr(commands, "as_voter", lambda call: nullcontext(voter))

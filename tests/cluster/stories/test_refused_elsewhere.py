@@ -342,7 +342,7 @@ def test_a_thiefs_refusal_does_not_undo_the_phones_approval(world, is_rescue):
 def test_the_import_of_a_refusal_says_how_to_free_the_coins(world):
     view, world.keepers["safe"].yes = world.approved_at_home(LARGER), False
     answer = unwrap(world.visit(world.export(view, "safe"))).answer
-    relay = Relay(None, world.board_on_disk("home"), world.errand, lambda: [world.wallet])
+    relay = Relay(None, world.roster_store_on_disk("home"), world.errand, lambda: [world.wallet])
     with pytest.raises(Refused, match=f"`assent cancel {view.subject.request_id.hex()[:16]}`"):
         import_answer(relay, answer, lambda event: None)
 

@@ -27,7 +27,7 @@ def robbed(stolen):
         world.restart(SPARE)  # the thief connects it
     else:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("cluster.signer.node.members.members.parts_of", lambda board, key: ())
+            patch.setattr("cluster.signer.node.members.members.parts_of", lambda roster_store, key: ())
             without_bundle(world.premises(SPARE)).apply_owner_command(Suspend(world.key(stolen)))
     world.settle(6_000)
     announce_nonsense(world, stolen, honest[0])
@@ -72,14 +72,14 @@ def test_refusing_and_reporting_age_zero_does_not_stop_the_removal(stolen, monke
     monkeypatch.setattr(
         MemberHandler,
         "_own_age_ms",
-        lambda self, *args: 0 if self.board.me == thief else true_age(self, *args),
+        lambda self, *args: 0 if self.roster_store.me == thief else true_age(self, *args),
     )
     successor = world.new_node("new", replaces=stolen, source=first)
     removal = world.propose_members(first, world.node_edits(first, successor, **{stolen: Exit.STOLEN}))
     world.vote(removal, *others)
     world.vote(removal, stolen, yes=False)
     world.wait(14 * DAY_MS + HOUR_MS)
-    if stolen != "phone" and removal in world.board("phone").open:
+    if stolen != "phone" and removal in world.roster_store("phone").open:
         world.vote(removal, "phone")
     world.visit_spare(is_needed=stolen != SPARE)
     world.admit_node("new", world.policies[stolen], first)

@@ -26,7 +26,7 @@ from cluster.features.pairing.process.pending_coordinator import _PendingCoordin
 from cluster.io.transport.connector import LinkState
 from cluster.main.serving_node import _link_states
 from cluster.protocol.machine.pacing import FIRST_PAUSE_MS
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.release import RELEASE, mismatch_text
@@ -55,7 +55,7 @@ def named_at(world, name):
 def news_at(world, name):
     """Return the findings about members that `assent status` and `assent doctor` show at a node."""
     members = world.node(name).members
-    return [news.text for news in member_news(members_shown(members.board, members.sync))]
+    return [news.text for news in member_news(members_shown(members.roster_store, members.sync))]
 
 
 def is_signed(world, view):
@@ -263,7 +263,7 @@ def test_a_new_coordinator_gets_its_link_from_a_node_that_has_it():
     world.settle(6_000)
     assert world.epochs() == {2}
     me, node, mail = world.key("second"), world.node("node0"), []
-    plan = SimpleNamespace(board=lambda key: Board(world.roster.first, key))
+    plan = SimpleNamespace(roster_store=lambda key: RosterStore(world.roster.first, key))
     keys = SimpleNamespace(identity=lambda: world.seats["second"].identity)
     pending = _PendingCoordinator(SimpleNamespace(plan=plan, proposal=None), keys, None)
     for _ in range(30):

@@ -168,7 +168,9 @@ def test_a_rescue_needs_no_backup_of_the_nodes_epoch(knows_links: bool) -> None:
     world.open("node0", "node0", "node1")
     for name in ("node0", "node1"):
         world.answer(name, QuarantineEnded())
-    rescue = Rescue(world, wallet, sweep(wallet, RESCUE), world.board("node0") if knows_links else None)
+    rescue = Rescue(
+        world, wallet, sweep(wallet, RESCUE), world.roster_store("node0") if knows_links else None
+    )
     rescue.greet("node0", "node1")
     rescue.answer("node0")
     rescue.answer("node1")

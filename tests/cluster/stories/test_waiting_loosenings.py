@@ -53,7 +53,7 @@ class Owned(BereftWorld):
         home = self.node("home")
         return Relay(
             None,
-            self.board_on_disk("home"),
+            self.roster_store_on_disk("home"),
             self.errand,
             lambda: [self.wallet],
             lambda key: find_changes(home, key, 0),

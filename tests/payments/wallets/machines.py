@@ -17,7 +17,7 @@ from assent._client.session import ClientSession
 from assent._client.settings.service_config import ServiceConfig
 from assent._client.syncing.state import KnownWallet, open_wallet
 from assent._device.renewal.client_records import pass_on_everything
-from assent._device.renewal.companions import share_board, write_keys
+from assent._device.renewal.companions import share_roster_store, write_keys
 from assent.cli.commands import run
 from assent.events import ignore
 from assent.service.channels import ChannelWorker
@@ -176,9 +176,11 @@ class Client(Purse):
         cluster._by_key[member.identity] = "client"
         proposal_id = cluster.propose_members("node0", cluster.edits(member))
         cluster.vote(proposal_id, "node1")
-        assert cluster.run(lambda: all(cluster.board(n).linked(proposal_id) for n in cluster.node_names))
+        assert cluster.run(
+            lambda: all(cluster.roster_store(n).linked(proposal_id) for n in cluster.node_names)
+        )
         with opened(self.datadir) as party:
-            share_board(cluster.board("node0"), party)
+            share_roster_store(cluster.roster_store("node0"), party)
             pass_on_everything(party, self.keys, keys)
             write_keys(party, member, seed, self.datadir.seed_file.read_bytes())
         self.keys, cluster.seats["client"].identity = keys, keys.identity()

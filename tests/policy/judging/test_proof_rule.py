@@ -259,9 +259,9 @@ def test_who_proves_at_once_under_the_shipped_policies(files, roles, allowed):
 def test_an_enterprise_proves_with_its_board_and_one_of_its_controls():
     roles = ("treasury", "operations", "cold", "security", "audit")
     profiles = {role: shipped(f"enterprise/{role}") for role in roles}
-    board = tuple(PersonSaid(name, ("board",), True, 10**12) for name in "xy")
-    assert [it for it in combinations(roles, 3) if not can_prove(profiles, it, board)] == [roles[:3]]
-    assert not can_prove(profiles, roles[2:], board[:1])
+    roster_store = tuple(PersonSaid(name, ("board",), True, 10**12) for name in "xy")
+    assert [it for it in combinations(roles, 3) if not can_prove(profiles, it, roster_store)] == [roles[:3]]
+    assert not can_prove(profiles, roles[2:], roster_store[:1])
 
 
 def shipped(name):

@@ -222,10 +222,10 @@ def _intent_records(
 
 def _renewed(ledger: Ledger, plan: Plan, authority: Authority) -> list[Body]:
     """Return a new instruction for a repeated command whose attempt an earlier key of this client has signed."""
-    if plan.followed is None or ledger.party is None or ledger.party.board is None:
+    if plan.followed is None or ledger.party is None or ledger.party.roster_store is None:
         return []
     keys = ledger.client_wallets().predecessors.union(
-        earlier_keys(ledger.party.board.history, authority.identity.public)
+        earlier_keys(ledger.party.roster_store.history, authority.identity.public)
     )
     return [record for key in keys if (record := authority.renew(plan.payment, plan.followed, key))]
 

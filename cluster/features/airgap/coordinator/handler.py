@@ -253,7 +253,7 @@ class OfflineHandler(Part):
         return bundle_job
 
     def _accept(self, changes: Offer, turn: Turn) -> None:
-        accept(self._packer.members.board, changes, turn.now.wall_ms, turn.store)
+        accept(self._packer.members.roster_store, changes, turn.now.wall_ms, turn.store)
 
     def _take(self, message: Message, turn: Turn) -> None:
         if not isinstance(message.body, Pool):

@@ -167,7 +167,7 @@ class Packer:
         else:
             rejections = self.rejections.covering(round_trip.job.subject, node, wall_ms)
             bundle = replace(bundle, rejections=within_limit(rejections, MAX_PASSED))
-        return with_members(bundle, self.members.board, node, with_statements=round_trip is None)
+        return with_members(bundle, self.members.roster_store, node, with_statements=round_trip is None)
 
     def _brief(self, bundle_job: BundleJob, turn: Turn) -> None:
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip

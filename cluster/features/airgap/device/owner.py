@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from cluster.protocol.machine.step import ApprovalPrompt, Now
-from cluster.protocol.members.board import Change
+from cluster.protocol.members.roster_store import Change
 from cluster.signer.node.owner_commands import Answer
 from cluster.signer.node.requests.ticket import Ticket
 from cluster.signer.node.wallets.wallet_proposals import WalletProposal

@@ -116,7 +116,7 @@ class SignerRun:
         self.premises, self._brought = premises, brought
         self._stated: dict[bytes, ChainFacts | ChainUnknown] = {}
         self._take_node()
-        history = self.node.members.board.history
+        history = self.node.members.roster_store.history
         self.share_links = {key: chain.links.get(chain.current.id) for key, chain in history.shares.items()}
         """The link of each key's current shares, with its acknowledgements, before this run's first step."""
         self.sent: list[Outgoing] = []
@@ -328,4 +328,6 @@ class OfflineRun(SignerRun):
     def _changes_of_members(self) -> Offer:
         # A vote in a payment's answer could complete a link, and the online nodes would then lose their nonces.
         with_statements = self.brought.header.request_id == NO_ID
-        return items_beyond(self.brought.bundle, self.node.members.board, with_statements=with_statements)
+        return items_beyond(
+            self.brought.bundle, self.node.members.roster_store, with_statements=with_statements
+        )

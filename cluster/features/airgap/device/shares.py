@@ -35,10 +35,10 @@ def report_shares(run: SignerRun, owner: Owner) -> None:
 
 
 def _report(run: SignerRun) -> Iterator[str]:
-    board, dealing = run.node.members.board, run.node.dealing
-    chains = [chain for chain in board.history.shares.values() if chain.current.parent is not None]
-    subjects: list[ShareChain | Attempt] = [*chains, *board.dealings.attempts.values()]
-    views = resharings_shown(board, OwnPart(tuple(dealing.duties()), dealing.book), ())
+    roster_store, dealing = run.node.members.roster_store, run.node.dealing
+    chains = [chain for chain in roster_store.history.shares.values() if chain.current.parent is not None]
+    subjects: list[ShareChain | Attempt] = [*chains, *roster_store.dealings.attempts.values()]
+    views = resharings_shown(roster_store, OwnPart(tuple(dealing.duties()), dealing.book), ())
     for subject, shown in zip(subjects, views, strict=True):
         if isinstance(subject, Attempt):
             if subject.is_linked or dealing.book.has_dealt(subject.proposal):

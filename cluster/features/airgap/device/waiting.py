@@ -1,27 +1,27 @@
-"""What the changes of members on a board still need from one air-gapped signer."""
+"""What the changes of members on a roster store still need from one air-gapped signer."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.roster_store import Change, RosterStore
 
 
-def needs_approval(board: Board, change: Change, node: bytes) -> bool:
+def needs_approval(roster_store: RosterStore, change: Change, node: bytes) -> bool:
     """Return True if a node's signature can still help an open change, or lets it deal a share that is lacking."""
-    if not board.linked(change.id) or board.short_wallets(change):
+    if not roster_store.linked(change.id) or roster_store.short_wallets(change):
         return True
     return any(
         change.id in attempt.changes
         and node in attempt.dealers
         and len(attempt.dealt()) < attempt.parent.target.t
-        for attempt in board.dealings.attempts.values()
+        for attempt in roster_store.dealings.attempts.values()
     )
 
 
-def awaited_dealings(board: Board, node: bytes) -> Iterator[str]:
-    """Yield the steps that a bundle without a payment lets a node take. The board must have the statements."""
-    for attempt in board.dealings.attempts.values():
+def awaited_dealings(roster_store: RosterStore, node: bytes) -> Iterator[str]:
+    """Yield the steps that a bundle without a payment lets a node take. The roster store must have the statements."""
+    for attempt in roster_store.dealings.attempts.values():
         if not attempt.is_linked or attempt.has_failed:
             continue
         wallet, dealt = attempt.target.origin.name, attempt.dealt()
@@ -36,8 +36,8 @@ def awaited_dealings(board: Board, node: bytes) -> Iterator[str]:
             yield f"receive its new share of wallet {wallet}{later}"
 
 
-def awaited_acknowledgements(board: Board, node: bytes) -> Iterator[str]:
+def awaited_acknowledgements(roster_store: RosterStore, node: bytes) -> Iterator[str]:
     """Yield the acknowledgements of new shares that a node gives in its answer to any bundle."""
-    for chain in board.history.shares.values():
+    for chain in roster_store.history.shares.values():
         if node in chain.awaited(chain.current):
             yield f"acknowledge the new shares of wallet {chain.origin.name}"

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Item, Offer, Store, accept, catalogue
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.share_chain import ShareChain, is_share_link
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import (
@@ -26,35 +26,35 @@ Freezes, rejections and notes each have as much room.
 """
 
 
-def with_members(bundle: Bundle, board: Board, node: bytes, *, with_statements: bool) -> Bundle:
+def with_members(bundle: Bundle, roster_store: RosterStore, node: bytes, *, with_statements: bool) -> Bundle:
     """Return a bundle with the items that bring the air-gapped signer `node` up to date."""
-    items = catalogue(board, with_statements=with_statements, with_countdowns=with_statements)
-    needless = set(_needless(board, node))
+    items = catalogue(roster_store, with_statements=with_statements, with_countdowns=with_statements)
+    needless = set(_needless(roster_store, node))
     omitted = tuple(held for held, item in items.items() if item in needless)
     offer = _offer(item for item in items.values() if item not in needless)
     return replace(bundle, links=offer.links, statements=offer.statements, omitted=omitted)
 
 
-def accept_links(bundle: Bundle, board: Board, store: Store) -> tuple[str, ...]:
+def accept_links(bundle: Bundle, roster_store: RosterStore, store: Store) -> tuple[str, ...]:
     """Verify and store a bundle's links that are new, and return why any was left out."""
-    final = board.history.final.number
+    final = roster_store.history.final.number
     # Acknowledgements come last. A final epoch would shut out a rival that lost, whose removals still count.
     new = (link for link in bundle.links if is_share_link(link) or link.number > final)
     unacknowledged = tuple(replace(link, acknowledgements=()) for link in new)
-    faults = accept(board, Offer(unacknowledged), bundle.made_at_ms, store)
-    accept(board, Offer(bundle.links), bundle.made_at_ms, store)
+    faults = accept(roster_store, Offer(unacknowledged), bundle.made_at_ms, store)
+    accept(roster_store, Offer(bundle.links), bundle.made_at_ms, store)
     return faults
 
 
-def items_beyond(bundle: Bundle, board: Board, *, with_statements: bool) -> Offer:
-    """Return what a signer's board has beyond the items that a bundle brings or omits."""
+def items_beyond(bundle: Bundle, roster_store: RosterStore, *, with_statements: bool) -> Offer:
+    """Return what a signer's roster store has beyond the items that a bundle brings or omits."""
     brought = {*bundle.links, *bundle.statements}
     omitted = set(bundle.omitted)
-    items = catalogue(board, with_statements=with_statements, with_countdowns=with_statements).items()
+    items = catalogue(roster_store, with_statements=with_statements, with_countdowns=with_statements).items()
     # The signer's own statements come before the others, so that a flood cannot push them out.
     news = sorted(
         (item for held, item in items if item not in brought and held not in omitted),
-        key=lambda item: isinstance(item, Statement) and 1 + (item.author != board.me),
+        key=lambda item: isinstance(item, Statement) and 1 + (item.author != roster_store.me),
     )
     return _offer(news)
 
@@ -77,9 +77,9 @@ def _offer(items: Iterable[Item]) -> Offer:
     )
 
 
-def _needless(board: Board, node: bytes) -> Iterator[Item]:
+def _needless(roster_store: RosterStore, node: bytes) -> Iterator[Item]:
     """Yield the copies of wallets that a node has, and if all links are too large, those that it has."""
-    history = board.history
+    history = roster_store.history
     if sum(len(encode(link)) for link in history.all_links()) > ALL_LINKS_BYTES:
         yield from _entered([history.links[e.id] for e in history.current.line() if e.parent], node)
         for chain in history.shares.values():
@@ -88,9 +88,9 @@ def _needless(board: Board, node: bytes) -> Iterator[Item]:
         copy
         for key_id, chain in history.shares.items()
         if not _lacks_wallet(chain, node)
-        for _, copy in board.dealings.copies(key_id)
+        for _, copy in roster_store.dealings.copies(key_id)
     }
-    yield from (said.statement for said in board.dealings.live() if said.body in copies)
+    yield from (said.statement for said in roster_store.dealings.live() if said.body in copies)
 
 
 def _entered(newest_first: list[Link], node: bytes) -> list[Link]:

@@ -31,7 +31,7 @@ from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.protocol.requests import BookPiece, Query, Request
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import NO_ID, Kind
@@ -156,10 +156,10 @@ class Host:
         elif wallet.parts.records.state.retiring is not None:
             wallet.handover.take_replies(header.sender, header.session_id, _read(message, Replies).replies)
 
-    def keep_shares(self, board: Board, turn: Turn) -> None:
+    def keep_shares(self, roster_store: RosterStore, turn: Turn) -> None:
         """Keep each wallet's members in the share epoch that its log has reached."""
         for wallet_id, wallet in self.wallets.items():
-            keep_shares(board, wallet_id, wallet.parts.records.state, turn)
+            keep_shares(roster_store, wallet_id, wallet.parts.records.state, turn)
 
     def tick(self, turn: Turn) -> int:
         """Do all that is due, and return the time of the next turn."""

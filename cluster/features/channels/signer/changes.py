@@ -7,7 +7,6 @@ from cluster.features.channels.signer.handler import ChannelHandler
 from cluster.features.channels.signer.retirement_relay import RetirementRelay
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.attempt import Attempt
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.channel_changes import (
     CLOSE_FIRST,
     UNFINISHED,
@@ -16,6 +15,7 @@ from cluster.protocol.members.channel_changes import (
     is_handed_over,
     is_made,
 )
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from lightning.log.returning import sure_members
 from lightning.log.state import RULES, Stage
@@ -24,8 +24,8 @@ from lightning.log.state import RULES, Stage
 class ChannelChanges:
     """Judges changes of nodes for a node's channel wallets, and keeps their shares in the epochs of their logs."""
 
-    def __init__(self, board: Board, channels: ChannelHandler) -> None:
-        self._board, self._members = board, channels.members
+    def __init__(self, roster_store: RosterStore, channels: ChannelHandler) -> None:
+        self._roster_store, self._members = roster_store, channels.members
         self.has_channels = channels.has_channels
         self._relay = RetirementRelay(channels.members, channels.fellows)
 
@@ -40,14 +40,14 @@ class ChannelChanges:
 
     def _keep(self, turn: Turn) -> None:
         for wallet_id, member in self._members.items():
-            keep_shares(self._board, wallet_id, member.membership.state, turn)
+            keep_shares(self._roster_store, wallet_id, member.membership.state, turn)
 
     def obstacle(self, wallet_id: bytes) -> str:
         """Return why a wallet's members cannot change now in any way, as far as only a member knows, or ""."""
         if wallet_id not in self._members:
             return ""
         membership = self._members[wallet_id].membership
-        if not is_handed_over(self._board, membership.wallet.first_charter):
+        if not is_handed_over(self._roster_store, membership.wallet.first_charter):
             return UNFINISHED
         group, state = membership.group, membership.state
         if not state.height and membership.channels:
@@ -63,14 +63,14 @@ class ChannelChanges:
 
     def is_unsafe(self, attempt: Attempt) -> bool:
         """Return True if this node must not deal a channel wallet's key to these holders."""
-        board, target = self._board, attempt.target
+        roster_store, target = self._roster_store, attempt.target
         if (wallet_id := target.origin.wallet_id) not in self._members:
             return False
         # Only the roster link shows how each holder has left.
         if not attempt.is_linked or self.obstacle(wallet_id):
             return True
-        first, nodes = board.charters[wallet_id], board.history.current.nodes
-        return bool(holders_obstacle(board, first, nodes, target.holders, target.t))
+        first, nodes = roster_store.charters[wallet_id], roster_store.history.current.nodes
+        return bool(holders_obstacle(roster_store, first, nodes, target.holders, target.t))
 
     def check(self, edits: Edits) -> None:
         """Raise ValueError if a change deals a channel wallet unsafely, or takes a working member from its channels."""
@@ -78,15 +78,15 @@ class ChannelChanges:
         for wallet_id, member in self._members.items():
             charter = member.membership.wallet.charter
             is_named = any(wallet.origin.wallet_id == wallet_id for wallet in edits.wallets)
-            if is_named and is_made(self._board, edits):
+            if is_named and is_made(self._roster_store, edits):
                 continue
             # Nothing may delay the report of a loss or a theft, which other wallets need. The dealers hold back.
             is_deserted = charter.participants(working) and self.has_channels(wallet_id)
             if not is_deserted and (not is_named or edits.lost or edits.stolen):
                 continue
-            why = change_obstacle(self._board, self._board.charters[wallet_id], edits) or self.obstacle(
-                wallet_id
-            )
+            why = change_obstacle(
+                self._roster_store, self._roster_store.charters[wallet_id], edits
+            ) or self.obstacle(wallet_id)
             if why or not is_named:
                 why = why or "the change does not deal its key, as one that a member of it proposes would"
                 raise ValueError(

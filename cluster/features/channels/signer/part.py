@@ -49,7 +49,7 @@ class ChannelPart(Part):
             node.log,
         )
         node.channel_duties, node.fellows = handler, handler.fellows
-        node.dealing.channels = self._changes = ChannelChanges(node.members.board, handler)
+        node.dealing.channels = self._changes = ChannelChanges(node.members.roster_store, handler)
         node.chain.is_claim, node.chain.may_be_claim = handler.is_claim, handler.may_be_claim
 
     def receive(self, message: Message, turn: Turn) -> None:

@@ -22,9 +22,9 @@ from cluster.io.transport.profile import LARGEST_MESSAGE_S
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.machine.step import Now, Step
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.carrying import is_awaited, members_for
 from cluster.protocol.members.exchange import Offer, Store, accept
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import Held
 from cluster.protocol.messages.unsigned import UNSIGNED, Carried, read_unsigned
@@ -55,10 +55,12 @@ def named_carrier(datadir: DataDir) -> CoordinatorAddress | None:
 
 
 class Carrier:
-    """Exchanges a board's links, proposals and votes with one coordinator."""
+    """Exchanges a roster store's links, proposals and votes with one coordinator."""
 
-    def __init__(self, address: CoordinatorAddress, board: Board, secret_key: bytes, socks: str) -> None:
-        self.address, self._board = address, board
+    def __init__(
+        self, address: CoordinatorAddress, roster_store: RosterStore, secret_key: bytes, socks: str
+    ) -> None:
+        self.address, self._roster_store = address, roster_store
         self.inventory: frozenset[Held] | None = None
         """What the coordinator holds, or None until it has replied."""
         self._endpoint = NodeEndpoint(address.endpoint, address.key, secret_key, socks=socks)
@@ -75,7 +77,7 @@ class Carrier:
         if self._endpoint.connected() and self._polling.take_turn(
             self._endpoint.handshakes, time.monotonic()
         ):
-            self._endpoint.send(encode(Carried(members_for(self._board, self.inventory))), UNSIGNED)
+            self._endpoint.send(encode(Carried(members_for(self._roster_store, self.inventory))), UNSIGNED)
         return offers
 
     def exchange(self, store: Store) -> None:
@@ -84,12 +86,12 @@ class Carrier:
         deadline, before = time.monotonic() + patience_s, None
         while self._may_answer(deadline):
             for offer in self.poll():
-                accept(self._board, offer, time.time_ns() // 1_000_000, store)
-                if before == (self._board.version, self.inventory):
+                accept(self._roster_store, offer, time.time_ns() // 1_000_000, store)
+                if before == (self._roster_store.version, self.inventory):
                     return
-                if before is None or before[0] != self._board.version:
+                if before is None or before[0] != self._roster_store.version:
                     deadline = time.monotonic() + patience_s
-                before = (self._board.version, self.inventory)
+                before = (self._roster_store.version, self.inventory)
             time.sleep(0.02)
 
     def _may_answer(self, deadline: float) -> bool:
@@ -109,17 +111,17 @@ class Carrier:
 
 def carry(party: Party, keys: ConnectionKeys) -> frozenset[Held] | None:
     """Exchange a device's changes with its named coordinator, and return that one's inventory, or None if silent."""
-    address, board = named_carrier(party.datadir), party.need_board()
+    address, roster_store = named_carrier(party.datadir), party.need_roster_store()
     if address is None:
         return None
 
     def store(entry: Body) -> None:
         party.append_records(entry)
-        board.apply(entry)
+        roster_store.apply(entry)
 
-    with closing(Carrier(address, board, keys.transport().secret, party.config.socks)) as carrier:
+    with closing(Carrier(address, roster_store, keys.transport().secret, party.config.socks)) as carrier:
         carrier.exchange(store)
-    if not is_awaited(board, address.key):
+    if not is_awaited(roster_store, address.key):
         party.datadir.carrier_file.unlink(missing_ok=True)
     return carrier.inventory
 
@@ -129,7 +131,9 @@ class NodeCarrier:
 
     def __init__(self, datadir: DataDir, node: Node, secret_key: bytes, socks: str) -> None:
         self._datadir, self._node = datadir, node
-        self._connect = partial(Carrier, board=node.members.board, secret_key=secret_key, socks=socks)
+        self._connect = partial(
+            Carrier, roster_store=node.members.roster_store, secret_key=secret_key, socks=socks
+        )
         self._carrier: Carrier | None = None
         self._was_awaited = False
 
@@ -156,10 +160,10 @@ class NodeCarrier:
     def _is_over(self, carrier: Carrier) -> bool:
         """Return True once the coordinator is in the roster, or its change has ended and it could be told so."""
         members, key = self._node.members, carrier.address.key
-        if is_awaited(members.board, key):
+        if is_awaited(members.roster_store, key):
             self._was_awaited = True
             return False
-        is_listed = any(entry.transport == key for entry in members.board.roster.coordinators)
+        is_listed = any(entry.transport == key for entry in members.roster_store.roster.coordinators)
         return is_listed or members.sync.is_carried or (self._was_awaited and not carrier.is_connected)
 
     def _current(self) -> Carrier | None:

@@ -17,7 +17,7 @@ from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import Party
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note
@@ -48,10 +48,12 @@ def load_pending(datadir: DataDir) -> Pending | None:
         raise StateError(f"{datadir.pending_file} is malformed: {error}", code="malformed-progress") from None
 
 
-def enter_roster(party: Party, pending: Pending, board: Board, further: Sequence[Record] = ()) -> bool:
-    """Store the roster and `further`, and return True, if the links on `board` make this party a member."""
+def enter_roster(
+    party: Party, pending: Pending, roster_store: RosterStore, further: Sequence[Record] = ()
+) -> bool:
+    """Store the roster and `further`, and return True, if the links on `roster_store` make this party a member."""
     if party.roster is None:
-        links = tuple(board.history.all_links())
+        links = tuple(roster_store.history.all_links())
         records = pending.records(party.part.identity, links, time.time_ns() // 1_000_000, adopt_first)
         if not records:
             return False
@@ -72,10 +74,14 @@ def _successor_records(party: Party, pending: Pending) -> list[Record]:
     return [note(ProgramsHeld(time.time_ns() // 1_000_000))]
 
 
-def coordinators_to_ask(party: Party, pending: Pending, board: Board) -> list[CoordinatorAddress]:
+def coordinators_to_ask(
+    party: Party, pending: Pending, roster_store: RosterStore
+) -> list[CoordinatorAddress]:
     """Return the coordinators that may have a newcomer's link: one that the owner named, new ones, and the rest."""
     added = [member for member in pending.plan.proposal.edits.added if member.kind == "coordinator"]
-    listed = [member for member in board.history.current.members.values() if member.kind == "coordinator"]
+    listed = [
+        member for member in roster_store.history.current.members.values() if member.kind == "coordinator"
+    ]
     moved = party.config.coordinators
     known = [
         CoordinatorAddress(moved.get(entry.name, entry.endpoint), entry.transport)

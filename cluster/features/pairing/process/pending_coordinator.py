@@ -12,7 +12,7 @@ from contextlib import ExitStack, closing
 
 from msgspec import to_builtins
 
-from cluster.admin.member_files import board_copy, read_members_file
+from cluster.admin.member_files import read_members_file, roster_store_copy
 from cluster.admin.member_requests import ExportMembers, ImportMembers
 from cluster.admin.member_views import members_shown
 from cluster.features.pairing.process.pending import enter_roster, load_pending, still_pending
@@ -47,20 +47,20 @@ class _PendingCoordinator:
     """A state machine that exchanges links and statements, and completes links from the nodes' votes."""
 
     def __init__(self, pending: Pending, keys: Keys, links: CoordinatorLinks) -> None:
-        self.board = pending.plan.board(keys.identity().public)
+        self.roster_store = pending.plan.roster_store(keys.identity().public)
         self._links = links
-        self._signer = MessageSigner(keys.identity(), self.board.roster.cluster_id, os.urandom(16))
+        self._signer = MessageSigner(keys.identity(), self.roster_store.roster.cluster_id, os.urandom(16))
         self._answered_at_ms: dict[bytes, int] = {}
         self.take(Offer((), () if pending.proposal is None else (pending.proposal,)), system_clock())
 
     @property
     def is_admitted(self) -> bool:
-        return self.board.me in self.board.history.current.members
+        return self.roster_store.me in self.roster_store.history.current.members
 
     def take(self, offer: Offer, now: Now) -> None:
-        accept(self.board, offer, now.wall_ms, self.board.apply)
-        for link in assembled(self.board, tuple):
-            self.board.apply(LinkRecord(now.wall_ms, link))
+        accept(self.roster_store, offer, now.wall_ms, self.roster_store.apply)
+        for link in assembled(self.roster_store, tuple):
+            self.roster_store.apply(LinkRecord(now.wall_ms, link))
 
     def start(self, now: Now, entropy: bytes) -> Step:
         return self.tick(now, entropy)
@@ -75,10 +75,10 @@ class _PendingCoordinator:
         is_due = now.monotonic_ms >= self._answered_at_ms.get(sender, -PAUSE_MS) + PAUSE_MS
         if heard is not None and (is_due or heard.links):
             self.take(Offer(heard.links, heard.statements), now)
-        if is_due and self.board.roster.role_of(sender):
+        if is_due and self.roster_store.roster.role_of(sender):
             self._answered_at_ms[sender] = now.monotonic_ms
             theirs = None if heard is None else heard.inventory
-            reply = members_for(self.board, theirs, with_statements=self.board.may_vote(sender))
+            reply = members_for(self.roster_store, theirs, with_statements=self.roster_store.may_vote(sender))
             if request is None:
                 self._greet(sender, turn)  # a node reads nothing before that
                 turn.send(Kind.MEMBERS, sender, reply)
@@ -88,7 +88,13 @@ class _PendingCoordinator:
 
     def _greet(self, peer: bytes, turn: Turn) -> None:
         hello = Hello(
-            PROTOCOL_VERSION, SCHEMES, digest(encode(self.board.roster.first)), 0, NO_ID, turn.now.wall_ms, ()
+            PROTOCOL_VERSION,
+            SCHEMES,
+            digest(encode(self.roster_store.roster.first)),
+            0,
+            NO_ID,
+            turn.now.wall_ms,
+            (),
         )
         turn.send(Kind.HELLO, peer, hello, session_id=RELEASE_ID)
 
@@ -109,7 +115,7 @@ def carry_until_admitted(party: Party, keys: Keys, on_ready: Serving) -> int:
     pending = load_pending(party.datadir)
     if pending is None:
         raise still_pending(party.datadir)
-    roster = pending.plan.board(party.part.identity).roster
+    roster = pending.plan.roster_store(party.part.identity).roster
     peers = (*roster.nodes, *roster.people)
     with ExitStack() as stack:
         bind = party.config.bind or listening_at(party.part.endpoint)
@@ -122,19 +128,20 @@ def carry_until_admitted(party: Party, keys: Keys, on_ready: Serving) -> int:
 
         def handle(request: Mapping[str, object]) -> Reply:
             if request.get("do") == ExportMembers.verb():
-                return dict(to_builtins(board_copy(machine.board)))
+                return dict(to_builtins(roster_store_copy(machine.roster_store)))
             if request.get("do") == ImportMembers.verb():
                 machine.take(
-                    read_members_file(ImportMembers.from_json(request).file, machine.board), system_clock()
+                    read_members_file(ImportMembers.from_json(request).file, machine.roster_store),
+                    system_clock(),
                 )
-                return dict(to_builtins(members_shown(machine.board, None)))
+                return dict(to_builtins(members_shown(machine.roster_store, None)))
             raise still_pending(party.datadir)
 
         control = stack.enter_context(closing(ControlServer(party.datadir.control_socket, handle)))
         on_ready(Ready("coordinator", party.config.name, roster.network, (endpoint.address,)))
         if number := Driver(machine, party.store, links).run(control, lambda: machine.is_admitted):
             return number
-        if not enter_roster(party, pending, machine.board):
+        if not enter_roster(party, pending, machine.roster_store):
             raise still_pending(party.datadir)
         time.sleep(LAST_MESSAGES_S)
     return 0

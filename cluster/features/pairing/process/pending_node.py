@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing
 
 from msgspec import to_builtins
 
-from cluster.admin.member_files import board_copy, read_members_file
+from cluster.admin.member_files import read_members_file, roster_store_copy
 from cluster.admin.member_requests import ExportMembers, ImportMembers
 from cluster.admin.member_views import members_shown
 from cluster.errors import ClusterError
@@ -38,23 +38,23 @@ LOOK_S = 1.0
 
 class _PendingNode:
     def __init__(self, party: Party, pending: Pending, keys: Keys, stack: ExitStack) -> None:
-        self.board = pending.plan.board(party.part.identity)
+        self.roster_store = pending.plan.roster_store(party.part.identity)
         self._party, self._pending, self._keys, self._stack = party, pending, keys, stack
         self._carriers: dict[CoordinatorAddress, Carrier] = {}
 
     @property
     def is_admitted(self) -> bool:
-        return self.board.me in self.board.history.current.nodes.present
+        return self.roster_store.me in self.roster_store.history.current.nodes.present
 
     def addresses(self) -> list[CoordinatorAddress]:
-        return coordinators_to_ask(self._party, self._pending, self.board)
+        return coordinators_to_ask(self._party, self._pending, self.roster_store)
 
     def look(self) -> None:
         for address in self.addresses():
             if address not in self._carriers:
                 try:
                     carrier = Carrier(
-                        address, self.board, self._keys.transport().secret, self._party.config.socks
+                        address, self.roster_store, self._keys.transport().secret, self._party.config.socks
                     )
                 except ClusterError:
                     continue  # one unusable address must not keep this node from the others
@@ -64,14 +64,14 @@ class _PendingNode:
 
     def handle(self, request: Mapping[str, object]) -> Reply:
         if request.get("do") == ExportMembers.verb():
-            return dict(to_builtins(board_copy(self.board)))
+            return dict(to_builtins(roster_store_copy(self.roster_store)))
         if request.get("do") == ImportMembers.verb():
-            self._take(read_members_file(ImportMembers.from_json(request).file, self.board))
-            return dict(to_builtins(members_shown(self.board, None)))
+            self._take(read_members_file(ImportMembers.from_json(request).file, self.roster_store))
+            return dict(to_builtins(members_shown(self.roster_store, None)))
         raise still_pending(self._party.datadir, NODE_RUNS)
 
     def _take(self, offer: Offer) -> None:
-        accept(self.board, Offer(offer.links), time.time_ns() // 1_000_000, self.board.apply)
+        accept(self.roster_store, Offer(offer.links), time.time_ns() // 1_000_000, self.roster_store.apply)
 
 
 def wait_until_admitted(party: Party, keys: Keys, on_ready: Serving) -> int:
@@ -93,7 +93,7 @@ def wait_until_admitted(party: Party, keys: Keys, on_ready: Serving) -> int:
                 due_s = time.monotonic() + LOOK_S
             control.service()
             time.sleep(POLL_S)
-        if not signals and not enter_roster(party, pending, node.board):
+        if not signals and not enter_roster(party, pending, node.roster_store):
             raise still_pending(party.datadir)
     signal.signal(signal.SIGTERM, signal.SIG_IGN if signals else signal.SIG_DFL)
     return next(iter(signals), 0)

@@ -18,8 +18,8 @@ from cluster.features.pairing.protocol.admission.vacancies import MAX_PLACES
 from cluster.features.pairing.protocol.gateway import PairingSeal
 from cluster.io.transport import Arrived, CoordinatorEndpoint, CoordinatorLinks, Frame
 from cluster.protocol.keys.sealed import NONCE_BYTES
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.carrying import members_for
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.unsigned import (
     UNSIGNED,
@@ -114,14 +114,14 @@ class Relay:
 class RelayingLinks(CoordinatorLinks):
     """A coordinator's connections. Unsigned requests are answered here, and never reach the state machine."""
 
-    def __init__(self, endpoint: CoordinatorEndpoint, board: Board, relay: Relay) -> None:
-        """Serve the roster of `board`, whose transport keys `endpoint` allows, and the invitations in `relay`."""
-        roster = board.roster
+    def __init__(self, endpoint: CoordinatorEndpoint, roster_store: RosterStore, relay: Relay) -> None:
+        """Serve the stored roster, whose transport keys `endpoint` allows, and the invitations in `relay`."""
+        roster = roster_store.roster
         peers = {
             peer.identity: peer.transport for peer in roster.reachable if peer not in roster.coordinators
         }
         super().__init__(endpoint, peers)
-        self._board, self._relay = board, relay
+        self._roster_store, self._relay = roster_store, relay
         self._taken = frozenset(peer.transport for peer in roster.reachable)
         self._invited: set[bytes] = set()
         self._answered_at_s: dict[bytes, float] = {}
@@ -134,7 +134,7 @@ class RelayingLinks(CoordinatorLinks):
                 self._answer(frame)
             elif frame.peer in self._identity_of:
                 arrived.append(Arrived(self._identity_of[frame.peer], frame.letter, frame.signature))
-        self._admit(self._relay.keys(self._board.may_vote) - self._taken)
+        self._admit(self._relay.keys(self._roster_store.may_vote) - self._taken)
         return arrived
 
     def _answer(self, frame: Frame) -> None:
@@ -150,10 +150,10 @@ class RelayingLinks(CoordinatorLinks):
             ):
                 # A second device with this invitation shares the rate limit, and must learn that it comes too late.
                 self._endpoint.send(frame.peer, encode(Relayed(reply)), UNSIGNED, to_all=True)
-        elif isinstance(request, Invite) and self._board.may_vote(sender):
+        elif isinstance(request, Invite) and self._roster_store.may_vote(sender):
             self._relay.open(sender, request, self._taken)
         elif isinstance(request, Carried):
-            links = members_for(self._board, request.members.inventory, with_statements=False)
+            links = members_for(self._roster_store, request.members.inventory, with_statements=False)
             self._endpoint.send(frame.peer, encode(Carried(links)), UNSIGNED)
 
     def _admit(self, invited: set[bytes]) -> None:

@@ -106,8 +106,8 @@ class PhoneAdmission:
         if self._shown is None:
             raise StateError("there are no terms to accept; compare the codes first", code="not-pairing")
         plan = self._shown.plan
-        board = plan.board(self._me.part.identity)
-        check_acknowledged(board, plan.proposal.edits, is_accepted=accepts_unreviewed)
+        roster_store = plan.roster_store(self._me.part.identity)
+        check_acknowledged(roster_store, plan.proposal.edits, is_accepted=accepts_unreviewed)
         self._machine.accept()
         return await self._go_on()
 

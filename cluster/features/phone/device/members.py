@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.admin.member_edits import suspended_by
 from cluster.admin.member_effects import KnownPolicies
-from cluster.admin.member_files import board_copy, read_members_file
+from cluster.admin.member_files import read_members_file, roster_store_copy
 from cluster.admin.member_requests import AnswerMembers, ExportMembers, ImportMembers, ListMembers
 from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
 from cluster.admin.member_views import members_shown
@@ -30,8 +30,8 @@ from cluster.features.phone.device.node import PhoneNode
 from cluster.features.phone.device.person import PhonePerson
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now, Step
-from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.exchange import Offer
+from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.signer.node.owner_commands import MembersImported
 
@@ -51,10 +51,10 @@ async def ask_about_members(
     verb = request.get("do")
     try:
         if verb == "review-members":
-            suspends = suspended_by(_change(running.board, request), running.board)
+            suspends = suspended_by(_change(running.roster_store, request), running.roster_store)
             review = _reviewed(running, request, now)
             if isinstance(running, PhoneNode):
-                edits = _change(running.board, request).body.edits
+                edits = _change(running.roster_store, request).body.edits
                 review = compared_at(running.node, review, edits, ready)
             return {**to_builtins(review), "suspends": suspends}
         if (
@@ -78,19 +78,19 @@ async def ask_about_members(
         **reply,
         "cut_off": not running.running.coordinator,
         "needs_new_words": has_forgotten,
-        "still_holds": still_held(running.board),
+        "still_holds": still_held(running.roster_store),
     }
 
 
-def still_held(board: Board) -> list[str]:
+def still_held(roster_store: RosterStore) -> list[str]:
     """Return the wallets that use this phone's share although it has been removed."""
-    charters = board.current_charters() if board.me in board.history.removed else []
-    return sorted(charter.name for charter in charters if charter.participant(board.me) is not None)
+    charters = roster_store.current_charters() if roster_store.me in roster_store.history.removed else []
+    return sorted(charter.name for charter in charters if charter.participant(roster_store.me) is not None)
 
 
-def _change(board: Board, request: Mapping[str, object]) -> Change:
+def _change(roster_store: RosterStore, request: Mapping[str, object]) -> Change:
     wanted = text_of(request, "id")
-    change = next((change for key, change in board.open.items() if key.hex() == wanted), None)
+    change = next((change for key, change in roster_store.open.items() if key.hex() == wanted), None)
     if change is None:
         raise StateError("this change of members is no longer open", code="unknown-id")
     return change
@@ -98,15 +98,20 @@ def _change(board: Board, request: Mapping[str, object]) -> Change:
 
 def _reviewed(running: PhoneNode | PhonePerson, request: Mapping[str, object], now: Now) -> ChangeReview:
     """Return the details of the open change with the request's `id`. Raise StateError if there is none."""
-    board, change = running.board, _change(running.board, request)
+    roster_store, change = running.roster_store, _change(running.roster_store, request)
     known: KnownPolicies = {}
     if isinstance(running, PhoneNode):
-        known, ages_ms = own_policies(board, running.judge), running.node.members.reported_ages_ms(change)
+        known, ages_ms = (
+            own_policies(roster_store, running.judge),
+            running.node.members.reported_ages_ms(change),
+        )
     else:
         ages_ms = {
-            key: vote.body.age_ms for key, vote in board.votes(change.id).items() if board.roster.node(key)
+            key: vote.body.age_ms
+            for key, vote in roster_store.votes(change.id).items()
+            if roster_store.roster.node(key)
         }
-    return review_of(change, board, known, ages_ms, now_ms=now.wall_ms)
+    return review_of(change, roster_store, known, ages_ms, now_ms=now.wall_ms)
 
 
 async def _ask_approver(
@@ -115,17 +120,17 @@ async def _ask_approver(
     reply: object = None
     match _APPROVER_VERBS[text_of(request, "do")].from_json(request):
         case ExportMembers():
-            reply = board_copy(running.board)
+            reply = roster_store_copy(running.roster_store)
         case ImportMembers(file):
-            await _store(running, read_members_file(file, running.board))
+            await _store(running, read_members_file(file, running.roster_store))
         case AnswerMembers(proposal_id, yes, is_accepted):
             if yes and not is_proven:
                 raise AuthenticationError(
                     "approving requires unlocking this phone's key", code="passkey-required"
                 )
             if yes:
-                edits = _change(running.board, request).body.edits
-                check_acknowledged(running.board, edits, is_accepted=is_accepted)
+                edits = _change(running.roster_store, request).body.edits
+                check_acknowledged(running.roster_store, edits, is_accepted=is_accepted)
 
             def vote(now: Now, entropy: bytes) -> Step:
                 try:
@@ -135,7 +140,7 @@ async def _ask_approver(
 
             await running.running.do(vote)
     facts: dict[str, object] = to_builtins(
-        reply or members_shown(running.board, running.person.members, wall_ms=wall_ms)
+        reply or members_shown(running.roster_store, running.person.members, wall_ms=wall_ms)
     )
     return facts
 

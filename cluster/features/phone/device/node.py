@@ -29,7 +29,7 @@ from cluster.features.proofs.feature import PROOFS
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now, Step
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.thefts import deposit_warning
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.device_notes import Device
@@ -145,9 +145,9 @@ class PhoneNode:
         return self.node
 
     @property
-    def board(self) -> Board:
+    def roster_store(self) -> RosterStore:
         """The roster changes that this phone knows."""
-        return self.node.members.board
+        return self.node.members.roster_store
 
     @property
     def answered(self) -> Answered:
@@ -196,7 +196,7 @@ class PhoneNode:
                 return review_files_at(self.node, request)
             case "receive":
                 charter = called(text_of(request, "wallet"), self.wallets).first_charter
-                is_unsafe = bool(deposit_warning(self.board.history, charter))
+                is_unsafe = bool(deposit_warning(self.roster_store.history, charter))
                 return {**await self._answered(request), "is_unsafe": is_unsafe}
             case "grant-roles":
                 return {"roles": signing_roles(self.node, request)}
@@ -258,7 +258,7 @@ class PhoneNode:
         ]
         used = tuple((wallet.wallet_id, *wallet.next_indexes) for wallet in self.wallets)
         return Papers(self._roster_exact, tuple(files), tuple(policies), used).in_epoch(
-            self.node.members.board.history
+            self.node.members.roster_store.history
         )
 
     @contextmanager

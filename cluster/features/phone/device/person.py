@@ -25,7 +25,7 @@ from cluster.features.phone.device.running import SIGNATURE_BYTES, Running
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now, Step
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.wallet import Wallet
@@ -70,15 +70,15 @@ class PhonePerson:
             coordinators=[
                 rescuer or coordinator_of(self._journal, roster) or roster.coordinators[0].identity
             ],
-            board=Board.of(records, me) or Board(roster.first, me),
+            roster_store=RosterStore.of(records, me) or RosterStore(roster.first, me),
         )
         self._freezes.restore(self.person, self._world.now().wall_ms)
         return self.person
 
     @property
-    def board(self) -> Board:
+    def roster_store(self) -> RosterStore:
         """The roster changes that this phone knows."""
-        return self.person.board
+        return self.person.roster_store
 
     @property
     def answered(self) -> Answered:
@@ -139,7 +139,7 @@ class PhonePerson:
 
     async def papers(self) -> Papers:
         """Return everything except the seed that is needed to restore this phone."""
-        return Papers(self._roster_exact).in_epoch(self.person.board.history)
+        return Papers(self._roster_exact).in_epoch(self.person.roster_store.history)
 
     async def take_back(self) -> None:
         """Do nothing, because an approver has no share to lock."""

@@ -30,7 +30,7 @@ from cluster.features.phone.device.paying import Paying
 from cluster.features.phone.device.person import PhonePerson
 from cluster.features.phone.device.setup import PhoneSetup
 from cluster.protocol.keys.seed import Seed
-from cluster.protocol.members.board import Board, later_roster
+from cluster.protocol.members.roster_store import RosterStore, later_roster
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import Roster
@@ -189,7 +189,7 @@ class Phone(PhoneSetup):
     async def keep(self) -> Facts:
         """Upload this phone's encrypted backup to the gateway, unless the same backup was uploaded since start-up."""
         running = self._need_running()
-        if running.identity.public in running.board.history.removed:
+        if running.identity.public in running.roster_store.history.removed:
             return {}
         parcel = packed(need_device(self.journal), await running.papers(), running.sealing_key)
         if parcel != self._uploaded:
@@ -364,13 +364,13 @@ class Phone(PhoneSetup):
                 if stored_roster(self.journal)
                 else None
             )
-            board = None if identity is None else Board.of(self.journal.records, identity.public)
-            if board is None:
+            roster_store = None if identity is None else RosterStore.of(self.journal.records, identity.public)
+            if roster_store is None:
                 raise StateError(
                     "this phone has not joined a wallet yet; continue joining first", code="not-paired"
                 )
             kind = PhoneNode if need_device(self.journal).role == "node" else PhonePerson
-            running = kind(seed, board.roster, stored_roster(self.journal), self.journal, self._world)
+            running = kind(seed, roster_store.roster, stored_roster(self.journal), self.journal, self._world)
             await running.start()
             self._running = running
             self._paying = Paying(

@@ -45,7 +45,7 @@ from cluster.features.phone.device.pairing import (
 from cluster.features.phone.device.paper import SKIPPED, UNKNOWN, WRITTEN, Paper, mark
 from cluster.features.phone.device.recovering import again, papers_of
 from cluster.protocol.keys.seed import Seed
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 
 if TYPE_CHECKING:
     from cluster.features.phone.device.admission import PhoneAdmission
@@ -172,8 +172,8 @@ class PhoneSetup:
         finally:
             seed.wipe()
         # The gateway that had the backup is that of a coordinator of its epoch; `move` corrects a wrong choice.
-        board = Board.of(records, b"")
-        coordinator = b"" if board is None else board.roster.coordinators[0].identity
+        roster_store = RosterStore.of(records, b"")
+        coordinator = b"" if roster_store is None else roster_store.roster.coordinators[0].identity
         things = {**keep_device(device), **seed_hash, **new_anchor(), COORDINATOR: coordinator, JOINING: b""}
         await self.journal.commit(records, things | mark(WRITTEN if words else UNKNOWN))
         return {"name": device.name}

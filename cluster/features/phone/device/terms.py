@@ -28,15 +28,15 @@ Facts = dict[str, object]
 
 def change_shown(plan: Plan, me: bytes) -> Facts:
     """Return a change's `edits`, the same as `lines`, and who will hold each key (`nodes`)."""
-    board, edits = plan.board(me), plan.proposal.edits
-    nodes = node_change(board, edits)
+    roster_store, edits = plan.roster_store(me), plan.proposal.edits
+    nodes = node_change(roster_store, edits)
     if nodes is not None:
         # A plan has no share links, so the present holders, and what follows from them, are unknown here.
         keys = tuple(replace(key, before=()) for key in nodes.keys)
         nodes = replace(nodes, keys=keys, newcomers=(), warnings=(), risks=())
     return {
-        "lines": list(lines(edits, board)),
-        "edits": to_builtins(list(edits_shown(edits, board))),
+        "lines": list(lines(edits, roster_store)),
+        "edits": to_builtins(list(edits_shown(edits, roster_store))),
         "nodes": to_builtins(nodes),
     }
 
@@ -45,7 +45,7 @@ def terms_shown(plan: NodePlan, me: PublicPart, now_ms: int) -> Facts:
     """Return all that a new node's owner accepts: the change, and the node's `policies`."""
     names = {wallet.origin.wallet_id: wallet.origin.name for wallet in plan.proposal.edits.wallets}
     names[NO_WALLET] = ""
-    keys = key_holders(plan.board(me.identity), plan.proposal.edits)
+    keys = key_holders(plan.roster_store(me.identity), plan.proposal.edits)
     specific = {names.get(policy.wallet_id) for policy in plan.policies}
     policies = []
     for policy in plan.policies:
@@ -59,7 +59,10 @@ def terms_shown(plan: NodePlan, me: PublicPart, now_ms: int) -> Facts:
 
 def _own_table(profile: Profile, key: KeyHolders, me: PublicPart, plan: NodePlan, now_ms: int) -> Facts:
     """Return what this phone approves in one wallet. A plan does not have the other nodes' policies."""
-    entries = (*plan.board(me.identity).roster.nodes, *(new.entry for new in plan.proposal.edits.nodes))
+    entries = (
+        *plan.roster_store(me.identity).roster.nodes,
+        *(new.entry for new in plan.proposal.edits.nodes),
+    )
     roles = {entry.name: entry.role for entry in entries}
     nodes = tuple(
         Signer(name, roles.get(name, name), profile if name == me.name else None) for name in key.after

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.statements import (
     MAX_MISSING,
     MAX_MISSING_LETTERS,
@@ -31,14 +31,17 @@ class Outlook:
     `hidden` has those whose heartbeats have stopped, and `heard` the time until it would accept each as a spare.
     """
 
-    board: Board
+    roster_store: RosterStore
     wall_ms: int
     hidden: Collection[bytes]
     heard: Mapping[bytes, int]
 
     def running_age_ms(self, change: Change, node: bytes) -> int | None:
         """Return for how long a peer has known a change, or None unless it is on and counts that time."""
-        vote, said = self.board.votes(change.id).get(node), self.board.countdowns(change.id).get(node)
+        vote, said = (
+            self.roster_store.votes(change.id).get(node),
+            self.roster_store.countdowns(change.id).get(node),
+        )
         if vote is None or node in self.hidden:
             return None
         if said is not None:
@@ -49,12 +52,12 @@ class Outlook:
 
 def forecast(change: Change, outlook: Outlook, delay: Delay, own: Countdown) -> Countdown:
     """Return this node's countdown `own`, completed with its delay and with its reasons for a longer one."""
-    board = outlook.board
+    roster_store = outlook.roster_store
     ends = dict(_silences(change, outlook, delay, own.age_ms)) if delay.long_ms > delay.short_ms else {}
     awaited = sorted(node for node, end_ms in ends.items() if end_ms > delay.short_ms + TOLERANCE_MS)
     is_contested = bool(delay.refused or delay.missing)
     counting = (
-        key for key, said in board.countdowns(change.id).items() if said.body.timing is not Timing.ASKS
+        key for key, said in roster_store.countdowns(change.id).items() if said.body.timing is not Timing.ASKS
     )
     return replace(
         own,
@@ -70,28 +73,33 @@ def forecast(change: Change, outlook: Outlook, delay: Delay, own: Countdown) -> 
 
 def _silences(change: Change, outlook: Outlook, delay: Delay, age_ms: int) -> Iterator[tuple[bytes, int]]:
     """Yield each node that this one waits for, with the age of the change at which it will no longer do so."""
-    board, edits = outlook.board, change.body.edits
-    for node in (node.identity for node in board.roster.nodes):
-        vote = board.votes(change.id).get(node)
+    roster_store, edits = outlook.roster_store, change.body.edits
+    for node in (node.identity for node in roster_store.roster.nodes):
+        vote = roster_store.votes(change.id).get(node)
         has_reported = vote and (vote.body.answer is not Answer.NONE or vote.body.age_ms >= delay.short_ms)
         is_spare = node in edits.spares
         if (
-            node == board.me
+            node == roster_store.me
             or node in edits.removed
-            or not board.may_vote(node)
+            or not roster_store.may_vote(node)
             or has_reported
             or (is_spare and node not in outlook.heard)
         ):
             continue
         end_ms = age_ms + outlook.heard[node] if is_spare else delay.long_ms
         if (known_ms := outlook.running_age_ms(change, node)) is not None:
-            end_ms = min(end_ms, age_ms + _first_report_ms(board, change, node, delay.short_ms) - known_ms)
+            end_ms = min(
+                end_ms, age_ms + _first_report_ms(roster_store, change, node, delay.short_ms) - known_ms
+            )
         yield node, end_ms
 
 
-def _first_report_ms(board: Board, change: Change, node: bytes, least_ms: int) -> int:
+def _first_report_ms(roster_store: RosterStore, change: Change, node: bytes, least_ms: int) -> int:
     """Return the first age from `least_ms` on that a peer will report: a whole hour, or the end of its delay."""
-    hour_ms, said = -(-least_ms // REPORT_EVERY_MS) * REPORT_EVERY_MS, board.countdowns(change.id).get(node)
+    hour_ms, said = (
+        -(-least_ms // REPORT_EVERY_MS) * REPORT_EVERY_MS,
+        roster_store.countdowns(change.id).get(node),
+    )
     return said.body.short_ms if said and least_ms <= said.body.short_ms < hour_ms else hour_ms
 
 

@@ -81,7 +81,7 @@ class Duty:
 
 
 class DealingHandler:
-    """Deals, receives and acknowledges shares, whenever the board shows that this is due."""
+    """Deals, receives and acknowledges shares, whenever the roster store shows that this is due."""
 
     def __init__(
         self,
@@ -99,7 +99,7 @@ class DealingHandler:
         self._vault = vault
         self._judge = judge
         self._members = members
-        self._board = members.board
+        self._roster_store = members.roster_store
         self._keygen = keygen
         self._heads = heads
         self.book = ShareBook(self._me)
@@ -114,7 +114,7 @@ class DealingHandler:
 
     def tick(self, turn: Turn) -> None:
         """Take every step that is due."""
-        if not self._board.history.shares and not self._board.highest_number:
+        if not self._roster_store.history.shares and not self._roster_store.highest_number:
             return
         if self.channels is not None:
             self.channels.tick(turn)
@@ -138,7 +138,7 @@ class DealingHandler:
                 raise ValueError(
                     f"the change's key of wallet {origin.name} is not the one that this node has"
                 )
-            if own := host_key_rival(self._board.history.current, edits, origin, charters):
+            if own := host_key_rival(self._roster_store.history.current, edits, origin, charters):
                 raise ValueError(
                     f"the change's wallet {origin.name} would use the same host key as wallet {own.name} "
                     f"(index {own.index}); refuse the change"
@@ -148,7 +148,7 @@ class DealingHandler:
 
     def duties(self) -> Iterator[Duty]:
         """Yield the steps that unfinished attempts still need from this node."""
-        for attempt in self._board.dealings.attempts.values():
+        for attempt in self._roster_store.dealings.attempts.values():
             if attempt.has_failed or attempt.proposal.id in self._unusable:
                 continue
             is_awaited = self._me in attempt.dealers and not self.book.has_dealt(attempt.proposal)
@@ -166,7 +166,7 @@ class DealingHandler:
         """
         if attempt.is_linked:
             return not attempt.chosen(self._coordinators())
-        is_alone = len(self._board.unlinked_node_changes()) == 1
+        is_alone = len(self._roster_store.unlinked_node_changes()) == 1
         return attempt.is_forced and is_alone and len(attempt.newcomers) < attempt.target.t
 
     def _dealing_hold(self, attempt: Attempt) -> Hold | None:
@@ -177,7 +177,7 @@ class DealingHandler:
             return Hold.UNSEEN
         if not self.book.is_open_to(target.key_id, attempt.proposal):
             return Hold.OUTNUMBERED
-        if not (self._board.history.removed | self._judge.suspensions.keys).isdisjoint(target.holders):
+        if not (self._roster_store.history.removed | self._judge.suspensions.keys).isdisjoint(target.holders):
             return Hold.DISTRUSTED
         if self.channels is not None and self.channels.is_unsafe(attempt):
             return Hold.CHANNELS
@@ -206,7 +206,7 @@ class DealingHandler:
 
     def _is_for_channels(self, origin: Origin) -> bool:
         if origin.key_id not in self._for_channels:
-            found = received(self._board, origin)
+            found = received(self._roster_store, origin)
             assert found is not None  # `_is_copied` has said so
             self._for_channels[origin.key_id] = is_channel_wallet(decode(found.copy.charter, Charter))
         return self._for_channels[origin.key_id]
@@ -217,7 +217,11 @@ class DealingHandler:
         return None if self._vault.is_open else Hold.LOCKED
 
     def _coordinators(self) -> list[bytes]:
-        return [key for key in self._board.history.current.members if self._board.history.is_coordinator(key)]
+        return [
+            key
+            for key in self._roster_store.history.current.members
+            if self._roster_store.history.is_coordinator(key)
+        ]
 
     def _wallet_of(self, origin: Origin) -> Wallet | None:
         wallet = self._keygen.wallets.get(origin.wallet_id)
@@ -227,7 +231,7 @@ class DealingHandler:
 
     def _shares_host_key(self, origin: Origin) -> bool:
         """Return True if a key that was named earlier would give this node a wallet of the same index or name."""
-        for key_id, target in self._board.history.current.targets.items():
+        for key_id, target in self._roster_store.history.current.targets.items():
             other = target.origin
             if key_id == origin.key_id:
                 return False
@@ -242,9 +246,9 @@ class DealingHandler:
 
     def _is_copied(self, origin: Origin) -> bool:
         version, is_copied = self._has_copy.get(origin.key_id, (-1, False))
-        if version != self._board.version:
-            is_copied = received(self._board, origin) is not None
-            self._has_copy[origin.key_id] = self._board.version, is_copied
+        if version != self._roster_store.version:
+            is_copied = received(self._roster_store, origin) is not None
+            self._has_copy[origin.key_id] = self._roster_store.version, is_copied
         return is_copied
 
     # Steps.
@@ -262,7 +266,7 @@ class DealingHandler:
         return any(author == self._me for author, _, _ in attempt.of_kind(kind))
 
     def _say(self, body: Dealing, turn: Turn) -> None:
-        publish(self._board, body, self._identity, turn.now.wall_ms, turn.store)
+        publish(self._roster_store, body, self._identity, turn.now.wall_ms, turn.store)
 
     def _deal(self, attempt: Attempt, turn: Turn) -> None:
         proposal, wallet = attempt.proposal, self._keygen.wallets[attempt.target.origin.wallet_id]
@@ -301,10 +305,10 @@ class DealingHandler:
         turn.notify(Notice(attempt.proposal.id, attempt.target.origin.name, text, MEMBER_CHANGE))
 
     def _acknowledge_all(self, turn: Turn) -> None:
-        for attempt in self._board.dealings.attempts.values():
+        for attempt in self._roster_store.dealings.attempts.values():
             if attempt.is_linked and attempt.newcomers and self.book.has_dealt(attempt.proposal):
                 self._pass_on(attempt.target, turn)
-        for chain in self._board.history.shares.values():
+        for chain in self._roster_store.history.shares.values():
             if self._has_dealt_to_newcomers(chain):  # the link may have come after the copies were archived
                 self._pass_on(chain.current.target, turn)
             self._take_wallet(chain, turn)
@@ -324,7 +328,7 @@ class DealingHandler:
         return proposal is not None and self.book.has_dealt(proposal)
 
     def _pass_on(self, target: Target, turn: Turn) -> None:
-        copies = self._board.dealings.copies(target.key_id)
+        copies = self._roster_store.dealings.copies(target.key_id)
         wallet = self._wallet_of(target.origin)
         if wallet is not None and not any(
             author == self._me and copy.topic == target.id for author, copy in copies
@@ -344,7 +348,7 @@ class DealingHandler:
             return
         if has_conflict(origin, self._keygen.plans.values()) or not self._is_copied(origin):
             return
-        found, at_ms = received(self._board, origin), turn.now.wall_ms
+        found, at_ms = received(self._roster_store, origin), turn.now.wall_ms
         assert found is not None  # `_is_copied` has said so
         sealed = self._vault.seal(origin.wallet_id, found.copy.recovery_data, turn.random())
         for entry in (
@@ -356,12 +360,12 @@ class DealingHandler:
             turn.store(entry, origin.wallet_id)
         before = (epoch.parent or epoch).target.holders
         retired = set(before).intersection(self._retired())
-        if self._me in map(self._board.history.current.nodes.last_in_seat, retired):
+        if self._me in map(self._roster_store.history.current.nodes.last_in_seat, retired):
             turn.store(SeatTaken(at_ms))
 
     def _retired(self) -> Iterator[bytes]:
         """Yield the nodes that any link has retired. They may have signed on, even if they were called lost later."""
-        for edits in (epoch.edits for epoch in self._board.history.epochs.values()):
+        for edits in (epoch.edits for epoch in self._roster_store.history.epochs.values()):
             yield from (key for key in edits.removed if Exit.in_edits(edits, key) is Exit.RETIRED)
 
     def _acknowledge(self, chain: ShareChain, turn: Turn) -> None:
@@ -369,7 +373,7 @@ class DealingHandler:
         if self._me in epoch.target.holders and self._wallet_of(chain.origin) is None:
             return  # it confirms a stored copy
         link = chain.links[epoch.id]
-        own = self._board.history.signatures.sign(ACKNOWLEDGEMENT, epoch.id, self._identity)
+        own = self._roster_store.history.signatures.sign(ACKNOWLEDGEMENT, epoch.id, self._identity)
         turn.store(
             LinkRecord(turn.now.wall_ms, replace(link, acknowledgements=(*link.acknowledgements, own)))
         )

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board, Change, Versioned
 from cluster.protocol.members.exchange import next_serial, publish
+from cluster.protocol.members.roster_store import Change, RosterStore, Versioned
 from cluster.protocol.members.statements import (
     MAX_SERIAL,
     REPORT_EVERY_MS,
@@ -37,8 +37,8 @@ REFUSAL_LEAD = REPORT_FOR_MS // REPORT_EVERY_MS
 class MemberReports:
     """Publishes a node's votes and countdowns when they have news. `voted` has the proposals voted on in this run."""
 
-    def __init__(self, board: Board, identity: Identity) -> None:
-        self._board = board
+    def __init__(self, roster_store: RosterStore, identity: Identity) -> None:
+        self._roster_store = roster_store
         self._identity = identity
         self.voted: set[bytes] = set()
         self._refusals_shown: set[tuple[bytes, bytes]] = set()
@@ -49,7 +49,7 @@ class MemberReports:
         """Notice in a new or replayed record a refusal that this node has signed, but that `answers` lacks."""
         if isinstance(entry, ProposalAnswered):
             self.forgotten_refusals.discard(entry.proposal_id)
-        elif isinstance(entry, StatementRecord) and entry.statement.author == self._board.me:
+        elif isinstance(entry, StatementRecord) and entry.statement.author == self._roster_store.me:
             vote = read_statement(entry.statement)
             if isinstance(vote, Vote) and vote.answer is Answer.NO:
                 answered = answers.get(vote.proposal_id)
@@ -58,7 +58,10 @@ class MemberReports:
 
     def vote(self, vote: Vote, delay: Delay, turn: Turn) -> bool:
         """Publish a vote if it has changed or its age is due again. Return True if it was published."""
-        old, version = self._board.votes(vote.proposal_id).get(self._board.me), self._board.version
+        old, version = (
+            self._roster_store.votes(vote.proposal_id).get(self._roster_store.me),
+            self._roster_store.version,
+        )
         if old is not None:
             is_same = (old.body.answer, old.body.endorsement) == (vote.answer, vote.endorsement)
             if is_same and (
@@ -67,13 +70,13 @@ class MemberReports:
                 return False
         is_new_refusal = vote.answer is Answer.NO and (old is None or old.body.answer is not Answer.NO)
         self._publish(vote, old, turn, lead=REFUSAL_LEAD if is_new_refusal else 0)
-        if has_voted := self._board.version != version:
+        if has_voted := self._roster_store.version != version:
             self.voted.add(vote.proposal_id)
         return has_voted
 
     def count_down(self, change: Change, new: Countdown, turn: Turn, *, has_voted: bool) -> None:
         """Publish a countdown with each vote, and whenever it has changed."""
-        old = self._board.countdowns(change.id).get(self._board.me)
+        old = self._roster_store.countdowns(change.id).get(self._roster_store.me)
         if has_voted or old is None or has_changed(old.body, new):
             self._publish(new, old, turn)
 
@@ -82,11 +85,13 @@ class MemberReports:
             serial = min(next_serial(old, turn.now.wall_ms) + lead, MAX_SERIAL)
         except ValueError:
             return  # peers would not store it now
-        publish(self._board, replace(body, serial=serial), self._identity, turn.now.wall_ms, turn.store)
+        publish(
+            self._roster_store, replace(body, serial=serial), self._identity, turn.now.wall_ms, turn.store
+        )
 
     def show_refusals(self, change: Change, turn: Turn) -> None:
         """Tell the owner of each refusal of a proposal, once."""
-        for author, vote in self._board.votes(change.id).items():
+        for author, vote in self._roster_store.votes(change.id).items():
             if vote.body.answer is Answer.NO and (change.id, author) not in self._refusals_shown:
                 self._refusals_shown.add((change.id, author))
                 self.notify(change, author, "refuses", turn)
@@ -95,8 +100,9 @@ class MemberReports:
         """Tell the owner that another party proposes or refuses a change."""
         from cluster.protocol.members.describing import summary
 
-        if who != self._board.me:
-            text = f"{self._board.roster.name_of(who)} {verb} a change of members: {summary(change, self._board)}"
+        if who != self._roster_store.me:
+            name = self._roster_store.roster.name_of(who)
+            text = f"{name} {verb} a change of members: {summary(change, self._roster_store)}"
             turn.notify(Notice(change.id, "", f"{text}; see `assent member list`", MEMBER_CHANGE))
 
 

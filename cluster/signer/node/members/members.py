@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.device_members import parts_of
 from cluster.protocol.members.inherited import inherited_changes, links_to_sign
 from cluster.protocol.members.proposing import propose, withdraw
+from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.statements import (
     LINK,
     Answer,
@@ -98,8 +98,8 @@ class MemberHandler:
         wallets: Mapping[bytes, Wallet],
         proofs: Callable[[], Iterable[WalletProof]],
     ) -> None:
-        self.board = Board(roster.first, identity.public)
-        self.sync = MemberSync(self.board, with_statements=lambda coordinator: True)
+        self.roster_store = RosterStore(roster.first, identity.public)
+        self.sync = MemberSync(self.roster_store, with_statements=lambda coordinator: True)
         self.counts_delays = True
         """False on a phone or an air-gapped signer."""
         self.is_offline = False
@@ -119,11 +119,11 @@ class MemberHandler:
         self._signed: set[LinkSigned] = set()
         self._signed_ids: set[bytes] = set()
         self._inherited: frozenset[bytes] = frozenset()
-        self._reports = MemberReports(self.board, identity)
+        self._reports = MemberReports(self.roster_store, identity)
 
     def apply(self, entry: Body) -> None:
-        """Update the board and this node's own part from a new or replayed record."""
-        self.board.apply(entry)
+        """Update the roster store and this node's own part from a new or replayed record."""
+        self.roster_store.apply(entry)
         self._last_heard.apply(entry)
         self._reports.apply(entry, self._answers)
         match entry:
@@ -136,7 +136,9 @@ class MemberHandler:
                 self._signed.add(replace(entry, at_ms=0))
                 self._signed_ids.add(entry.proposal_id)
             case NodeJoined():
-                self._inherited = inherited_changes(self.board.history, self.board.me, self._answers)
+                self._inherited = inherited_changes(
+                    self.roster_store.history, self.roster_store.me, self._answers
+                )
             case Suspended():
                 self._drop_approvals(entry.member)
             case _:
@@ -144,7 +146,7 @@ class MemberHandler:
 
     def _drop_approvals(self, proposer: bytes) -> None:
         """Forget the owner's approvals of a suspended party's proposals, unless they are signed or remove it."""
-        for change in (*self.board.proposals.values(), *self.board.open.values()):
+        for change in (*self.roster_store.proposals.values(), *self.roster_store.open.values()):
             if change.author == proposer and proposer not in change.body.edits.removed:
                 answered = self._answers.get(change.id)
                 if answered is not None and answered.yes and change.id not in self._signed_ids:
@@ -155,16 +157,16 @@ class MemberHandler:
         if isinstance(entry, PeersHeardRecord):
             return self._last_heard.needs(entry)
         if isinstance(entry, ProposalSeen | ProposalAnswered):
-            is_newest = any(change.id == entry.proposal_id for change in self.board.proposals.values())
-            return is_newest or bool(self.board.history.signers(entry.proposal_id))
-        return self.board.needs(entry)
+            is_newest = any(change.id == entry.proposal_id for change in self.roster_store.proposals.values())
+            return is_newest or bool(self.roster_store.history.signers(entry.proposal_id))
+        return self.roster_store.needs(entry)
 
     # Queries.
 
     def waiting(self) -> tuple[Change, ...]:
         """Return the open proposals, except those to resume parties that are not suspended here."""
         suspended = self._judge.suspensions.keys
-        changes = self.board.open.values()
+        changes = self.roster_store.open.values()
         return tuple(c for c in changes if not c.body.edits.resumed or suspended & set(c.body.edits.resumed))
 
     def has_seen(self, proposal_id: bytes) -> bool:
@@ -184,20 +186,23 @@ class MemberHandler:
             age_ms = max(age_ms, age.ms)
         answered = self._answers.get(change.id)
         answer = Answer.NONE if answered is None else Answer.YES if answered.yes else Answer.NO
-        delay = delay_of(change, self.board, self._profiles(), self._trust(change, now), age_ms)
+        delay = delay_of(change, self.roster_store, self._profiles(), self._trust(change, now), age_ms)
         is_signed = change.id in self._signed_ids
         is_behind = (
             delay.ms <= age_ms
             and not is_signed
             and not self.may_ripen(delay.ms)
-            and not replaces_coordinator(change.body.edits, self.board)
+            and not replaces_coordinator(change.body.edits, self.roster_store)
         )
         return Standing(age_ms, delay, answer, is_signed, self._void(change), is_behind)
 
     def countdown(self, change: Change, standing: Standing, now: Now) -> Countdown:
         """Return this node's forecast for a proposal, without a serial number."""
         hidden = {key for key, peer in self._beats.peers.items() if peer.hidden}
-        outlook, seen = Outlook(self.board, now.wall_ms, hidden, self._heard(now)), self._seen.get(change.id)
+        outlook, seen = (
+            Outlook(self.roster_store, now.wall_ms, hidden, self._heard(now)),
+            self._seen.get(change.id),
+        )
         is_undated = not self.counts_delays and seen is not None and seen.at_ms > now.wall_ms
         at_ms, age_ms = 0 if is_undated else now.wall_ms, self._own_age_ms(change, now)
         timing = self._timing(change, outlook) if self.counts_delays else Timing.ASKS
@@ -218,8 +223,8 @@ class MemberHandler:
 
     def reported_ages_ms(self, change: Change) -> dict[bytes, int]:
         """Return how long each other node that is not suspended says that it has known a proposal."""
-        votes, roster = self.board.votes(change.id), self.board.roster
-        believed = self._judge.suspensions.counted(votes) - {self.board.me}
+        votes, roster = self.roster_store.votes(change.id), self.roster_store.roster
+        believed = self._judge.suspensions.counted(votes) - {self.roster_store.me}
         return {author: votes[author].body.age_ms for author in believed if roster.node(author)}
 
     def _own_age_ms(self, change: Change, now: Now) -> int:
@@ -237,7 +242,7 @@ class MemberHandler:
         return [profile for wallet_id in profiles.kept if (profile := profiles.profile_for(wallet_id))]
 
     def _trust(self, change: Change, now: Now) -> Trust:
-        counted = self._judge.suspensions.counted((*self.board.votes(change.id), self.board.me))
+        counted = self._judge.suspensions.counted((*self.roster_store.votes(change.id), self.roster_store.me))
         return Trust(counted, self._heard(now), self._judge.suspensions.keys)
 
     def _heard(self, now: Now) -> dict[bytes, int]:
@@ -248,12 +253,12 @@ class MemberHandler:
         return {key: long_ms - silent_ms for key, silent_ms in silences.items() if silent_ms < long_ms}
 
     def _void(self, change: Change) -> str:
-        if self.board.linked(change.id):
+        if self.roster_store.linked(change.id):
             return ""  # nobody can propose it again, and a wallet may still need signatures
         answered = self._answers.get(change.id)
         is_own_exit = change.author in change.body.edits.removed and answered is not None and answered.yes
         if change.author in self._judge.suspensions.keys and not is_own_exit:
-            return f"its proposer {self.board.roster.name_of(change.author)} is suspended at this node"
+            return f"its proposer {self.roster_store.roster.name_of(change.author)} is suspended at this node"
         return ""
 
     # The owner's commands. Each raises ValueError, with the state unchanged, if it cannot be carried out.
@@ -265,25 +270,29 @@ class MemberHandler:
         elif isinstance(command, MembersAnswered):
             self.answer(command.proposal_id, command.yes, turn)
         elif isinstance(command, EpochAcknowledged):
-            acknowledge_for_owner(command.epoch_id, self.board.history, self._signed, self._identity, turn)
+            acknowledge_for_owner(
+                command.epoch_id, self.roster_store.history, self._signed, self._identity, turn
+            )
         else:
             # Whoever has a node's device also has the keys of its client and its coordinator.
-            for key in (command.member, *parts_of(self.board, command.member)):
+            for key in (command.member, *parts_of(self.roster_store, command.member)):
                 self.suspend(key, turn)
 
     def propose(self, edits: Edits, turn: Turn) -> None:
         """Propose a change, which also approves it."""
         self.check(edits)
-        proposal_id = propose(self.board, edits, self.waiting(), self._identity, turn.now.wall_ms, turn.store)
+        proposal_id = propose(
+            self.roster_store, edits, self.waiting(), self._identity, turn.now.wall_ms, turn.store
+        )
         self.answer(proposal_id, True, turn)
 
     def answer(self, proposal_id: bytes, yes: bool, turn: Turn) -> None:
         """Approve or refuse a proposal. Approval suspends whom it removes, and refusing one's own withdraws it."""
-        change = self.board.open.get(proposal_id)
+        change = self.roster_store.open.get(proposal_id)
         if change is None:
             raise ValueError("this node has no open change of members with that id")
-        if not yes and change.author == self.board.me and not self.board.linked(change.id):
-            withdraw(self.board, self._identity, turn.now.wall_ms, turn.store)
+        if not yes and change.author == self.roster_store.me and not self.roster_store.linked(change.id):
+            withdraw(self.roster_store, self._identity, turn.now.wall_ms, turn.store)
             return
         if yes and (void := self._void(change)):
             raise ValueError(f"the change cannot be approved, because {void}")
@@ -297,16 +306,16 @@ class MemberHandler:
         if yes:
             self._note_holders(change, turn)
         for key in change.body.edits.removed if yes else ():
-            works = self.board.history.current.still_works(key, change.body.edits)
-            if self.board.roster.role_of(key) and key != self.board.me and not works:
+            works = self.roster_store.history.current.still_works(key, change.body.edits)
+            if self.roster_store.roster.role_of(key) and key != self.roster_store.me and not works:
                 self.suspend(key, turn)
         if yes and not self.standing(change, turn.now).wait_ms:
             turn.store(ProposalAnswered(turn.now.wall_ms, change.id, yes, True))
 
     def _note_holders(self, change: Change, turn: Turn) -> None:
         """Store the holders that an approval showed. Other changes may alter them before this node deals."""
-        current, edits = self.board.history.current, change.body.edits
-        is_shown_as_made = self.board.linked(change.id) or not edits.wallets
+        current, edits = self.roster_store.history.current, change.body.edits
+        is_shown_as_made = self.roster_store.linked(change.id) or not edits.wallets
         for target in (current if is_shown_as_made else current.after(change.id, edits)).targets.values():
             if change.id in target.changes:
                 turn.store(
@@ -315,14 +324,14 @@ class MemberHandler:
 
     def suspend(self, key: bytes, turn: Turn) -> None:
         """Void a member's requests and approvals at this node, at once. A repeat changes nothing."""
-        if key == self.board.me:
+        if key == self.roster_store.me:
             raise ValueError("a node cannot suspend itself; run `assent freeze` to stop it from signing")
-        if not self.board.roster.role_of(key):
+        if not self.roster_store.roster.role_of(key):
             raise ValueError("that party is not in the roster")
         if key in self._judge.suspensions.keys:
             return
         turn.store(Suspended(turn.now.wall_ms, key))
-        for change in self.board.open.values():
+        for change in self.roster_store.open.values():
             if (
                 key in change.body.edits.resumed
             ):  # an earlier delay and approval were about another suspension
@@ -332,26 +341,26 @@ class MemberHandler:
 
     def tick(self, turn: Turn) -> int | None:
         """Vote, sign and acknowledge where that is due, and return the next deadline on the monotonic clock."""
-        spares = {key for change in self.board.open.values() for key in change.body.edits.spares}
+        spares = {key for change in self.roster_store.open.values() for key in change.body.edits.spares}
         self._last_heard.tick(spares, turn)
-        if self.board.is_empty:
+        if self.roster_store.is_empty:
             return None
         self._sign_inherited(turn)
-        waits_ms = [self._advance(change, turn) for change in list(self.board.open.values())]
+        waits_ms = [self._advance(change, turn) for change in list(self.roster_store.open.values())]
         self.assemble(turn)
-        acknowledge_if_safe(self.board.history, self._signed, self._identity, turn)
+        acknowledge_if_safe(self.roster_store.history, self._signed, self._identity, turn)
         return turn.now.monotonic_ms + min(waits_ms) if waits_ms else None
 
     def assemble(self, turn: Turn) -> None:
-        """Store the links that the statements on the board complete."""
+        """Store the links that the statements on the roster store complete."""
         # A link may drop the only coordinator, which must first get the signature for the other nodes.
-        if self.is_offline or all(map(self.sync.has_left, self._signed_ids & self.board.open.keys())):
+        if self.is_offline or all(map(self.sync.has_left, self._signed_ids & self.roster_store.open.keys())):
             self.sync.assemble(self._proofs, turn)
 
     def _sign_inherited(self, turn: Turn) -> None:
         """Sign inherited links. No `LinkSigned` is stored, because that would also let this node deal for them."""
-        history = self.board.history
-        for key in list(links_to_sign(self.board, self._inherited)):
+        history = self.roster_store.history
+        for key in list(links_to_sign(self.roster_store, self._inherited)):
             link, own = history.links[key], history.signatures.sign(LINK, key, self._identity)
             turn.store(LinkRecord(turn.now.wall_ms, replace(link, signatures=(*link.signatures, own))))
 
@@ -388,13 +397,13 @@ class MemberHandler:
             for key in sorted(self._judge.suspensions.keys.intersection(change.body.edits.resumed)):
                 turn.store(Resumed(turn.now.wall_ms, key))
             return None
-        history = self.board.history
-        linked = self.board.linked(change.id)
+        history = self.roster_store.history
+        linked = self.roster_store.linked(change.id)
         parent = history.epochs[history.links[linked].parent] if linked else history.current
         signed = LinkSigned(0, change.id, parent.id, parent.number + 1)
         if signed not in self._signed:
             turn.store(replace(signed, at_ms=turn.now.wall_ms))
-        vote = self.board.votes(change.id).get(self.board.me)
+        vote = self.roster_store.votes(change.id).get(self.roster_store.me)
         if (
             vote is not None
             and vote.body.endorsement is not None

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.dealing_statements import WalletCopy
 from cluster.protocol.members.epoch import Epoch
 from cluster.protocol.members.lies import copied_wallet
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.members.targets import Target
 from cluster.protocol.wallets.charter import Charter
@@ -34,12 +34,12 @@ def copy_of(wallet: Wallet, plan: WalletProposal, target_id: bytes) -> WalletCop
     )
 
 
-def received(board: Board, origin: Origin) -> Received | None:
-    """Return the wallet that a change names as `origin`, or None if the board has no valid copy of it."""
-    valid = [pair for pair in board.dealings.copies(origin.key_id) if _is_valid(pair[1], origin)]
+def received(roster_store: RosterStore, origin: Origin) -> Received | None:
+    """Return the wallet that a change names as `origin`, or None if the roster store has no valid copy of it."""
+    valid = [pair for pair in roster_store.dealings.copies(origin.key_id) if _is_valid(pair[1], origin)]
     if not valid:
         return None
-    epoch = board.history.shares[origin.key_id].current
+    epoch = roster_store.history.shares[origin.key_id].current
     dealers = (epoch.parent or epoch).target
     next_receive = _highest_plausible([(copy.next_receive, author) for author, copy in valid], dealers)
     next_change = _highest_plausible([(copy.next_change, author) for author, copy in valid], dealers)

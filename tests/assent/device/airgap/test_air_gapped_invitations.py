@@ -37,7 +37,7 @@ def invite():
 
     def inviter(t=2):
         vacancy = NodeVacancy((place,), (origin_of(world.wallet),), t=t)
-        return Inviter(world.board("node0"), vacancy, MEETING, bytes(32), world.now.wall_ms)
+        return Inviter(world.roster_store("node0"), vacancy, MEETING, bytes(32), world.now.wall_ms)
 
     return inviter
 

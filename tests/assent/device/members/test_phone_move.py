@@ -47,9 +47,11 @@ def moved(world, given=None, inviter=HOME):
         changes=list,
         backup=lambda wallet: call(world, inviter, GetBackup(wallet)),
     )
-    board, key = world.board(inviter), world.key(PHONE)
-    source = PolicySource(node, board, working=[key])
-    return policy_for_move(source, board, PHONE, board.history.nodes[key], given and Texts(given))
+    roster_store, key = world.roster_store(inviter), world.key(PHONE)
+    source = PolicySource(node, roster_store, working=[key])
+    return policy_for_move(
+        source, roster_store, PHONE, roster_store.history.nodes[key], given and Texts(given)
+    )
 
 
 def risks(world, approver, policy, way=Exit.RETIRED):
@@ -57,7 +59,7 @@ def risks(world, approver, policy, way=Exit.RETIRED):
     new = replace(world.new_node("successor", replaces=PHONE), policy=policy)
     del world.seats["successor"]
     edits = world.node_edits(HOME, new, **{PHONE: way})
-    review = ChangeReview((), (), (), "", node_change(world.board(approver), edits))
+    review = ChangeReview((), (), (), "", node_change(world.roster_store(approver), edits))
     change = compared_at(world.node(approver), review, edits, built_in_policy_texts()).nodes
     return {risk.code: warning for risk, warning in zip(change.risks, change.warnings, strict=True)}
 
@@ -192,7 +194,7 @@ def test_the_others_mention_the_note_of_a_lost_phone_but_take_it_for_no_standard
 
 def test_each_kind_of_wallet_is_told_what_ends_the_old_share(monkeypatch):
     world = NotingWorld()
-    old, frost = world.board(HOME).history.nodes[world.key(PHONE)], world.wallet.charter
+    old, frost = world.roster_store(HOME).history.nodes[world.key(PHONE)], world.wallet.charter
     others = tuple(member for member in frost.members if member.identity != old.identity)
     charters = [
         frost,
@@ -218,7 +220,7 @@ def test_a_newcomer_that_names_no_predecessor_is_compared_with_a_phone_that_leav
     new = replace(world.new_node("app"), policy=digest(text if is_exact else usual))
     del world.seats["app"]
     edits = world.node_edits(HOME, new, **{PHONE: Exit.RETIRED})
-    review = ChangeReview((), (), (), "", node_change(world.board(approver), edits))
+    review = ChangeReview((), (), (), "", node_change(world.roster_store(approver), edits))
     change = compared_at(world.node(approver), review, edits, built_in_policy_texts()).nodes
     assert ("not-its-policy" in [risk.code for risk in change.risks]) != is_exact
 
@@ -228,7 +230,7 @@ def test_a_newcomer_that_names_another_predecessor_is_compared_with_a_phone_that
     new = replace(world.new_node("successor", replaces=SIGNER), policy=digest(usual))
     del world.seats["successor"]
     edits = world.node_edits(HOME, new, **{PHONE: Exit.RETIRED, SIGNER: Exit.RETIRED})
-    review = ChangeReview((), (), (), "", node_change(world.board(PHONE), edits))
+    review = ChangeReview((), (), (), "", node_change(world.roster_store(PHONE), edits))
     change = compared_at(world.node(PHONE), review, edits, built_in_policy_texts()).nodes
     assert "not-its-policy" in [risk.code for risk in change.risks]
 
@@ -242,6 +244,6 @@ def test_the_old_phone_compares_with_its_active_policy_although_its_note_is_olde
     known = Knowledge(node.judge.profiles.profile_for(bytes(32)), notes, built_in_policy_texts())
     new = replace(world.new_node("successor", replaces=PHONE), policy=digest(usual))
     del world.seats["successor"]
-    edits, board = world.node_edits(HOME, new, **{PHONE: Exit.RETIRED}), world.board(PHONE)
-    change = with_compared_policies(node_change(board, edits), edits, board, known)
+    edits, roster_store = world.node_edits(HOME, new, **{PHONE: Exit.RETIRED}), world.roster_store(PHONE)
+    change = with_compared_policies(node_change(roster_store, edits), edits, roster_store, known)
     assert "not-its-policy" in [risk.code for risk in change.risks]

@@ -29,7 +29,7 @@ def world():
 
 @pytest.fixture(autouse=True)
 def _channel_wallets_by_name(monkeypatch):
-    monkeypatch.setattr(starting_policies, "notes_of_node", lambda node, board: {})
+    monkeypatch.setattr(starting_policies, "notes_of_node", lambda node, roster_store: {})
     monkeypatch.setattr(starting_policies, "is_channel_wallet", lambda c: c.name != "savings", raising=False)
 
 
@@ -42,9 +42,9 @@ def chosen(world, given=None, *, heard=POLICIES, replaces=True, **how):
         for wallet, name in POLICIES.items()
     ]
     node = SimpleNamespace(status=lambda: status, policies=lambda: own, payee_lists=tuple, changes=list)
-    board = world.board("node0")
-    old = board.history.nodes[world.key("node2")] if replaces else None
-    default, *others = PolicySource(node, board, **how).choose("node2", old, given).policies
+    roster_store = world.roster_store("node0")
+    old = roster_store.history.nodes[world.key("node2")] if replaces else None
+    default, *others = PolicySource(node, roster_store, **how).choose("node2", old, given).policies
     assert default.wallet_id == NO_WALLET and all(profile_in(policy).channel_rules for policy in others)
     return profile_in(default).name, sorted(world.names[policy.wallet_id] for policy in others)
 
@@ -91,8 +91,10 @@ def test_a_successor_keeps_the_deny_rule_that_its_predecessor_gave_the_channel_w
         changes=lambda: [SimpleNamespace(node="node2", id="1")],
         change_texts=lambda _: SimpleNamespace(text=theirs.text, base="", old_text=mine.text, old_base=""),
     )
-    board = world.board("node0")
-    choice = PolicySource(node, board).choose("node2", board.history.nodes[world.key("node2")], None)
+    roster_store = world.roster_store("node0")
+    choice = PolicySource(node, roster_store).choose(
+        "node2", roster_store.history.nodes[world.key("node2")], None
+    )
     denies = {world.names.get(it.wallet_id, "default"): bool(profile_in(it).deny) for it in choice.policies}
     assert denies == {"default": True, "channels": True, "channels-2": is_known}
     assert ["channels-2" in warning for warning in choice.warnings] == ([] if is_known else [True])

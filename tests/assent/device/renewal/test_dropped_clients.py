@@ -45,31 +45,31 @@ def office(home, tmp_path):
 
 @pytest.mark.parametrize(("way", "is_kept"), [(Exit.LOST, True), (Exit.STOLEN, False)])
 def test_a_standby_keeps_the_client_of_a_lost_node(world, office, way, is_kept):
-    cluster = Cluster(world.board("node1"), None, (), 0, _writer_beside(voter_at(office)))
+    cluster = Cluster(world.roster_store("node1"), None, (), 0, _writer_beside(voter_at(office)))
     leaving = [member.name for member in cluster.companions(world.key("node0"), way)]
     assert ("node0-client" not in leaving, "node0-coordinator" in leaving) == (is_kept, True)
 
 
 def test_a_change_that_drops_the_client_is_named_on_the_writer_and_the_standby(world, home, office, capsys):
-    board, removal = world.board("node1"), Edits(removed=(world.key("client"),))
+    roster_store, removal = world.roster_store("node1"), Edits(removed=(world.key("client"),))
     for voter in map(voter_at, (home, office)):
         for edits in (removal, world.renewal(Exit.LOST), world.renewal(Exit.STOLEN)):
-            assert dropped_client(voter, board, edits) == "node0-client"
-        assert not dropped_client(voter, board, world.renewal())
-        assert not dropped_client(voter, board, Edits(removed=(world.key("coord"),)))
+            assert dropped_client(voter, roster_store, edits) == "node0-client"
+        assert not dropped_client(voter, roster_store, world.renewal())
+        assert not dropped_client(voter, roster_store, Edits(removed=(world.key("coord"),)))
     show_review(Output(as_json=False), Review((), (), (), dropped_client="node0-client"))
     assert "node0-client WITHOUT its history" in capsys.readouterr().err
 
 
 def test_the_writers_own_new_key_drops_nothing(world, home):
     successor = Edits((world._heir("client", "client", ""),), (world.key("client"),))
-    assert dropped_client(voter_at(home), world.board("node1"), successor)
+    assert dropped_client(voter_at(home), world.roster_store("node1"), successor)
     plan_seed(home.beside("client"), seed_of("new0").beside("client"), PASSPHRASE)
-    assert not dropped_client(voter_at(home), world.board("node1"), successor)
+    assert not dropped_client(voter_at(home), world.roster_store("node1"), successor)
     next(home.root.rglob("plan.json")).write_text("damaged")
-    assert dropped_client(voter_at(home), world.board("node1"), successor)
+    assert dropped_client(voter_at(home), world.roster_store("node1"), successor)
 
 
 def test_a_client_without_a_store_gets_no_warning(world, tmp_path):
     voter = voter_at(world.write_device(tmp_path / "home"))
-    assert not dropped_client(voter, world.board("node1"), Edits(removed=(world.key("client"),)))
+    assert not dropped_client(voter, world.roster_store("node1"), Edits(removed=(world.key("client"),)))

@@ -35,7 +35,7 @@ from assent._device.renewal import renewal
 from assent._device.renewal.client_key import StoreUnread, change_client_key, check_source, make_next_key
 from assent._device.renewal.client_plan import plan_seed, planning_client, read_plan
 from assent._device.renewal.client_records import pass_on_everything
-from assent._device.renewal.companions import due_companions, share_board
+from assent._device.renewal.companions import due_companions, share_roster_store
 from assent._device.renewal.retiring import advance, is_client_due
 from assent._device.stores.logins import former_store_ids
 from assent.cli.commands import run
@@ -45,8 +45,8 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.device_connection import now
 from cluster.process.party import opened, own_identity_beside, unseal_seed
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.records.journal import AddressRecord
 from cluster.protocol.records.log import NO_WALLET, Record
@@ -187,7 +187,9 @@ def test_the_successor_has_everything_and_no_old_copy_goes_on(site):
     restart(site.standby, OLD)
     site.label(site.standby, "forged")
     with opened(site.standby) as party:
-        assert labels(party) == ["first", "forged"] and party.part.identity in party.board.history.removed
+        assert (
+            labels(party) == ["first", "forged"] and party.part.identity in party.roster_store.history.removed
+        )
     assert site.survives() == KEPT | {"labels": ["first", "secret"]}
 
 
@@ -318,7 +320,7 @@ def test_a_standby_without_a_node_succeeds_a_stolen_writer_with_what_it_had_befo
     take_over(site.standby, OLD)
     site.device = site.client = site.standby
     with opened(site.client) as party:
-        share_board(site.world.board("node0"), party)
+        share_roster_store(site.world.roster_store("node0"), party)
     site.plan(stolen_ms)
     site.change()
     assert site.survives() == AFTER_THEFT
@@ -348,7 +350,7 @@ def test_a_standby_succeeds_a_stolen_writer_from_a_backup_of_the_store(site):
     site.device = site.client = site.standby
     assert site.run("store", "use", str(restored), "--only", "client") == 0
     with opened(site.client) as party:
-        share_board(site.world.board("node0"), party)
+        share_roster_store(site.world.roster_store("node0"), party)
     site.plan(now().wall_ms)
     site.change()
     assert site.survives() == AFTER_THEFT | {"labels": ["first", "later"]}
@@ -418,9 +420,9 @@ def test_a_nodes_new_words_leave_a_client_with_a_foreign_seed_alone(tmp_path):
     )
     world.vote(world.propose_members("node1", edits), "node0", "node2")
     world.wait(3 * DAY_MS)
-    board = Board.of(world.seats["node0"].disk, world.key("new1"))
-    assert board.history.current.number == 2
-    assert not list(due_companions(world.write_device(tmp_path / "device"), board))
+    roster_store = RosterStore.of(world.seats["node0"].disk, world.key("new1"))
+    assert roster_store.history.current.number == 2
+    assert not list(due_companions(world.write_device(tmp_path / "device"), roster_store))
 
 
 def test_the_command_refuses_bad_input_and_then_finishes_the_change(site, capsys):
@@ -452,6 +454,6 @@ def test_the_command_refuses_bad_input_and_then_finishes_the_change(site, capsys
 def test_a_repeat_of_the_command_keeps_payments_open_for_longer(site, monkeypatch):
     site.plan(None)
     os.utime(site.client.next_key_date_file, (0, 0))
-    monkeypatch.setattr("assent.cli.member.client_key.admitting_board", lambda *_: None)
+    monkeypatch.setattr("assent.cli.member.client_key.admitting_roster_store", lambda *_: None)
     site.run("member", "replace", "node0-client", "--new-words")
     assert site.client.next_key_date_file.stat().st_mtime > 0

@@ -21,7 +21,7 @@ from worlds.seeded import seed_of
 from worlds.spends import STRANGER, payment
 
 from assent._client.backups.copies import _marker, _shares_kind
-from assent._client.members.boards import known_board
+from assent._client.members.roster_stores import known_roster_store
 from assent._client.payments.authority import Authority
 from assent._client.syncing.state import KnownWallet, open_wallet
 from assent._client.tokens.tokens import TokenOrder, TokenStore, create_token, revoke_token
@@ -184,14 +184,16 @@ def test_the_clients_new_key_signs_its_open_payments(world, tmp_path):
     advance(ignore, datadir, PASSPHRASE)
     with open_wallet(ignore, client, KnownWallet(world.wallet, (0, 0))) as wallet:
         assert new.has_signed(record, wallet.ledger.index.load(record.id).queued.record)
-    assert list(earlier_keys(known_board(client).history, new.identity.public)) == [old.identity.public]
+    assert list(earlier_keys(known_roster_store(client).history, new.identity.public)) == [
+        old.identity.public
+    ]
 
 
 def test_the_device_changes_over_if_only_its_old_coordinator_has_the_link(world, tmp_path, monkeypatch):
     monkeypatch.setattr(world.seats["node0"], "disk", world.before)
     datadir = device_of(world, tmp_path)
     left = left_of_grants(world, datadir)
-    assert known_board(datadir).history.current.number == 1
+    assert known_roster_store(datadir).history.current.number == 1
     advance(ignore, datadir, PASSPHRASE)
     check_changed_over(world, datadir, left)
 
@@ -251,13 +253,15 @@ def test_the_old_words_are_kept_until_the_new_backup_is_copied(
 ):
     datadir = finished.write_device(tmp_path / "device")
     finished.write_device(datadir.beside(RETIRED).root)
-    board, asked = finished.board("new0"), []
+    roster_store, asked = finished.roster_store("new0"), []
     monkeypatch.setattr(
-        renewal, "known_board", lambda at: board if at.path == datadir.path else finished.board("node0")
+        renewal,
+        "known_roster_store",
+        lambda at: roster_store if at.path == datadir.path else finished.roster_store("node0"),
     )
     monkeypatch.setattr(renewal, "is_due", lambda datadir: False)
     monkeypatch.setattr("click.confirm", lambda question, **more: not asked.append(capsys.readouterr().err))
-    [chain] = board.history.shares.values()
+    [chain] = roster_store.history.shares.values()
     if is_copied:
         _marker(datadir, finished.wallet.wallet_id.hex(), _shares_kind(chain.current.holders)).touch()
 

@@ -155,7 +155,7 @@ def test_a_node_that_takes_part_after_losing_records_is_found(grown, kind, text)
 
 def test_a_recovered_node_that_gets_its_own_acknowledgements_back_is_not_blamed(grown):
     disk, now_ms = grown.seats["node2"].disk, grown.now.wall_ms
-    links = (LinkRecord(now_ms + DAY_MS, link) for link in grown.board("coord").history.all_links())
+    links = (LinkRecord(now_ms + DAY_MS, link) for link in grown.roster_store("coord").history.all_links())
     recovered = [
         *disk[: place_of(disk, "member-statement")],
         note(RecoveredRecord(now_ms, confirmed=False)),
@@ -172,7 +172,7 @@ def rivals():
     liar = Liar(world, "node2")
     world.vote(world.propose_members("node0", world.node_edits("node0")), "node1")
     world.wait(15 * DAY_MS)
-    [attempt] = world.board("node0").dealings.attempts.values()
+    [attempt] = world.roster_store("node0").dealings.attempts.values()
     chosen = [attempt.contribution(key) for key in attempt.chosen([])]
     transcript, own = liar.vault.certify(0, attempt.parent.public, attempt.proposal, chosen)
     certificates = [body.certificate for body in attempt.certificates().values()]
@@ -218,7 +218,7 @@ def test_a_node_that_dealt_under_a_lower_number_is_found():
     world.vote(world.propose_members("node2", early), "node0")
     world.wait(15 * DAY_MS)
     assert not blamed(audit_of(world))
-    [attempt] = world.board("node0").dealings.attempts.values()
+    [attempt] = world.roster_store("node0").dealings.attempts.values()
     step = (0, attempt.target.key_id, attempt.proposal.id, b"\xff" * 8)  # the recorded number is not believed
     disk = [*world.seats["node0"].disk, note(ShareDealt(*step)), note(ShareCertified(*step))]
     assert blamed(audit_of(world, node0=disk)) == {

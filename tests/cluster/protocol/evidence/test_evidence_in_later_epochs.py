@@ -68,7 +68,7 @@ def honest():
     assert world.signers(world.wallet, "node0") == {"node1", "node2", "office"}
     world.change_nodes(world.node_edits("node0", t=2), OPEN, "node0", "node1", "node2")
     assert world.signers(world.wallet, "node0", "node1") == {"node2", "office"}
-    world.links = list(world.board("coord").history.all_links())
+    world.links = list(world.roster_store("coord").history.all_links())
     return world
 
 

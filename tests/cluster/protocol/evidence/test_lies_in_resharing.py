@@ -55,7 +55,7 @@ def waiting(world=None, liar="node2"):
 
 
 def attempts(world):
-    return list(world.board("node0").dealings.attempts.values())
+    return list(world.roster_store("node0").dealings.attempts.values())
 
 
 def topic(world):
@@ -121,7 +121,7 @@ def two_certificates(world):
 
 
 def false_copy(world):
-    [(_, true)] = world.board("node0").dealings.copies(world.attempt.target.key_id)
+    [(_, true)] = world.roster_store("node0").dealings.copies(world.attempt.target.key_id)
     world.liar.says(replace(true, charter=encode(replace(world.wallet.charter, name="other"))))
 
 
@@ -186,7 +186,7 @@ def replaced():
 
 def test_evidence_outlasts_the_attempt_the_liar_a_snapshot_and_a_restart(replaced):
     world = replaced
-    assert not list(world.board("node0").dealings.live())
+    assert not list(world.roster_store("node0").dealings.live())
     for seat in ("node0", "coord"):
         [shown] = handler_of(world, seat).handle({}).evidence
         assert (shown.id, shown.about) == (world.before[0].id, f"node2 (old, {world.key('node2').hex()[:8]})")
@@ -235,7 +235,7 @@ def test_a_node_that_acknowledged_two_rivals_is_named():
     world.settle(12_000)
     evidence = read_evidence(files_of(world, "node0")["acknowledged-rivals"])
     assert convicted(world, evidence) == "node2" and len(notices(world, "node0")) == 1
-    everything = replace(evidence, links=tuple(world.board("node0").history.all_links()))
+    everything = replace(evidence, links=tuple(world.roster_store("node0").history.all_links()))
     assert not convicted(world, replace(everything, accused=world.key("node0")))
     assert not convicted(world, replace(evidence, links=evidence.links[:-1]))
 
@@ -258,7 +258,7 @@ def test_a_false_accusation_convicts_nobody():
 
 
 def claim(world, kind, seat, attempt, statements):
-    links = tuple(world.board("node0").history.all_links())
+    links = tuple(world.roster_store("node0").history.all_links())
     ids = attempt.parent.id, attempt.target.id
     return DealingEvidence(kind, world.key(seat), encode(world.roster), links, *ids, tuple(statements))
 
@@ -287,9 +287,9 @@ def test_a_coordinator_may_choose_again_and_need_not_foresee_a_lie():
 
 def test_a_copy_without_acknowledgements_is_no_lie():
     world = waiting()
-    [(_, true)] = world.board("node0").dealings.copies(world.attempt.target.key_id)
+    [(_, true)] = world.roster_store("node0").dealings.copies(world.attempt.target.key_id)
     world.liar.says(replace(true, acks=()))
-    assert len(list(world.board("node0").dealings.copies(world.attempt.target.key_id))) == 2
+    assert len(list(world.roster_store("node0").dealings.copies(world.attempt.target.key_id))) == 2
     assert not files_of(world, "node0")
 
 
@@ -298,7 +298,7 @@ def test_no_mixture_of_honest_statements_about_two_keys_and_two_changes_convicts
     world.make_wallet(1, "other")
     for seat in ("office", "shop"):
         world.change_nodes(world.node_edits("node0", world.new_node(seat)), OPEN, "node0", "node1", "node2")
-    history = world.board("node0").history
+    history = world.roster_store("node0").history
     stored = (read(r).statement for r in world.seats["coord"].disk if r.kind == "member-statement")
     said = [one for one in stored if not isinstance(read_statement(one), Proposal | Vote | Countdown)]
     assert {type(read_statement(one)) for one in said} == {Contributed, DealersChosen, Certified, WalletCopy}
@@ -332,7 +332,7 @@ def test_a_forged_link_that_gives_a_later_node_another_host_key_does_not_convict
     epoch = world.shares("node0", later).current
     proposal, true_links = (
         epoch.parent.proposal_for(epoch.target),
-        list(world.board("node0").history.links.values()),
+        list(world.roster_store("node0").history.links.values()),
     )
     vault, wallet = world.seats["office"].vault, later.origin
     body = Contributed(proposal.id, vault.deal(wallet, epoch.parent.public, proposal))

@@ -106,12 +106,12 @@ def test_a_removal_does_not_wait_for_answers_to_earlier_inventories():
     world.lose(Kind.MEMBERS)
     world.propose_members("node0", world.edits(removed=["desk"]))
     for _ in range(20):
-        world.board("node0").version += 1
+        world.roster_store("node0").version += 1
         world.perform("node0", world.node("node0").tick(world.now, world.entropy()))
     world.lose()
-    world.board("node0").version += 1
+    world.roster_store("node0").version += 1
     world.perform("node0", world.node("node0").tick(world.now, world.entropy()))
-    assert world.run(lambda: world.board("node1").open, ms=500)
+    assert world.run(lambda: world.roster_store("node1").open, ms=500)
 
 
 def test_a_payees_cancellation_does_not_wait_for_answers_to_earlier_inventories():

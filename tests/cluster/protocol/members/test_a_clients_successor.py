@@ -41,7 +41,7 @@ def test_the_successor_sees_a_payment_that_was_signed_for_its_predecessor(monkey
     world.vote(world.propose_members("node0", world.edits(heir)), "node1")
     world.admit("heir", heir)
 
-    roster = world.board("heir").roster
+    roster = world.roster_store("heir").roster
     party = SimpleNamespace(need_roster=lambda: roster)
     session = SimpleNamespace(party=party, line=lambda: Line(world, "heir"), progress=ignore)
     assert len(roster.clients) == 1

@@ -35,10 +35,10 @@ from cluster.process.party import opened
 from cluster.process.state_mirror import open_store, sealer_of
 from cluster.protocol.evidence.file import read_evidence
 from cluster.protocol.evidence.proof import NotProven, prove
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.copies import MAX_COPIED_BYTES, copied_links, history_of, verified_history
 from cluster.protocol.members.exchange import accept, everything
 from cluster.protocol.members.history import id_of
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import ACKNOWLEDGEMENT, LINK, Edits, Member, Proposal
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import MessageSigner, encode, open_inner
@@ -81,7 +81,7 @@ def story(tmp_path_factory):
             world.change(edits)
         told.files[epoch], told.disks[epoch] = folder / f"{epoch}.json", list(world.seats["node0"].disk)
         told.files[epoch].write_bytes(world.backup())
-    assert world.board("node1").history.final.number == 3
+    assert world.roster_store("node1").history.final.number == 3
     return told
 
 
@@ -96,7 +96,7 @@ def backup_in(story, epoch):
 
 def signed_link(world, parent, edits, *nodes):
     """Return a link that these nodes have signed without asking anybody."""
-    signatures = world.board("node1").history.signatures
+    signatures = world.roster_store("node1").history.signatures
     link = Link(
         parent.id,
         parent.number + 1,
@@ -148,7 +148,7 @@ def test_a_key_that_a_losing_rival_removed_stays_out(story):
     history = history_of(backup.with_links((*backup.links, rival), 3))
     assert world.key("dora") in history.removed
     assert history.current.id == history_of(backup).current.id
-    peer, behind = Board(world.roster, b""), Board(world.roster, b"")
+    peer, behind = RosterStore(world.roster, b""), RosterStore(world.roster, b"")
     peer.history = history
     assert not accept(behind, everything(peer), 0, behind.apply)
     assert (behind.history.removed, behind.history.final.number) == (history.removed, 3)
@@ -201,7 +201,7 @@ def test_a_backup_is_never_replaced_by_one_that_cannot_be_read(story, tmp_path, 
     # Stolen nodes hold back their acknowledgements of a link that lost, until the winner is final.
     split = verified_history(world.roster, (rival, second, third))
     split.add(split.verified(replace(rival, acknowledgements=tuple(acks))))
-    monkeypatch.setattr(node.members.board, "history", split)
+    monkeypatch.setattr(node.members.roster_store, "history", split)
     file.write_bytes(story.files[3].read_bytes())
     party = SimpleNamespace(datadir=SimpleNamespace(backup_file=lambda _: file), roster_exact=backup.roster)
     refresh_backups(party, node, world.watch.judges["node1"].inner, lambda *_: None)
@@ -222,10 +222,13 @@ def test_a_newcomer_learns_the_removals_of_a_rival_that_lost(story):
     plan = Plan(
         backup.roster, backup.links, world.key("node1"), Proposal(1, Edits((dora,))), bytes(32), bytes(32)
     )
-    assert plan.board(b"").roster.has_left(world.key("till"))
+    assert plan.roster_store(b"").roster.has_left(world.key("till"))
     for pending, later in ((plan, ()), (replace(plan, links=()), backup.links)):
-        board = Board.of(Pending(1, pending).records(dora.identity, later, 0), dora.identity)
-        assert (board.roster.has_left(world.key("till")), board.history.final.number) == (True, 3)
+        roster_store = RosterStore.of(Pending(1, pending).records(dora.identity, later, 0), dora.identity)
+        assert (roster_store.roster.has_left(world.key("till")), roster_store.history.final.number) == (
+            True,
+            3,
+        )
 
 
 def test_a_client_learns_the_removals_of_a_rival_that_lost_from_a_copy(story, tmp_path):

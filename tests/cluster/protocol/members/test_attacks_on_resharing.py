@@ -42,7 +42,7 @@ def linked(world, edits, proposer, *voters):
     """Let a change become a roster link, and return the attempt that follows, if it is still open."""
     world.vote(world.propose_members(proposer, edits), *voters)
     world.wait(15 * DAY_MS)
-    return next(iter(world.board(proposer).dealings.attempts.values()), None)
+    return next(iter(world.roster_store(proposer).dealings.attempts.values()), None)
 
 
 def dealt(world, seat):
@@ -54,7 +54,7 @@ def holds(world, seat):
 
 
 def lies(world, seat="coord"):
-    attempts = world.board(seat).dealings.attempts.values()
+    attempts = world.roster_store(seat).dealings.attempts.values()
     return {(world._by_key[lie.liar], lie.what) for attempt in attempts for lie in attempt.lies()}
 
 
@@ -69,7 +69,7 @@ def replacing(world, lost="node1", way=Exit.LOST):
 def test_a_node_deals_only_after_its_own_owner_has_approved_and_its_own_delay_has_passed(world):
     edits = world.node_edits("node0", world.new_node("thief"), world.new_node("thief2"))
     forger = Forger(world, ["node1", "node2"])
-    link = forger.link(forger.proposal("node1", edits), world.board("node0").history.current)
+    link = forger.link(forger.proposal("node1", edits), world.roster_store("node0").history.current)
     forger.deliver("node0", [replace(link, acknowledgements=())])
     world.wait(30 * DAY_MS)
     assert world.epochs("node0") == {2} and (True, Hold.UNAPPROVED) in holds(world, "node0")
@@ -80,7 +80,8 @@ def test_a_link_that_arrives_early_does_not_shorten_a_dealers_delay(world):
     forger = Forger(world, ["node1", "node2"])
     proposal = forger.proposal("node1", world.node_edits("node0", world.new_node("office")))
     forger.deliver(
-        "node0", [replace(forger.link(proposal, world.board("node0").history.current), acknowledgements=())]
+        "node0",
+        [replace(forger.link(proposal, world.roster_store("node0").history.current), acknowledgements=())],
     )
     world.vote(statement_id(proposal), "node0")
     world.wait(47 * HOUR_MS)
@@ -176,7 +177,8 @@ def test_nodes_that_a_small_quorum_added_do_not_help_it_to_remove_from_a_larger_
     forger = Forger(world, ["node0", "node1", "a", "b"])
     proposal = forger.proposal("node0", world.edits(removed=["ann"]), serial=9)
     forger.deliver(
-        "node4", [replace(forger.link(proposal, world.board("node4").history.current), acknowledgements=())]
+        "node4",
+        [replace(forger.link(proposal, world.roster_store("node4").history.current), acknowledgements=())],
     )
     assert world.epochs("node4") == {3}
     assert world.node("node4").roster.counts_in(world.key("ann"), cold.wallet_id)
@@ -187,10 +189,10 @@ def test_a_removed_node_no_longer_counts_towards_the_quorum(world):
     forger = Forger(world, ["node1", "node2"])
     link = forger.link(
         forger.proposal("node2", world.edits(world.newcomer("till", "viewer"))),
-        world.board("node0").history.current,
+        world.roster_store("node0").history.current,
     )
     with pytest.raises(RosterError, match="too few"):
-        world.board("node0").history.verified(replace(link, acknowledgements=()))
+        world.roster_store("node0").history.verified(replace(link, acknowledgements=()))
 
 
 def test_a_new_node_does_not_escape_never_only_until_a_loosening_names_it():
@@ -256,7 +258,7 @@ def test_a_wrong_share_ends_the_change_and_names_its_dealer(world, monkeypatch):
         )
         world.wait(3 * DAY_MS)
     liar = Liar(world, "node2")
-    [attempt] = world.board("node0").dealings.attempts.values()
+    [attempt] = world.roster_store("node0").dealings.attempts.values()
     liar.says(liar.wrong_share(attempt, "new"))
     world.admit_node("new", OPEN)
     world.settle(12_000)
@@ -281,11 +283,11 @@ def test_a_false_accusation_is_not_stored_and_stops_nothing(waiting):
     forged = opening[:1] + world.wallet.charter.members[0].host_pubkey + opening[34:]
     world.liar.says(*(Accused(attempt.proposal.id, honest, proof) for proof in (opening, forged)))
     assert not lies(world) and not any(
-        world.board("node0").dealings.attempts[attempt.proposal.id].of_kind(Accused)
+        world.roster_store("node0").dealings.attempts[attempt.proposal.id].of_kind(Accused)
     )
     world.restart("node2")
     world.settle(6_000)
-    world.vote(next(iter(world.board("node0").open)), "node2")
+    world.vote(next(iter(world.roster_store("node0").open)), "node2")
     world.wait(15 * DAY_MS)
     assert world.is_final("node0", world.wallet)
 
@@ -302,7 +304,7 @@ def test_a_lying_dealer_is_named_and_not_chosen(waiting, how):
     liar.says(*bodies)
     what = "sent two different contributions" if how == "two" else "sent an invalid contribution"
     assert lies(world) == {("node2", what)}
-    assert not world.board("node0").dealings.attempts[attempt.proposal.id].certificates()
+    assert not world.roster_store("node0").dealings.attempts[attempt.proposal.id].certificates()
 
 
 @pytest.mark.parametrize("how", ["invalid", "two", "other"])
@@ -330,7 +332,7 @@ def test_a_holder_signs_one_transcript_even_if_the_coordinator_chooses_again():
     world = started(2, 4)
     world.stop("node3")
     attempt = linked(world, world.node_edits("node0"), "node0", "node1", "node2")
-    attempt = world.board("node0").dealings.attempts[attempt.proposal.id]
+    attempt = world.roster_store("node0").dealings.attempts[attempt.proposal.id]
     first = attempt.certificates()[world.key("node0")]
     forger = Forger(world, ["coord"])
     choice = DealersChosen(attempt.proposal.id, tuple(reversed(first.contributions)))
@@ -392,10 +394,10 @@ def test_no_single_dealer_chooses_the_day_from_which_a_newcomer_scans(world):
         attempt.target.id, plan.exact, world.wallet.recovery_data, plan.acks, 0, 0, 2 * plan.made_ms
     )
     copies = [(world.key("node2"), late)]
-    board = SimpleNamespace(
-        history=world.board("node0").history, dealings=SimpleNamespace(copies=lambda _: copies)
+    roster_store = SimpleNamespace(
+        history=world.roster_store("node0").history, dealings=SimpleNamespace(copies=lambda _: copies)
     )
-    assert received(board, attempt.target.origin).made_ms == 0
+    assert received(roster_store, attempt.target.origin).made_ms == 0
     world.admit_node("new", OPEN)
     world.settle(12_000)
     dates = {world.node(seat).keygen.plan_of(world.wallet.wallet_id).made_ms for seat in ("node0", "node2")}
@@ -410,7 +412,7 @@ def test_a_link_must_have_the_threshold_and_holders_that_the_owners_approved(wai
     world, true = waiting, waiting.attempt.proposal
     t, keys = (3 if differs == "threshold" else 2), true.hostpubkeys[: 2 if differs == "holders" else 3]
     other = ReshareProposal(true.parent, true.number + (differs == "number"), true.context, t, keys)
-    history = world.board("coord").history
+    history = world.roster_store("coord").history
     assert history.verified(finished_by(world, world.attempt, true, world.node_names))
     with pytest.raises(RosterError, match="not those of its change"):
         history.verified(finished_by(world, world.attempt, other, world.node_names))
@@ -439,7 +441,7 @@ def test_a_node_does_not_deal_for_a_sum_of_changes_that_its_owner_has_not_seen()
     world.settle(12_000)
     assert world.epochs() == {3} and "x" not in world.holders("node0", world.wallet)[1]
     assert all((True, Hold.UNSEEN) in holds(world, seat) for seat in owners)
-    world.vote(next(iter(world.board("node0").open)), *owners[:3])
+    world.vote(next(iter(world.roster_store("node0").open)), *owners[:3])
     world.settle(12_000)
     assert world.holders("x", world.wallet) == (2, (*owners, "x", "y"))
 
@@ -449,7 +451,7 @@ def test_an_earlier_threshold_gives_later_holders_no_power_to_remove():
     world.change_nodes(world.node_edits("node0", *map(world.new_node, joining), t=5), OPEN, "node0", "node1")
     forger = Forger(world, joining)
     link = forger.link(
-        forger.proposal("a", world.edits(removed=["ann"])), world.board("node0").history.current
+        forger.proposal("a", world.edits(removed=["ann"])), world.roster_store("node0").history.current
     )
     forger.deliver("node0", [replace(link, acknowledgements=())])
     assert world.epochs("node0") == {3}
@@ -461,4 +463,4 @@ def test_an_earlier_change_cannot_be_proposed_again_to_lower_the_threshold_unsee
     world.change_nodes(lowering, OPEN, "node0", "node1")
     world.change_nodes(world.node_edits("node0", t=3), OPEN, "node0", "node1")
     with pytest.raises(RosterError, match="made before"):
-        world.board("node0").check(lowering)
+        world.roster_store("node0").check(lowering)

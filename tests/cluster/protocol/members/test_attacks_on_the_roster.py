@@ -70,7 +70,7 @@ class Company(MemberWorld):
         return proposal_id
 
     def current(self, seat="node0"):
-        return self.board(seat).history.current
+        return self.roster_store(seat).history.current
 
     def hide(self, seat):
         """Let the coordinator withhold everything about the roster from a machine."""
@@ -97,14 +97,18 @@ def test_one_node_with_every_person_client_and_coordinator_changes_nothing(world
     votes = [forger.vote(name, proposal, Answer.YES, 99 * DAY_MS) for name in forger.evil]
     forger.deliver("node0", [forger.link(proposal, world.current())], [proposal, *votes])
     world.wait(30 * DAY_MS)
-    assert statement_id(proposal) in world.board("node1").open
+    assert statement_id(proposal) in world.roster_store("node1").open
     assert world.epochs() == {1}
 
 
 @pytest.mark.parametrize("misuse", ["twice", "other parent", "other cluster", "other proposal", "none"])
 def test_a_signature_counts_once_and_only_for_its_own_link(world, misuse):
     world.change(world.edits(world.newcomer("till", "viewer")), "node0", "node1", wait_ms=0)
-    history, thief, second = world.board("node0").history, Forger(world, ["node2"]), Forger(world, ["node1"])
+    history, thief, second = (
+        world.roster_store("node0").history,
+        Forger(world, ["node2"]),
+        Forger(world, ["node1"]),
+    )
     proposal = thief.proposal("node2", world.edits(world.newcomer("thief", "client")))
     other = thief.proposal("node2", world.edits(removed=["clerk"]))
     extra = {
@@ -129,7 +133,7 @@ def test_a_wallet_of_thieves_alone_does_not_set_the_quorum(members):
     proposal = forger.proposal("node0", world.edits(removed=["clerk"]))
     proof = WalletProof(encode(wallet.charter), wallet.recovery_data, acks)
     with pytest.raises(RosterError, match="too few"):
-        world.board("node4").history.verified(forger.link(proposal, world.current(), wallet=proof))
+        world.roster_store("node4").history.verified(forger.link(proposal, world.current(), wallet=proof))
 
 
 def test_a_wallet_that_not_everybody_acknowledged_does_not_set_the_quorum():
@@ -200,7 +204,7 @@ def test_a_replaced_treasurer_and_the_successor_are_not_two(world, name):
 
 def test_a_name_or_key_is_never_used_again_and_a_successor_gains_nothing(world):
     world.change(world.edits(removed=["clerk"]), "node0", "node1", wait_ms=0)
-    board, ben = world.board("node0"), world.key("ben")
+    roster_store, ben = world.roster_store("node0"), world.key("ben")
     for edits in (
         world.edits(world.newcomer("a", "client", name="clerk")),
         world.edits(world.newcomer("b", "viewer", name="node1")),
@@ -214,8 +218,8 @@ def test_a_name_or_key_is_never_used_again_and_a_successor_gains_nothing(world):
         world.edits(removed=["client"]),
     ):
         with pytest.raises(RosterError):
-            board.check(edits)
-    board.check(world.edits(world.newcomer("i", "client", name="clerk", replaces="clerk")))
+            roster_store.check(edits)
+    roster_store.check(world.edits(world.newcomer("i", "client", name="clerk", replaces="clerk")))
 
 
 @pytest.mark.parametrize(
@@ -239,7 +243,7 @@ def test_a_client_that_a_policy_tells_apart_is_not_added_at_once(clause):
 def test_a_thief_cannot_block_the_removal(world, how):
     change = world.propose_members("node0", world.edits(removed=["ben"]))
     world.vote(change, "node1", "ann", "eve")
-    forger, statement = Forger(world, ["node2", "ben"]), world.board("node0").open[change].statement
+    forger, statement = Forger(world, ["node2", "ben"]), world.roster_store("node0").open[change].statement
     for day in range(14):
         if how == "refusing":
             forger.deliver(
@@ -337,7 +341,7 @@ def test_two_thieves_neither_protect_each_other_nor_suspend_anybody(world):
     assert world.key("ann") not in world.node("node0").judge.suspensions.keys
     world.wait(14 * DAY_MS)
     assert [person.name for person in world.node("node2").roster.people] == ["ann"]
-    assert not world.board("node2").open
+    assert not world.roster_store("node2").open
 
 
 def test_an_old_proposal_to_resume_does_not_end_a_new_suspension(world):
@@ -367,10 +371,10 @@ def test_a_late_rival_does_not_readmit_a_removed_key(world):
 def test_stolen_seeds_cannot_fork_behind_a_final_epoch(world):
     first, forger = world.current(), Forger(world, world.node_names)
     world.change(world.edits(removed=["clerk"]), "node0", "node1", wait_ms=0)
-    history = world.board("node0").history
+    history = world.roster_store("node0").history
     assert history.final is history.current
     forger.deliver("node0", [forger.link(forger.proposal("node2", world.edits(removed=["ann"])), first)])
-    assert len(world.board("node0").history.links) == 1
+    assert len(world.roster_store("node0").history.links) == 1
 
 
 def test_a_node_that_signed_a_stronger_rival_does_not_acknowledge(world):
@@ -383,7 +387,7 @@ def test_a_node_that_signed_a_stronger_rival_does_not_acknowledge(world):
     proposals = (forger.proposal("node2", viewer, serial) for serial in range(1, 200))
     weaker = next(p for p in proposals if first.after(statement_id(p), viewer).rank < own.rank)
     forger.deliver("node0", [forger.link(weaker, first)])
-    assert world.board("node0").history.unacknowledged() == (world.key("node0"),)
+    assert world.roster_store("node0").history.unacknowledged() == (world.key("node0"),)
 
 
 # Delays.
@@ -405,7 +409,7 @@ def test_hiding_a_proposal_from_a_node_forfeits_the_short_delay(world, trick):
     if trick == "shown late":
         world.hook = honest
         world.settle(11_000)
-        assert change in world.board("node2").open
+        assert change in world.roster_store("node2").open
     world.wait(2 * HOUR_MS)
     assert world.epochs() == {1}
 
@@ -423,7 +427,7 @@ def test_nothing_shortens_an_online_nodes_delay(world, trick):
             world.answer(name, ClockConfirmed())
         elif trick == "reported age":
             forger = Forger(world, ["node2"])
-            statement = world.board(name).open[change].statement
+            statement = world.roster_store(name).open[change].statement
             forger.deliver(name, statements=[forger.vote("node2", statement, Answer.YES, 99 * DAY_MS)])
     world.wait(DAY_MS)
     assert world.epochs() == {1}
@@ -474,7 +478,7 @@ def test_a_viewer_cannot_ask_approve_freeze_or_vote(world):
     }
     forger = Forger(world, ["till"])
     forger.deliver("node0", statements=[forger.proposal("till", world.edits(removed=["ann"]))])
-    assert not world.board("node0").open
+    assert not world.roster_store("node0").open
 
 
 def test_a_change_refills_no_budget_and_reuses_no_nonce(world):
@@ -500,7 +504,7 @@ def test_one_lying_peer_does_not_end_a_phones_delay(world):
         world.propose_members("node0", world.edits(treasurer(world, "cara"))),
         Forger(world, ["node2"]),
     )
-    statement = world.board("node1").open[change].statement
+    statement = world.roster_store("node1").open[change].statement
     forger.deliver("node1", statements=[forger.vote("node2", statement, Answer.YES, 99 * DAY_MS)])
     world.vote(change, "node1")
     assert not any(record.kind == "link-signed" for record in world.seats["node1"].disk)
@@ -511,7 +515,7 @@ def test_a_phone_does_not_take_the_age_from_a_suspended_peer(world):
     phone.counts_delays = False
     change = world.propose_members("node0", world.edits(treasurer(world, "cara")))
     world.suspend("node2", "node1")
-    assert list(phone.reported_ages_ms(phone.board.open[change])) == [world.key("node0")]
+    assert list(phone.reported_ages_ms(phone.roster_store.open[change])) == [world.key("node0")]
 
 
 def test_suspending_a_proposer_stops_a_signature_from_going_to_a_later_link(world):

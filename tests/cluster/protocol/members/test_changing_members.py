@@ -40,7 +40,7 @@ def pays(world, *approvers):
 def test_a_cluster_that_changes_nothing_sends_and_stores_nothing_new(world):
     kinds = {record.kind for seat in world.seats.values() for record in seat.disk}
     assert not kinds & {"roster-link", "member-statement", "proposal-seen"}
-    assert all(world.board(seat).is_empty for seat in world.seats)
+    assert all(world.roster_store(seat).is_empty for seat in world.seats)
     assert all(peer.sent is None for peer in world.coordinator.members._peers.values())
 
 
@@ -51,7 +51,7 @@ def test_a_second_client_is_added_at_once_and_the_epoch_becomes_final(world):
     world.vote(change, "node1")
     world.settle(6_000)
     assert world.epochs() == world.epochs("coord") == {2}
-    assert {world.board(name).history.final.number for name in world.node_names} == {2}
+    assert {world.roster_store(name).history.final.number for name in world.node_names} == {2}
     assert world.node("node2").roster.role_of(dora.identity) == "client"
     assert not any(world.node(name).complaints.counts for name in world.node_names)
 
@@ -77,7 +77,7 @@ def test_an_approver_who_takes_minutes_at_the_prompts_is_still_heard(world):
     world.advance(120_000)
     world.perform("eve", world.person("eve").answer_members(change, True, world.now, world.entropy()))
     world.settle()
-    assert world.key("eve") in world.board("node0").votes(change)
+    assert world.key("eve") in world.roster_store("node0").votes(change)
 
 
 @pytest.mark.parametrize("fault", ["refusal", "missing approval", "missing receipt"])
@@ -101,11 +101,11 @@ def test_a_spare_that_was_switched_off_is_not_waited_for_and_catches_up(world):
     world.vote(change, "node1", "ann", "eve")
     world.wait(48 * HOUR_MS)
     assert world.epochs() == {2}
-    assert world.board("node0").history.unacknowledged() == (world.key("node2"),)
+    assert world.roster_store("node0").history.unacknowledged() == (world.key("node2"),)
     world.restart("node2")
     world.settle(6_000)
     assert world.epochs() == {2}
-    assert world.board("node0").history.unacknowledged() == ()
+    assert world.roster_store("node0").history.unacknowledged() == ()
 
 
 def test_another_change_neither_stops_nor_restarts_a_removal(world):
@@ -131,7 +131,7 @@ def test_two_changes_that_ripen_together_both_count(world):
     world.settle(6_000)
     assert world.epochs() == {3}
     assert {person.name for person in world.node("node2").roster.people} == {*TREASURERS, "cara", "dan"}
-    assert world.board("node2").history.final.number == 3
+    assert world.roster_store("node2").history.final.number == 3
 
 
 def test_the_only_coordinator_is_replaced_and_every_node_finds_the_new_one(world):
@@ -154,8 +154,8 @@ def test_a_proposer_has_one_change_at_a_time_and_may_withdraw_it(world):
     with pytest.raises(NothingToAnswer):
         world.propose_members("node0", viewer)
     world.vote(first, "node0", yes=False)
-    assert not world.board("node1").open
-    assert world.propose_members("node0", viewer) in world.board("node1").open
+    assert not world.roster_store("node1").open
+    assert world.propose_members("node0", viewer) in world.roster_store("node1").open
 
 
 def test_a_suspension_is_immediate_and_ending_it_is_a_loosening(world):

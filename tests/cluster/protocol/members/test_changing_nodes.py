@@ -92,7 +92,7 @@ def test_a_3_of_3_becomes_a_2_of_2_with_the_leaving_nodes_share():
         "node1",
         "node2",
     }
-    world.vote(next(iter(world.board("node2").open)), "node2")
+    world.vote(next(iter(world.roster_store("node2").open)), "node2")
     world.settle(20_000)
     assert world.holders("node0", world.wallet) == (2, ("node0", "node1")) and world.is_final(
         "node0", world.wallet
@@ -163,13 +163,13 @@ def test_the_earlier_quorum_suffices_for_a_change_that_removes_all_newcomers(los
 def test_a_newcomer_is_not_shown_the_first_holders_as_the_present_ones(world):
     def shown():
         links, edits = (
-            tuple(world.board("node0").history.links.values()),
+            tuple(world.roster_store("node0").history.links.values()),
             world.node_edits("node0", world.new_node("new")),
         )
         plan = Plan(
             encode(world.roster), links, world.key("node0"), proposal_of(1, edits), bytes(32), bytes(32)
         )
-        return str(node_change(plan.board(world.key("new")), edits).keys[0])
+        return str(node_change(plan.roster_store(world.key("new")), edits).keys[0])
 
     assert "(now 2 of" in shown()
     world.change_nodes(world.node_edits("node0", t=3), OPEN, "node0", "node1")
@@ -183,9 +183,9 @@ def test_a_newcomer_can_show_its_words_again_when_a_later_wallet_opens_its_chang
     )
     world.stop("node1")
     change = world.change_nodes(edits, OPEN, "node0", "node2")
-    board = world.board_on_disk("new1")
-    assert not own_fingerprint(board)
+    roster_store = world.roster_store_on_disk("new1")
+    assert not own_fingerprint(roster_store)
     later = replace(world.current(world.wallet).charter, wallet_id=bytes(31) + b"1", t=3)
-    board.apply(WalletRecord(0, encode(later), b""))
-    assert own_fingerprint(board) == fingerprint(change, world.roster_digest)
-    assert not own_fingerprint(world.board("node0"))
+    roster_store.apply(WalletRecord(0, encode(later), b""))
+    assert own_fingerprint(roster_store) == fingerprint(change, world.roster_digest)
+    assert not own_fingerprint(world.roster_store("node0"))

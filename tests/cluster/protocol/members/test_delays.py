@@ -6,8 +6,8 @@ from worlds.forging import Forger
 from worlds.members import DAY_MS, MemberWorld
 
 from cluster.io.settings.files import profile_of_texts
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Answer, statement_id
 from cluster.signer.node.members.member_rules import Trust, delay_of
 
@@ -25,15 +25,18 @@ REMOVAL = WORLD.edits(removed=["ben"])
 
 def delay_days(edits, approvers=(), suspended=(), policies=(POLICY,)):
     """Return node2's delay for a change that every node and these approvers have approved."""
-    forger, board = Forger(WORLD, []), Board(WORLD.roster, WORLD.key("node2"))
+    forger, roster_store = Forger(WORLD, []), RosterStore(WORLD.roster, WORLD.key("node2"))
     proposal = forger.proposal("node0", edits)
     voters = (*WORLD.node_names, *approvers)
     accept(
-        board, Offer((), (proposal, *(forger.vote(v, proposal, Answer.YES) for v in voters))), 0, board.apply
+        roster_store,
+        Offer((), (proposal, *(forger.vote(v, proposal, Answer.YES) for v in voters))),
+        0,
+        roster_store.apply,
     )
     trust = Trust({WORLD.key(voter) for voter in voters if voter not in suspended}, ())
     profiles = [profile_of_texts(text, "") for text in policies]
-    return delay_of(board.open[statement_id(proposal)], board, profiles, trust, 0).ms / DAY_MS
+    return delay_of(roster_store.open[statement_id(proposal)], roster_store, profiles, trust, 0).ms / DAY_MS
 
 
 def test_a_client_with_an_approvers_roles_is_not_added_at_once():

@@ -197,7 +197,9 @@ def test_later_nodes_pay_from_paper_without_the_acknowledgements(tmp_path):
 
 def test_later_nodes_rescue_from_paper_without_the_acknowledgements(tmp_path):
     world = ResharedWorld(tmp_path)
-    board = SimpleNamespace(history=history_of(without_acks(world)), roster=world.board("office").roster)
+    roster_store = SimpleNamespace(
+        history=history_of(without_acks(world)), roster=world.roster_store("office").roster
+    )
     world.burn()
     signers = ("node2", "new1", "office")
     for seat, name in zip(signers, ("node2", "node1", "office"), strict=True):
@@ -205,7 +207,7 @@ def test_later_nodes_rescue_from_paper_without_the_acknowledgements(tmp_path):
     world.open("client", *signers)
     for seat in signers:
         world.answer(seat, QuarantineEnded())
-    rescue = Rescue(world, world.wallet, sweep(world.wallet, RESCUE), board)
+    rescue = Rescue(world, world.wallet, sweep(world.wallet, RESCUE), roster_store)
     rescue.greet(*signers)
     rescue.greet(*signers)
     assert rescue.state == "final"

@@ -5,9 +5,9 @@ from hypothesis import strategies as st
 from worlds.forging import Forger
 from worlds.members import MemberWorld
 
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import summary
 from cluster.protocol.members.exchange import Offer, accept, everything
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, Member
 from cluster.protocol.records.table import note, read
 
@@ -39,21 +39,25 @@ EDITS = st.builds(Edits, st.lists(VALID | MEMBERS, max_size=2).map(tuple), SOME_
 
 @given(st.lists(st.tuples(EDITS, st.integers(0, 9)), min_size=4, max_size=12))
 def test_any_links_that_a_quorum_signs_leave_a_usable_board(changes):
-    forger, board, records = Forger(WORLD, ["node0", "node1"]), Board(WORLD.roster, WORLD.key("node2")), []
+    forger, roster_store, records = (
+        Forger(WORLD, ["node0", "node1"]),
+        RosterStore(WORLD.roster, WORLD.key("node2")),
+        [],
+    )
 
     def store(entry):
         records.append(note(entry))
-        board.apply(entry)
+        roster_store.apply(entry)
 
     for serial, (edits, parent) in enumerate(changes, 1):
-        epochs, proposal = list(board.history.epochs.values()), forger.proposal("node0", edits, serial)
-        accept(board, Offer((), (proposal,)), 0, store)
-        assert all(summary(change, board).isprintable() for change in board.open.values())
-        accept(board, Offer((forger.link(proposal, epochs[parent % len(epochs)]),)), 0, store)
-        assert board.roster.coordinators
+        epochs, proposal = list(roster_store.history.epochs.values()), forger.proposal("node0", edits, serial)
+        accept(roster_store, Offer((), (proposal,)), 0, store)
+        assert all(summary(change, roster_store).isprintable() for change in roster_store.open.values())
+        accept(roster_store, Offer((forger.link(proposal, epochs[parent % len(epochs)]),)), 0, store)
+        assert roster_store.roster.coordinators
 
-    replayed, peer = (Board(WORLD.roster, WORLD.key("node2")) for _ in range(2))
+    replayed, peer = (RosterStore(WORLD.roster, WORLD.key("node2")) for _ in range(2))
     for record in records:
         replayed.apply(read(record))
-    accept(peer, everything(board), 0, peer.apply)
-    assert replayed.roster == peer.roster == board.roster
+    accept(peer, everything(roster_store), 0, peer.apply)
+    assert replayed.roster == peer.roster == roster_store.roster

@@ -8,11 +8,11 @@ from worlds.members import MemberWorld
 from worlds.receivers import for_wallet
 
 from cluster.errors import ConfigError
-from cluster.protocol.members.board import MAX_VERSIONS, PROPOSAL_WINDOW_MS, Board
 from cluster.protocol.members.copies import joint_history
 from cluster.protocol.members.epoch import MAX_VIEWERS
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.proposing import answer, propose, withdraw
+from cluster.protocol.members.roster_store import MAX_VERSIONS, PROPOSAL_WINDOW_MS, RosterStore
 from cluster.protocol.members.statements import (
     MAX_SERIAL,
     NO_EDITS,
@@ -31,12 +31,12 @@ ME = WORLD.seats["node2"].identity
 
 
 @pytest.fixture
-def board():
+def roster_store():
     """Return a board on which ben has been removed."""
-    board = Board(WORLD.roster, WORLD.key("node2"))
-    link = QUORUM.link(QUORUM.proposal("node0", WORLD.edits(removed=["ben"])), board.history.current)
-    assert accept(board, Offer((link,)), 0, board.apply) == ()
-    return board
+    roster_store = RosterStore(WORLD.roster, WORLD.key("node2"))
+    link = QUORUM.link(QUORUM.proposal("node0", WORLD.edits(removed=["ben"])), roster_store.history.current)
+    assert accept(roster_store, Offer((link,)), 0, roster_store.apply) == ()
+    return roster_store
 
 
 @pytest.mark.parametrize(
@@ -59,13 +59,13 @@ def board():
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_invalid_edits_are_refused_with_their_reason(board, edits, reason):
+def test_invalid_edits_are_refused_with_their_reason(roster_store, edits, reason):
     with pytest.raises(RosterError, match=reason):
-        board.check(edits)
+        roster_store.check(edits)
 
 
-def test_a_link_needs_a_known_parent_the_next_number_and_a_proposal(board):
-    history, current = board.history, board.history.current
+def test_a_link_needs_a_known_parent_the_next_number_and_a_proposal(roster_store):
+    history, current = roster_store.history, roster_store.history.current
     for link, reason in (
         (QUORUM.link(PROPOSAL, current.after(bytes(32), Edits((TILL,)))), "unknown epoch"),
         (replace(QUORUM.link(PROPOSAL, current), number=900), "wrong number"),
@@ -76,27 +76,27 @@ def test_a_link_needs_a_known_parent_the_next_number_and_a_proposal(board):
     assert history.verified(QUORUM.link(PROPOSAL, current))
 
 
-def test_the_limit_on_links_stops_both_links_and_proposals(board, monkeypatch):
+def test_the_limit_on_links_stops_both_links_and_proposals(roster_store, monkeypatch):
     for module in ("history", "proposing"):
         monkeypatch.setattr(f"cluster.protocol.members.{module}.MAX_LINKS", 1)
     with pytest.raises(RosterError, match="at most 1 "):
-        board.history.verified(QUORUM.link(PROPOSAL, board.history.current))
+        roster_store.history.verified(QUORUM.link(PROPOSAL, roster_store.history.current))
     with pytest.raises(ValueError, match=" 1 "):
-        propose(board, Edits((TILL,)), (), ME, 0, board.apply)
+        propose(roster_store, Edits((TILL,)), (), ME, 0, roster_store.apply)
 
 
-def test_the_successor_of_a_receiver_sees_no_further_wallet(board):
-    epoch = board.history.current.after(b"1" * 32, Edits((for_wallet(TILL, WORLD.charter()),)))
+def test_the_successor_of_a_receiver_sees_no_further_wallet(roster_store):
+    epoch = roster_store.history.current.after(b"1" * 32, Edits((for_wallet(TILL, WORLD.charter()),)))
     viewer = WORLD.newcomer("heir", "viewer", replaces="till")
     assert epoch.after(b"2" * 32, WORLD.edits(for_wallet(viewer, WORLD.charter()))).has(viewer.identity)
     with pytest.raises(RosterError, match="same wallets"):
         epoch.after(b"2" * 32, WORLD.edits(viewer))
 
 
-def test_the_histories_of_two_clusters_are_not_joined(board):
-    other = Board(replace(WORLD.roster, cluster_id=bytes(32)), ME.public)
+def test_the_histories_of_two_clusters_are_not_joined(roster_store):
+    other = RosterStore(replace(WORLD.roster, cluster_id=bytes(32)), ME.public)
     with pytest.raises(ConfigError) as refused:
-        joint_history([board.history, other.history])
+        joint_history([roster_store.history, other.history])
     assert refused.value.code == "different-rosters"
 
 
@@ -106,26 +106,26 @@ def test_a_statement_has_only_one_encoding():
         read_statement(replace(PROPOSAL, body=longer))
 
 
-def test_no_vote_is_signed_for_an_unknown_proposal(board):
+def test_no_vote_is_signed_for_an_unknown_proposal(roster_store):
     stored = []
     with pytest.raises(ValueError, match="no open change"):
-        answer(board, statement_id(PROPOSAL), True, ME, 0, stored.append)
+        answer(roster_store, statement_id(PROPOSAL), True, ME, 0, stored.append)
     assert stored == []
 
 
-def test_a_device_signs_no_proposal_after_a_thief_has_used_its_last_serial(board):
-    accept(board, Offer((), (QUORUM.proposal("node2", NO_EDITS, MAX_SERIAL),)), 0, board.apply)
+def test_a_device_signs_no_proposal_after_a_thief_has_used_its_last_serial(roster_store):
+    accept(roster_store, Offer((), (QUORUM.proposal("node2", NO_EDITS, MAX_SERIAL),)), 0, roster_store.apply)
     stored = []
     with pytest.raises(ValueError, match="misused"):
-        propose(board, Edits((TILL,)), (), ME, 0, stored.append)
+        propose(roster_store, Edits((TILL,)), (), ME, 0, stored.append)
     assert stored == []
 
 
-def test_a_device_signs_no_more_proposals_in_a_day_than_its_peers_store(board):
+def test_a_device_signs_no_more_proposals_in_a_day_than_its_peers_store(roster_store):
     for _ in range(MAX_VERSIONS):
-        withdraw(board, ME, 0, board.apply)
+        withdraw(roster_store, ME, 0, roster_store.apply)
     stored = []
     with pytest.raises(ValueError, match="too often"):
-        propose(board, Edits((TILL,)), (), ME, PROPOSAL_WINDOW_MS - 1, stored.append)
-    propose(board, Edits((TILL,)), (), ME, PROPOSAL_WINDOW_MS, stored.append)
+        propose(roster_store, Edits((TILL,)), (), ME, PROPOSAL_WINDOW_MS - 1, stored.append)
+    propose(roster_store, Edits((TILL,)), (), ME, PROPOSAL_WINDOW_MS, stored.append)
     assert len(stored) == 1

@@ -79,12 +79,12 @@ CASES = {
 @pytest.mark.parametrize("reason", CASES)
 def test_the_change_is_refused(world, reason):
     with pytest.raises(RosterError, match=reason):
-        world.board("node0").check(CASES[reason](world))
+        world.roster_store("node0").check(CASES[reason](world))
 
 
 def test_at_most_32_nodes_hold_a_key(world):
     first, second = ([world.new_node(f"extra-{batch}-{i}") for i in range(15)] for batch in range(2))
-    epoch = world.board("node0").history.current.after(b"1" * 32, world.node_edits("node0", *first))
+    epoch = world.roster_store("node0").history.current.after(b"1" * 32, world.node_edits("node0", *first))
     assert epoch.after(b"2" * 32, world.node_edits("node0", *second[1:])).number == 3
     with pytest.raises(RosterError, match="at most 32 nodes"):
         epoch.after(b"2" * 32, world.node_edits("node0", *second))
@@ -93,17 +93,17 @@ def test_at_most_32_nodes_hold_a_key(world):
 def test_wallets_that_do_not_fit_into_a_proposal_are_left_out(world):
     origin = origin_of(world.wallet)
     origins = [replace(origin, wallet_id=bytes([i]) * 32) for i in range(100)]
-    edits = node_edits(world.board("node0"), world.now.wall_ms, origins)
+    edits = node_edits(world.roster_store("node0"), world.now.wall_ms, origins)
     assert 40 < len(edits.wallets) < 64 and len(encode(proposal_of(1, edits))) <= MAX_STATEMENT_BYTES
 
 
 def test_a_clock_that_is_far_ahead_gives_a_number_that_is_still_accepted(world):
-    assert next_number(world.board("node0"), 2**52) == MAX_NUMBER_STEP
+    assert next_number(world.roster_store("node0"), 2**52) == MAX_NUMBER_STEP
 
 
 def test_the_same_resharing_is_not_made_twice(world):
     edits = world.node_edits("node0")
-    epoch = world.board("node0").history.current.after(b"1" * 32, edits)
+    epoch = world.roster_store("node0").history.current.after(b"1" * 32, edits)
     with pytest.raises(RosterError, match="made before"):
         epoch.after(b"2" * 32, edits)
 
@@ -113,5 +113,5 @@ def test_no_proposal_is_signed_that_is_too_large_to_send(world):
     wallets = tuple(Resharing(replace(origin, wallet_id=bytes([i]) * 32)) for i in range(MAX_RESHARED))
     edits = replace(world.node_edits("node0"), wallets=wallets)
     with pytest.raises(ValueError, match="too large"):
-        propose(world.board("node0"), edits, (), world.seats["node0"].identity, 0, stored.append)
+        propose(world.roster_store("node0"), edits, (), world.seats["node0"].identity, 0, stored.append)
     assert stored == []

@@ -30,7 +30,7 @@ def succeed(world, lost, *signers, way=Exit.LOST, others=()):
 
 
 def later_wallet(world, t, without=""):
-    present = world.board("coord").history.current.nodes.present
+    present = world.roster_store("coord").history.current.nodes.present
     nodes = (node for key, node in present.items() if world._by_key[key] != without)
     members = tuple(CharterMember(node.identity, *wallet_keys(node, 1)) for node in nodes)
     charter = replace(world.charter(1, "later"), t=t, members=members)
@@ -55,7 +55,7 @@ def test_a_client_that_a_replaced_node_admitted_counts_in_a_later_wallet_at_once
     world.snapshot("new1")
     world.restart("new1")
     assert counts_at(world, "dora", later_wallet(world, 2)) == {True}
-    assert not any(world.board(seat).open for seat in ("node0", "new1", "node2", "coord"))
+    assert not any(world.roster_store(seat).open for seat in ("node0", "new1", "node2", "coord"))
     assert audit_of(world).proven
 
 
@@ -83,18 +83,18 @@ def test_a_successor_adds_no_signature_that_its_seat_had_not_given():
     change = add(world, "dora", "client", "node0", "node2")
     succeed(world, "node1", "node0", "node2")
     assert counts_at(world, "dora", later_wallet(world, 3)) == {False}
-    assert change in world.board("new1").open
+    assert change in world.roster_store("new1").open
 
 
 def test_what_a_stolen_predecessor_signs_afterwards_is_not_repeated():
     world = started()
     change = add(world, "dora", "client", "node0", "node2")
     succeed(world, "node1", "node0", "node2", way=Exit.STOLEN)
-    history, thief = world.board("new1").history, Forger(world, ["node1"])
-    link = history.links[world.board("new1").linked(change)]
+    history, thief = world.roster_store("new1").history, Forger(world, ["node1"])
+    link = history.links[world.roster_store("new1").linked(change)]
     late = thief.link(link.proposal, history.epochs[link.parent], link.signatures)
     thief.deliver("new1", [replace(late, acknowledgements=())])
-    assert world.key("node1") in world.board("new1").history.signers(change)
+    assert world.key("node1") in world.roster_store("new1").history.signers(change)
     world.restart("new1")
     assert counts_at(world, "dora", later_wallet(world, 3)) == {False}
 
@@ -106,7 +106,7 @@ def test_a_successor_repeats_nothing_that_an_older_wallet_still_waits_for():
     change = add(world, "dora", "client", "node0", "node1")
     succeed(world, "node1", "node0", "node2", "node3")
     assert counts_at(world, "dora", later_wallet(world, 2)) == {False}
-    assert world.key("new1") not in world.board("node0").history.signers(change)
+    assert world.key("new1") not in world.roster_store("node0").history.signers(change)
     assert not world.node("node0").roster.counts_in(world.key("dora"), strict.wallet_id)
 
 
@@ -120,8 +120,8 @@ def test_a_successor_repeats_nothing_that_its_owner_has_refused():
     world.vote(change, "new1", yes=False)
     world.vote(change, "node2")
     world.wait(15 * DAY_MS)
-    assert world.board("new1").short_wallets(world.board("new1").open[change]) == {"later": 1}
-    assert world.key("new1") not in world.board("node0").history.signers(change)
+    assert world.roster_store("new1").short_wallets(world.roster_store("new1").open[change]) == {"later": 1}
+    assert world.key("new1") not in world.roster_store("node0").history.signers(change)
 
 
 @pytest.mark.parametrize("replaces", ["node1", ""], ids=["successor", "new-seat"])
@@ -142,7 +142,7 @@ def test_a_node_and_its_successor_count_once_in_a_removal():
     wallet = later_wallet(world, 3)
     forger = Forger(world, ["node1", "new1", "node2"])
     removal = forger.proposal("node2", world.edits(removed=["ann"]))
-    link = forger.link(removal, world.board("node0").history.current)
+    link = forger.link(removal, world.roster_store("node0").history.current)
     forger.deliver("node0", [replace(link, acknowledgements=())])
     assert world.epochs("node0") == {3}
     assert world.node("node0").roster.counts_in(world.key("ann"), wallet.wallet_id)
@@ -154,4 +154,4 @@ def test_a_later_wallet_waits_for_nothing_about_a_party_that_has_left():
     world.vote(world.propose_members("node0", world.edits(removed=["dora"])), "node1")
     world.wait(15 * DAY_MS)
     assert counts_at(world, "dora", later_wallet(world, 3)) == {False}
-    assert not any(world.board(seat).open for seat in world.node_names)
+    assert not any(world.roster_store(seat).open for seat in world.node_names)

@@ -39,7 +39,7 @@ def test_a_leaving_node_does_not_sign_before_it_has_read_a_withdrawal(world):
     world.wait(15 * DAY_MS)
     world.settle(20_000)
     node = world.node("node0")
-    assert node.members.standing(node.members.board.open[world.change], world.now).is_behind
+    assert node.members.standing(node.members.roster_store.open[world.change], world.now).is_behind
     drop(world)
     assert world.run(node.catch_up.may_ripen, ms=20_000)
     assert not node.members.has_signed(world.change)

@@ -6,12 +6,12 @@ from worlds.forging import Forger
 from worlds.members import DAY_MS, MemberWorld
 from worlds.spends import STRANGER, payment
 
-from cluster.admin.member_files import board_copy, board_of
+from cluster.admin.member_files import roster_store_copy, roster_store_of
 from cluster.protocol.members import history as histories
 from cluster.protocol.members import quorum
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.copies import copied_links, verified_history
 from cluster.protocol.members.exchange import Offer, accept, catalogue, everything
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import WalletProof
@@ -39,7 +39,7 @@ class Company(MemberWorld):
     def force(self, edits, *signers):
         """Give every running node and coordinator a link that these nodes have signed."""
         forger = Forger(self, signers)
-        link = forger.link(forger.proposal(signers[0], edits), self.board("node0").history.current)
+        link = forger.link(forger.proposal(signers[0], edits), self.roster_store("node0").history.current)
         for name in self.node_names:
             forger.deliver(name, [link])
         self.settle(6_000)
@@ -53,18 +53,21 @@ class Links:
 
     def __init__(self):
         self.world = Company(4, 5, coordinators=("coord", "second"))
-        self.board, self.cold = Board(self.world.roster, self.world.key("node4")), self.world.charter()
-        self.board.apply(WalletRecord(0, encode(self.cold), b""))
-        self.first = self.board.history.current
+        self.roster_store, self.cold = (
+            RosterStore(self.world.roster, self.world.key("node4")),
+            self.world.charter(),
+        )
+        self.roster_store.apply(WalletRecord(0, encode(self.cold), b""))
+        self.first = self.roster_store.history.current
 
     def add(self, edits, signatures, parent=None):
-        history, forger = self.board.history, Forger(self.world, self.world.node_names[:signatures])
+        history, forger = self.roster_store.history, Forger(self.world, self.world.node_names[:signatures])
         link = forger.link(forger.proposal("node0", edits), parent or history.current)
-        self.board.apply(LinkRecord(0, history.verified(link)))
+        self.roster_store.apply(LinkRecord(0, history.verified(link)))
         return history.epochs[histories.id_of(link)]
 
     def counts(self, seat):
-        return self.board.roster.counts_in(self.world.key(seat), self.cold.wallet_id)
+        return self.roster_store.roster.counts_in(self.world.key(seat), self.cold.wallet_id)
 
 
 @pytest.fixture
@@ -80,7 +83,7 @@ def test_a_rival_cannot_give_an_admitted_key_other_powers(links):
     links.add(Edits((till,)), 4)
     links.add(links.world.edits(removed=["clerk"]), 4)
     links.add(Edits((replace(till, kind="person", roles=("treasurer",)),)), 3, links.first)
-    assert links.board.roster.role_of(till.identity) == "viewer"
+    assert links.roster_store.roster.role_of(till.identity) == "viewer"
 
 
 def test_removing_a_false_successor_does_not_remove_the_true_member(links):
@@ -107,8 +110,8 @@ def test_a_client_gets_no_roles_from_an_owner_who_does_not_count(links):
 def test_rivals_that_each_remove_a_coordinator_leave_one(links):
     for name in ("coord", "second"):
         links.add(links.world.edits(removed=[name]), 4, links.first)
-    [left] = links.board.roster.coordinators
-    assert left.identity in links.board.history.current.members
+    [left] = links.roster_store.roster.coordinators
+    assert left.identity in links.roster_store.history.current.members
 
 
 def test_a_coordinator_that_a_rival_removed_is_not_counted_as_left(links):
@@ -117,7 +120,7 @@ def test_a_coordinator_that_a_rival_removed_is_not_counted_as_left(links):
     winner = links.add(world.edits(world.newcomer("a", "viewer")), 4, links.first)
     links.add(world.edits(world.newcomer("b", "viewer")), 4, winner)
     with pytest.raises(RosterError, match="no coordinator"):
-        links.board.check(world.edits(removed=["coord"]))
+        links.roster_store.check(world.edits(removed=["coord"]))
 
 
 def test_a_key_that_a_losing_rival_removed_cannot_be_proposed(links):
@@ -129,7 +132,7 @@ def test_a_key_that_a_losing_rival_removed_cannot_be_proposed(links):
     for name in "abc":
         winner = links.add(world.edits(world.newcomer(name, "viewer")), 4, winner)
     with pytest.raises(RosterError, match="cannot come back"):
-        links.board.check(Edits((till,)))
+        links.roster_store.check(Edits((till,)))
 
 
 def test_a_device_gets_level_although_it_missed_a_rival_that_has_lost_for_good(links):
@@ -137,11 +140,11 @@ def test_a_device_gets_level_although_it_missed_a_rival_that_has_lost_for_good(l
     winner = links.add(world.edits(removed=["clerk"]), 4)
     links.add(world.edits(world.newcomer("till", "viewer")), 4, links.first)
     links.add(world.edits(removed=["clerk"]), 5, links.first)
-    assert links.board.history.final is winner
-    away = Board(world.roster, world.key("client"))
-    accept(away, Offer((links.board.history.links[winner.id],)), 0, away.apply)
-    accept(away, everything(links.board), 0, away.apply)
-    assert catalogue(away, with_statements=False) == catalogue(links.board, with_statements=False)
+    assert links.roster_store.history.final is winner
+    away = RosterStore(world.roster, world.key("client"))
+    accept(away, Offer((links.roster_store.history.links[winner.id],)), 0, away.apply)
+    accept(away, everything(links.roster_store), 0, away.apply)
+    assert catalogue(away, with_statements=False) == catalogue(links.roster_store, with_statements=False)
 
 
 def test_copied_links_lead_to_the_winner_although_the_loser_was_acknowledged_too(links):
@@ -149,17 +152,17 @@ def test_copied_links_lead_to_the_winner_although_the_loser_was_acknowledged_too
     links.add(edits[0], 3)
     winner = links.add(edits[1], 5, links.first)
     links.add(edits[0], 5, links.first)
-    history = links.board.history
+    history = links.roster_store.history
     assert verified_history(history.first, copied_links(history)).current.id == history.final.id == winner.id
 
 
 def test_only_a_wallets_own_members_admit_a_newcomer_to_it(links):
     own = replace(links.cold, t=2, members=links.cold.members[2:], name="own")
-    links.board.apply(WalletRecord(0, encode(own), b""))
+    links.roster_store.apply(WalletRecord(0, encode(own), b""))
     till = links.world.edits(links.world.newcomer("till", "client"))
     for signatures, counts in ((3, False), (4, True)):
         links.add(till, signatures, links.first)
-        assert links.board.roster.counts_in(links.world.key("till"), own.wallet_id) == counts
+        assert links.roster_store.roster.counts_in(links.world.key("till"), own.wallet_id) == counts
 
 
 def test_an_unsigned_link_does_not_make_a_device_verify_a_wallet(links, monkeypatch):
@@ -167,7 +170,7 @@ def test_an_unsigned_link_does_not_make_a_device_verify_a_wallet(links, monkeypa
     forger = Forger(links.world, ["node0"])
     proposal = forger.proposal("node0", links.world.edits(removed=["clerk"]))
     with pytest.raises(RosterError, match="too few"):
-        links.board.history.verified(
+        links.roster_store.history.verified(
             forger.link(proposal, links.first, wallet=WalletProof(encode(links.cold), b"", ()))
         )
 
@@ -240,7 +243,7 @@ def test_a_new_wallet_does_not_readmit_a_removed_party():
         world.restart(name)
         roster = world.seats[name].machine.roster
         assert roster.has_left(world.key("clerk")) and roster.has_left(world.key("ben"))
-        assert board_of(board_copy(world.board(name))).roster == roster
+        assert roster_store_of(roster_store_copy(world.roster_store(name))).roster == roster
 
 
 def test_a_coordinator_restores_a_wallet_whose_proposer_was_removed():

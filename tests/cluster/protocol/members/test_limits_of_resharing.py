@@ -34,7 +34,7 @@ def replaced_with_copy(world, **fields):
     world.stop("node1")
     edits = world.node_edits("node0", world.new_node("new", replaces="node1"), node1=Exit.LOST)
     link(world, edits, "node0", "node2")
-    [attempt] = world.board("node0").dealings.attempts.values()
+    [attempt] = world.roster_store("node0").dealings.attempts.values()
     plan = world.node("node2").keygen.plan_of(world.wallet.wallet_id)
     copy = WalletCopy(attempt.target.id, plan.exact, world.wallet.recovery_data, plan.acks, 0, 0, 0)
     forger = Forger(world, ["node2"])
@@ -54,7 +54,7 @@ def test_removing_a_node_again_does_not_deal_to_a_successor_that_nobody_approved
     assert world.epochs("node2") == {2}
     again = world.node_edits("node2", node4=Exit.STOLEN)
     link(world, replace(again, wallets=again.wallets[1:]), "node2", "node3", "node0")
-    [attempt] = world.board("node2").dealings.attempts.values()
+    [attempt] = world.roster_store("node2").dealings.attempts.values()
     assert attempt.target.origin == origin_of(cold) and world.key("thief") in attempt.target.holders
     assert set(attempt.dealt()) == {world.key("node0")}
 
@@ -97,7 +97,7 @@ def test_a_change_with_another_wallet_of_the_same_name_cannot_be_approved():
 
 def test_a_rival_that_keeps_threshold_1_is_not_dealt_from_a_higher_threshold():
     world = started(1, 3)
-    first = world.board("node0").history.current
+    first = world.roster_store("node0").history.current
     refresh = world.node_edits("node0")
     world.change_nodes(world.node_edits("node0", t=2), OPEN, "node0", "node1")
     [target] = first.after(b"1" * 32, replace(refresh, number=refresh.number + 9_999)).targets.values()

@@ -39,7 +39,7 @@ def test_a_wallet_of_some_nodes_or_with_another_wallets_key_lowers_no_quorum(wor
 
 
 def test_a_removed_member_of_the_wallet_does_not_count(world):
-    parent = world.board("node0").history.current.after(
+    parent = world.roster_store("node0").history.current.after(
         b"1" * 32, world.node_edits("node0", node4=Exit.STOLEN)
     )
     edits = world.edits(world.newcomer("till", "viewer"))
@@ -48,7 +48,7 @@ def test_a_removed_member_of_the_wallet_does_not_count(world):
 
 
 def test_only_the_earlier_nodes_undo_a_change_and_only_by_removing_its_newcomer(world):
-    parent = world.board("node0").history.current.after(
+    parent = world.roster_store("node0").history.current.after(
         b"1" * 32, world.node_edits("node0", world.new_node("a"))
     )
     undoing = replace(world.node_edits("node0"), removed=(world.key("a"),))
@@ -58,7 +58,7 @@ def test_only_the_earlier_nodes_undo_a_change_and_only_by_removing_its_newcomer(
 
 
 def test_one_signature_does_not_make_a_device_verify_a_wallet(world):
-    parent, edits = world.board("node0").history.current, world.edits(world.newcomer("till", "viewer"))
+    parent, edits = world.roster_store("node0").history.current, world.edits(world.newcomer("till", "viewer"))
     proof = WalletProof(b"no charter", b"", ())
     assert not is_quorum(link_by(world, parent, edits, "node0", wallet=proof), parent, edits)
     with pytest.raises(RosterError, match="not acknowledged"):
@@ -66,7 +66,7 @@ def test_one_signature_does_not_make_a_device_verify_a_wallet(world):
 
 
 def test_a_majority_suffices_with_a_wallet_that_does_not(world):
-    parent = world.board("node0").history.current.after(
+    parent = world.roster_store("node0").history.current.after(
         b"1" * 32, world.node_edits("node0", world.new_node("a"))
     )
     proof = proof_of(world.wallet, world.node("node0").keygen.plan_of(world.wallet.wallet_id).acks)
@@ -77,7 +77,7 @@ def test_a_majority_suffices_with_a_wallet_that_does_not(world):
 def test_a_share_link_proves_only_the_threshold_that_all_its_holders_signed():
     world = started(3, 5)
     world.change_nodes(world.node_edits("node0"), OPEN, "node0", "node1", "node2")
-    wallet, parent = world.current(world.wallet), world.board("node0").history.current
+    wallet, parent = world.current(world.wallet), world.roster_store("node0").history.current
     edits, true = world.edits(world.newcomer("till", "viewer")), proof_of(wallet, ())
     link = link_by(world, parent, edits, "node0", "node1", wallet=true)
     assert not is_quorum(link, parent, edits)

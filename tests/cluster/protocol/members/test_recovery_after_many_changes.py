@@ -12,12 +12,12 @@ from msgspec.structs import replace
 from worlds.nodes import OPEN
 from worlds.seeded import SeededNodeWorld, datadir_in, recovered, seed_of
 
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.copies import MAX_RESHARED_BYTES, open_backup, with_history
 from cluster.protocol.members.history import id_of
 from cluster.protocol.members.node_edits import node_edits
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.quorum import majority
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.share_chain import wrapped
 from cluster.protocol.members.statements import ACKNOWLEDGEMENT, LINK, NewNode, proposal_of
 from cluster.protocol.messages.codec import encode
@@ -37,8 +37,8 @@ class Changes:
 
     def __init__(self, world):
         self.world, self.origin = world, origin_of(world.wallet)
-        self.board = Board(world.roster, b"")
-        self.history = self.board.history
+        self.roster_store = RosterStore(world.roster, b"")
+        self.history = self.roster_store.history
         self.seats = list(world.node_names)
 
     def replace(self, position, seat):
@@ -48,7 +48,11 @@ class Changes:
             replace(world.new_node(seat).entry, name=old.name, role=old.role), bytes(32), old.identity
         )
         edits = node_edits(
-            self.board, world.now.wall_ms, [self.origin], joining=[new], leaving={old.identity: Exit.LOST}
+            self.roster_store,
+            world.now.wall_ms,
+            [self.origin],
+            joining=[new],
+            leaving={old.identity: Exit.LOST},
         )
         proposal = self.history.signatures.statement(proposal_of(1, edits), world.seats[dealers[0]].identity)
         link = Link(self.history.current.id, self.history.current.number + 1, proposal, ())
@@ -82,7 +86,7 @@ class Changes:
 
     def add(self, link, key):
         link = replace(link, acknowledgements=self.signed(ACKNOWLEDGEMENT, key, self.seats))
-        self.board.apply(LinkRecord(0, self.history.verified(link)))
+        self.roster_store.apply(LinkRecord(0, self.history.verified(link)))
 
 
 def host_key(seat):

@@ -180,11 +180,11 @@ def test_a_client_and_an_approver_fetch_reshared_and_later_wallets(tmp_path):
             "vault": (3, 4),
             "later": (2, 4),
         }
-    assert all(search.used(w.charter) == (0, 0) and is_common(w, search.board) for w in found)
-    assert not is_common(world.wallet, search.board)  # its first members are not all the nodes
+    assert all(search.used(w.charter) == (0, 0) and is_common(w, search.roster_store) for w in found)
+    assert not is_common(world.wallet, search.roster_store)  # its first members are not all the nodes
     alone = replace(world.wallet.charter, t=1, members=world.wallet.charter.members[:1])
     dealt = dataclasses.replace(found[0], first=dataclasses.replace(world.wallet, charter=alone), acked={0})
-    assert dealt.may_receive and not is_common(dealt, search.board)
+    assert dealt.may_receive and not is_common(dealt, search.roster_store)
 
 
 def test_an_heirs_leaf_survives_a_change_and_a_recovery(tmp_path, monkeypatch):
@@ -227,13 +227,15 @@ def test_a_client_learns_the_shares_from_a_copy_and_warns_of_an_older_one(kept, 
 
 @pytest.mark.parametrize("knows", ["the first epoch", "the newest epoch"])
 def test_a_rescue_works_with_a_backup_of_any_epoch(world, knows):
-    signers, board = ("node2", "new1", "office"), world.board("node2")
+    signers, roster_store = ("node2", "new1", "office"), world.roster_store("node2")
     for seat in ("coord", "client", "node0"):
         world.stop(seat)
     world.open("client", *signers)
     for seat in signers:
         world.answer(seat, QuarantineEnded())
-    rescue = Rescue(world, world.wallet, sweep(world.wallet, RESCUE), board if "newest" in knows else None)
+    rescue = Rescue(
+        world, world.wallet, sweep(world.wallet, RESCUE), roster_store if "newest" in knows else None
+    )
     rescue.greet(*signers)
     rescue.greet(*signers)
     assert rescue.state == "final" and rescue.machine.request_id == rescue.subject.request_id

@@ -185,7 +185,7 @@ def test_the_books_name_only_signers_whose_index_has_had_one_name(start):
     world = start(2, 4)
 
     def names():
-        return signer_names(world.wallet.charter, world.client.roster, world.client.board)
+        return signer_names(world.wallet.charter, world.client.roster, world.client.roster_store)
 
     world.replace("node1", "new1")
     assert list(names().values()) == ["node0", "node1", "node2", "node3"]

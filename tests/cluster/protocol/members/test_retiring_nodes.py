@@ -49,9 +49,9 @@ def start_without_share(world, policy, monkeypatch):
 def force(world, edits, parent):
     forger = Forger(world, ["node1", "node2"])
     link = forger.link(forger.proposal("node2", edits), parent)
-    known = len(world.board("node1").history.links)
+    known = len(world.roster_store("node1").history.links)
     forger.deliver("node1", [replace(link, acknowledgements=())])
-    assert len(world.board("node1").history.links) == known + 1
+    assert len(world.roster_store("node1").history.links) == known + 1
 
 
 def is_out(world):
@@ -106,26 +106,26 @@ def test_a_node_that_does_not_retire_is_out_at_once(way):
 @pytest.mark.parametrize("way", [Exit.LOST, Exit.STOLEN])
 def test_a_retiring_node_that_any_link_calls_lost_or_stolen_is_out(way, by_rival):
     world = stalled()
-    replaced = world.board("node1").history.current
+    replaced = world.roster_store("node1").history.current
     force(world, world.edits(world.newcomer("till", "viewer")), replaced)
     assert not is_out(world)
-    parent = replaced.parent if by_rival else world.board("node1").history.current
+    parent = replaced.parent if by_rival else world.roster_store("node1").history.current
     force(world, world.node_edits("node1", node0=way), parent)
-    assert world.board("node1").history.current.follows(replaced)
+    assert world.roster_store("node1").history.current.follows(replaced)
     assert is_out(world)
 
 
 def test_a_node_without_a_successor_is_out_at_once():
     world = started()
-    force(world, world.node_edits("node1", node0=Exit.RETIRED), world.board("node1").history.current)
+    force(world, world.node_edits("node1", node0=Exit.RETIRED), world.roster_store("node1").history.current)
     assert is_out(world)
 
 
 def test_a_later_resharing_does_not_bring_a_retired_node_back():
     world = started()
     edits = world.node_edits("node1", world.new_node("new", replaces="node0"), node0=Exit.RETIRED)
-    force(world, replace(edits, wallets=()), world.board("node1").history.current)
-    force(world, world.node_edits("node1"), world.board("node1").history.current)
+    force(world, replace(edits, wallets=()), world.roster_store("node1").history.current)
+    force(world, world.node_edits("node1"), world.roster_store("node1").history.current)
     assert is_out(world)
 
 
@@ -186,13 +186,13 @@ def test_a_wallet_of_all_staying_nodes_is_common_while_one_retires(monkeypatch):
     world = stalled()
     world.look_up("client")
     start_without_share(world, OPEN, monkeypatch)
-    staying = world.board("node1").history.current.roster.nodes
+    staying = world.roster_store("node1").history.current.roster.nodes
     members = tuple(CharterMember(node.identity, *wallet_keys(node, 1)) for node in staying)
     charter = replace(world.charter(1, "second"), members=members)
     monkeypatch.setattr(world, "charter", lambda *_: charter)
     wallet = world.make_wallet()
-    assert world.board("client").roster.only_signing
-    assert is_common(wallet, world.board("client"))
+    assert world.roster_store("client").roster.only_signing
+    assert is_common(wallet, world.roster_store("client"))
 
 
 def test_a_retiring_node_is_not_called_to_vote():

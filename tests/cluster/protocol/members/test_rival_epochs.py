@@ -14,7 +14,7 @@ from worlds.wire import honest
 
 from assent._client.members.news import member_news
 from assent._device.monitoring.process_samples import _signer
-from cluster.admin.member_files import board_copy, board_of
+from cluster.admin.member_files import roster_store_copy, roster_store_of
 from cluster.admin.member_requests import AcknowledgeEpoch
 from cluster.admin.requests import GetStatus
 from cluster.protocol.members.history import id_of
@@ -25,12 +25,12 @@ from cluster.protocol.messages.kinds import Kind
 
 def shown_both_rivals():
     world = started()
-    thief, first = Forger(world, ["node0"]), world.board("node2").history.current
+    thief, first = Forger(world, ["node0"]), world.roster_store("node2").history.current
     world.hook = lambda letter: [] if letter.kind is Kind.MEMBERS else [letter]
     world.stop("node0")
 
     def link_of(proposal, signer):
-        vote = world.board(signer).votes(statement_id(proposal))[world.key(signer)]
+        vote = world.roster_store(signer).votes(statement_id(proposal))[world.key(signer)]
         return thief.link(proposal, first, [thief.endorsed(vote)])
 
     def show(link, *seats):
@@ -38,14 +38,14 @@ def shown_both_rivals():
         for seat in seats:
             thief.deliver(seat, [link])
             world.settle()
-            link = world.board(seat).history.links[id_of(link)]
+            link = world.roster_store(seat).history.links[id_of(link)]
         return link
 
     # The owner replaces node1, which still runs.
     edits = world.node_edits("node2", world.new_node("new", replaces="node1"), node1=Exit.RETIRED)
     world.propose_members("node2", edits)
     world.wait(15 * DAY_MS)
-    replacing = link_of(world.board("node2").proposals[world.key("node2")].statement, "node2")
+    replacing = link_of(world.roster_store("node2").proposals[world.key("node2")].statement, "node2")
 
     # On node1 the owner approves a till. The thief has chosen its proposal so that the link outranks the other.
     till = world.edits(world.newcomer("till", "viewer"))
@@ -66,7 +66,7 @@ def test_the_honest_nodes_agree_again_once_they_exchange_their_links():
     for source, target in (("node2", "new"), ("new", "node2")) * 2:
         world.carry(source, target)
     world.settle(30_000)
-    one, other = (world.board(seat).history.final for seat in ("node2", "new"))
+    one, other = (world.roster_store(seat).history.final for seat in ("node2", "new"))
     assert one.follows(other) or other.follows(one), "two rivals are final"
 
 
@@ -112,7 +112,7 @@ def test_only_the_passphrase_frees_a_node_that_acknowledged_a_loser(raced):
     assert not shown(raced).final
     call(raced, "node0", AcknowledgeEpoch(winner), as_owner=True)
     raced.settle(6_000)
-    assert {raced.board(seat).history.final.id for seat in raced.node_names} == {winner}
+    assert {raced.roster_store(seat).history.final.id for seat in raced.node_names} == {winner}
     assert not news_codes(raced, "node0")
 
 
@@ -127,8 +127,8 @@ def test_a_freed_node_follows_its_new_line_and_no_further_rival():
         assert shown(world).bound_to_rival == ("node0",)
         call(world, "node0", AcknowledgeEpoch(id_of(winner)), as_owner=True)
     proposal = forger.proposal("node1", world.edits(world.newcomer("later", "viewer")))
-    forger.deliver("node0", [forger.link(proposal, world.board("node0").history.current)])
-    assert world.board("node0").history.final.number == 3
+    forger.deliver("node0", [forger.link(proposal, world.roster_store("node0").history.current)])
+    assert world.roster_store("node0").history.final.number == 3
 
 
 def test_an_owner_cannot_overrule_a_signature_that_can_still_win():
@@ -147,7 +147,7 @@ def test_neither_a_removal_nor_a_resharing_waits_for_a_final_epoch(raced):
     raced.stop("node2")
     edits = raced.node_edits("node0", raced.new_node("new", replaces="node2"), node2=Exit.LOST)
     raced.change_nodes(edits, OPEN, "node0", "node1")
-    assert raced.board("node0").history.final.number == 1
+    assert raced.roster_store("node0").history.final.number == 1
     assert raced.node("node0").roster.has_left(raced.key("node2"))
     assert raced.is_final("node0", raced.wallet)
     assert raced.signers(raced.wallet, "node1") == {"node0", "new"}
@@ -161,7 +161,7 @@ def forked():
     """Return a world with a final link in `ours`, and in `theirs` a longer rival line whose last link is final."""
     world = started()
     forger = world.forger = Forger(world, world.node_names)
-    first = world.board("node0").history.current
+    first = world.roster_store("node0").history.current
     edits = [world.edits(world.newcomer(name, "viewer")) for name in "abc"]
     own, fork, last = (forger.proposal("node1", change) for change in edits)
     world.ours = forger.link(own, first)
@@ -184,9 +184,12 @@ def test_a_device_that_sees_two_final_rivals_raises_an_alarm_and_keeps_its_epoch
     samples = _signer(call(forked, "node0", GetStatus()))
     assert ("roster-split", "node0") in [sample.labels for sample in samples if sample.metric == "alarm"]
     assert sum(record.kind == "roster-split" for record in forked.seats["node0"].disk) <= 1
-    assert forked.board_on_disk("node0").history.split
-    for board in (forked.board("node0"), board_of(board_copy(forked.board("node0")))):
-        assert board.history.current.id == board.history.final.id == id_of(forked.ours)
+    assert forked.roster_store_on_disk("node0").history.split
+    for roster_store in (
+        forked.roster_store("node0"),
+        roster_store_of(roster_store_copy(forked.roster_store("node0"))),
+    ):
+        assert roster_store.history.current.id == roster_store.history.final.id == id_of(forked.ours)
 
 
 def test_a_rival_that_is_not_proven_final_raises_no_alarm(forked):

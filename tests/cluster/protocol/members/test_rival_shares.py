@@ -27,7 +27,7 @@ def world():
     liar = Liar(world, "node2")
     world.vote(world.propose_members("node0", world.node_edits("node0")), "node1")
     world.wait(15 * DAY_MS)
-    [attempt] = world.board("node0").dealings.attempts.values()
+    [attempt] = world.roster_store("node0").dealings.attempts.values()
     chosen = [attempt.contribution(key) for key in attempt.chosen([])]
     transcript, own = liar.vault.certify(0, attempt.parent.public, attempt.proposal, chosen)
     certificates = [body.certificate for body in attempt.certificates().values()]
@@ -54,7 +54,7 @@ def test_a_dead_change_that_finishes_after_the_next_is_final_is_refused(world):
     world.settle(12_000)
     assert world.is_final("node0", world.wallet)
     with pytest.raises(RosterError, match="forks behind a final"):
-        world.board("node0").history.verified(world.late)
+        world.roster_store("node0").history.verified(world.late)
 
 
 def test_a_dead_change_that_finishes_during_the_next_is_followed_and_then_replaced(world):
@@ -75,7 +75,7 @@ def test_the_higher_of_two_finished_rivals_counts_in_either_order(world):
     world.admit_node("new", OPEN)
     world.settle(12_000)
     *roster_links, winner = (
-        replace(link, acknowledgements=()) for link in copied_links(world.board("node0").history)
+        replace(link, acknowledgements=()) for link in copied_links(world.roster_store("node0").history)
     )
     for order in ([world.late, winner], [winner, world.late]):
         [chain] = verified_history(world.roster, [*roster_links, *order]).shares.values()
@@ -83,7 +83,7 @@ def test_the_higher_of_two_finished_rivals_counts_in_either_order(world):
 
 
 def test_an_epoch_is_final_only_with_every_holder_since_the_last_final_one(world):
-    history = world.board("coord").history
+    history = world.roster_store("coord").history
     [chain] = history.shares.values()
     for seat in ("node0", "node1", "node2"):
         assert chain.final.parent is None
@@ -100,7 +100,7 @@ def test_a_node_that_acknowledged_one_epoch_acknowledges_no_rival(world):
     world.stop("node1")  # it has dealt and certified, and hears of neither link
     world.admit_node("new", OPEN)
     world.settle(12_000)
-    history, book = world.board("node0").history, world.node("node0").dealing.book
+    history, book = world.roster_store("node0").history, world.node("node0").dealing.book
     [chain] = history.shares.values()
     assert (
         chain.current.parent is not None and chain.current is not chain.final and book.may_acknowledge(chain)
@@ -134,7 +134,7 @@ def test_a_recovered_node_deals_and_pays_but_receives_only_with_a_new_seed():
     world.stop("node1")
     edits = world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=Exit.LOST)
     world.change_nodes(edits, OPEN, "node0", "node2")
-    [attempt] = world.board("node2").dealings.attempts.values()
+    [attempt] = world.roster_store("node2").dealings.attempts.values()
     assert len(attempt.dealt()) == 2 and [body.reason for _, _, body in attempt.of_kind(Declined)] == [
         "forgot"
     ]

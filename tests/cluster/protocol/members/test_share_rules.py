@@ -30,7 +30,9 @@ def world():
 
 @pytest.fixture
 def chain(world):
-    return ShareChain(first_target(origin_of(world.wallet), world.board("node0").history.current.nodes))
+    return ShareChain(
+        first_target(origin_of(world.wallet), world.roster_store("node0").history.current.nodes)
+    )
 
 
 def after(parent, number, **fields):
@@ -172,7 +174,7 @@ def test_an_approval_counts_only_for_its_own_key_change_threshold_and_holders(ch
 
 
 def epoch_after(world, *changes):
-    epoch = world.board("node0").history.current
+    epoch = world.roster_store("node0").history.current
     for number, edits in enumerate(changes):
         epoch = epoch.after(bytes([number]) * 32, edits)
     return epoch

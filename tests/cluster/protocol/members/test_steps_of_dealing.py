@@ -32,7 +32,7 @@ from cluster.signer.peers.heads import HeadHandler
 def linked(world, edits, proposer, *voters):
     world.vote(world.propose_members(proposer, edits), *voters)
     world.wait(15 * DAY_MS)
-    return next(iter(world.board(proposer).dealings.attempts.values()), None)
+    return next(iter(world.roster_store(proposer).dealings.attempts.values()), None)
 
 
 def holds(world, seat):
@@ -63,7 +63,7 @@ def test_a_node_takes_no_step_before_its_rollback_check_has_passed(monkeypatch):
     assert (True, Hold.UNCONFIRMED) in holds(world, "node0") and not attempt.dealt()
     monkeypatch.undo()
     world.settle(12_000)
-    [attempt] = world.board("node0").dealings.attempts.values()
+    [attempt] = world.roster_store("node0").dealings.attempts.values()
     monkeypatch.setattr(HeadHandler, "settled", False)
     liar.forger.deliver("node0", [liar.finished(attempt)])
     world.settle(6_000)
@@ -96,7 +96,7 @@ def test_an_early_dealer_deals_once_and_shows_the_wallet_only_after_the_link():
     assert b"".join(r.body for r in world.seats["node0"].disk).count(world.wallet.recovery_data) == 0
     world.vote(next(iter(attempt.changes)), "node2")
     world.settle(12_000)
-    assert len(list(world.board("node0").dealings.copies(attempt.target.key_id))) == 2
+    assert len(list(world.roster_store("node0").dealings.copies(attempt.target.key_id))) == 2
 
 
 def test_a_holder_that_finds_no_usable_share_says_so_once(monkeypatch):
@@ -140,7 +140,7 @@ def test_a_node_that_leaves_receives_nothing(waiting):
 
 
 def test_before_the_roster_link_only_valid_contributions_are_stored(waiting, monkeypatch):
-    world, topic, dealings = waiting, waiting.attempt.proposal.id, waiting.board("node0").dealings
+    world, topic, dealings = waiting, waiting.attempt.proposal.id, waiting.roster_store("node0").dealings
     later = [
         said_by(world, "node2", Contributed(topic, b"x")),
         said_by(world, "node2", Certified(topic, world.ids, bytes(32), bytes(64))),
@@ -160,7 +160,7 @@ def test_a_statement_is_stored_once_and_only_under_its_own_kind_of_topic(waiting
         said_by(world, "node2", Declined(attempt.target.id, "forgot")),
         said_by(world, "coord", DealersChosen(attempt.target.id, world.ids)),
     ):
-        assert not world.board("node0").dealings.admits(said)
+        assert not world.roster_store("node0").dealings.admits(said)
 
 
 def test_only_a_copy_can_prove_that_a_node_passed_on_a_false_wallet(waiting):
@@ -199,7 +199,7 @@ def test_a_true_accusation_by_a_holder_ends_the_attempt_even_if_other_dealers_ar
     assert not attempt.admits(said_by(world, "node3", body))
     failed = with_said(attempt, *attempt.said.values(), said_by(world, "node1", body))
     assert not failed.chosen([])
-    monkeypatch.setattr(world.board("node0").dealings, "attempts", {attempt.proposal.id: failed})
+    monkeypatch.setattr(world.roster_store("node0").dealings, "attempts", {attempt.proposal.id: failed})
     monkeypatch.setattr(world.node("node0").dealing.book, "_certified", set())
     assert not holds(world, "node0")
 
@@ -215,7 +215,7 @@ ALTERED_LINKS = {
 
 @pytest.mark.parametrize("field", ALTERED_LINKS)
 def test_a_share_link_with_an_altered_unsigned_field_is_refused(waiting, field):
-    chain, targets = waiting.shares("coord", waiting.wallet), waiting.board("coord").history.targets
+    chain, targets = waiting.shares("coord", waiting.wallet), waiting.roster_store("coord").history.targets
     link = waiting.liar.finished(waiting.attempt)
     assert chain.epoch_of(link, targets)
     with pytest.raises(RosterError, match="is invalid"):
@@ -225,13 +225,13 @@ def test_a_share_link_with_an_altered_unsigned_field_is_refused(waiting, field):
 def test_a_share_link_for_a_change_that_has_no_roster_link_is_refused(waiting):
     proposal = dataclasses.replace(waiting.attempt.proposal, context=bytes(32))
     with pytest.raises(RosterError, match="unknown epoch or change"):
-        waiting.board("coord").history.verified(
+        waiting.roster_store("coord").history.verified(
             finished_by(waiting, waiting.attempt, proposal, waiting.node_names)
         )
 
 
 def test_the_limit_on_a_nodes_statements_holds_for_each_kind(waiting):
-    assert waiting.board("node0").dealings.admits(
+    assert waiting.roster_store("node0").dealings.admits(
         said_by(waiting, "node0", Declined(waiting.attempt.proposal.id, "forgot"))
     )
 

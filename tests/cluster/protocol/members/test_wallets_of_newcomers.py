@@ -30,7 +30,7 @@ def world():
 def linked(world, edits, proposer, *voters):
     world.vote(world.propose_members(proposer, edits), *voters)
     world.wait(15 * DAY_MS)
-    return next(iter(world.board(proposer).dealings.attempts.values()), None)
+    return next(iter(world.roster_store(proposer).dealings.attempts.values()), None)
 
 
 def invented(world, member, **fields):
@@ -116,7 +116,7 @@ def test_a_link_that_comes_after_its_copies_were_archived_still_brings_the_walle
         world.snapshot(seat)
         world.restart(seat)
     world.settle(6_000)
-    assert not list(world.board("node0").dealings.copies(attempt.target.key_id))
+    assert not list(world.roster_store("node0").dealings.copies(attempt.target.key_id))
 
     liar.forger.deliver("node0", [late])
     world.settle(12_000)
@@ -135,7 +135,7 @@ def test_copies_outlast_snapshots_until_the_newcomer_has_the_wallet(world):
     for seat in ("node0", "node2", "coord"):
         world.snapshot(seat)
         world.restart(seat)
-        assert len(list(world.board(seat).dealings.copies(origin_of(world.wallet).key_id))) == 2
+        assert len(list(world.roster_store(seat).dealings.copies(origin_of(world.wallet).key_id))) == 2
     world.admit_node("new", OPEN)
     world.settle(12_000)
     assert world.is_final("new", world.wallet)
@@ -174,7 +174,7 @@ def test_a_copy_for_a_change_that_has_no_roster_link_is_not_stored(world):
     assert not attempt.is_linked
     plan = world.node("node0").keygen.plan_of(world.wallet.wallet_id)
     Liar(world, "node2").says(copy_of(world.wallet, plan, attempt.target.id))
-    assert not list(world.board("node0").dealings.live())
+    assert not list(world.roster_store("node0").dealings.live())
 
 
 def test_a_copy_that_is_signed_with_a_stolen_nodes_key_is_not_stored(world):
@@ -183,14 +183,14 @@ def test_a_copy_that_is_signed_with_a_stolen_nodes_key_is_not_stored(world):
     attempt = linked(world, edits, "node0", "node1")
     assert attempt.is_linked
     [copy] = thief.says(WalletCopy(attempt.target.id, b"", b"", (), 0, 0, 0))
-    assert copy not in [said.statement for said in world.board("node0").dealings.live()]
+    assert copy not in [said.statement for said in world.roster_store("node0").dealings.live()]
 
 
 def test_the_copies_of_one_wallet_are_not_taken_for_those_of_another(world):
     other = world.make_wallet(1, "other")
     linked(world, world.node_edits("node0", world.new_node("office")), "node0", "node1")
     for wallet in (world.wallet, other):
-        copies = world.board("coord").dealings.copies(origin_of(wallet).key_id)
+        copies = world.roster_store("coord").dealings.copies(origin_of(wallet).key_id)
         assert [copy.recovery_data for _, copy in copies] == [wallet.recovery_data] * 2
 
 
@@ -273,14 +273,14 @@ def test_a_newcomer_that_retires_without_the_wallet_lets_the_change_become_final
 def forced(world, edits, *others):
     """Make a roster link with the keys of `node1`, `node2` and these others."""
     forger = Forger(world, ["node1", "node2", *others])
-    link = forger.link(forger.proposal("node1", edits), world.board("node0").history.current)
+    link = forger.link(forger.proposal("node1", edits), world.roster_store("node0").history.current)
     forger.deliver("node0", [replace(link, acknowledgements=())])
     world.settle(6_000)
     assert world.epochs("node0") == {link.number}
 
 
 def declined(world, seat):
-    attempts = world.board(seat).dealings.attempts.values()
+    attempts = world.roster_store(seat).dealings.attempts.values()
     return [
         (attempt.target.origin.t, body.reason)
         for attempt in attempts

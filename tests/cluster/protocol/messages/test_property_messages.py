@@ -164,7 +164,9 @@ class Stage:
         world, till = self.world, Member("viewer", "till", b"\1" * 32, b"\2" * 32)
         world.answer("node0", MembersProposed(Edits((till,))))
         world.run(ms=1_000)
-        world.answer("node1", MembersAnswered(next(iter(world.node("node1").members.board.open)), True))
+        world.answer(
+            "node1", MembersAnswered(next(iter(world.node("node1").members.roster_store.open)), True)
+        )
         world.run(ms=6_000)
         world.answer("node0", MembersProposed(Edits(removed=(till.identity,))))
         for device in ("ann", "client"):

@@ -43,10 +43,12 @@ def test_a_new_approvers_rejection_counts_only_in_the_wallets_whose_threshold_ad
     warm = world.charter()
     world.t = 3
     cold = world.charter(1, "cold")
-    board, two_nodes = world.board_on_disk("node2"), Forger(world, ["node0", "node1"])
+    roster_store, two_nodes = world.roster_store_on_disk("node2"), Forger(world, ["node0", "node1"])
     proposal = two_nodes.proposal("node0", world.edits(world.newcomer("cara", "person")))
-    accept(board, Offer((two_nodes.link(proposal, board.history.current),)), 0, board.apply)
-    roster = effective_roster(board.history, [warm, cold], board.me)
+    accept(
+        roster_store, Offer((two_nodes.link(proposal, roster_store.history.current),)), 0, roster_store.apply
+    )
+    roster = effective_roster(roster_store.history, [warm, cold], roster_store.me)
     assert open_reply(rejection(world, "cara", warm.wallet_id), roster, 0).header.sender == world.key("cara")
     misplaced = rejection(world, "cara", cold.wallet_id)
     assert code_of(BadMessage, open_reply, misplaced, roster, 0) == "person-stranger"

@@ -20,7 +20,7 @@ def world():
         world.stop(old)
         edits = world.node_edits(voters[0], world.new_node(new, replaces=old), **{old: Exit.STOLEN})
         world.unfinished = world.change_nodes(edits, OPEN, *voters)
-    assert world.unfinished in world.board("node2").open and not world.board("new0").open
+    assert world.unfinished in world.roster_store("node2").open and not world.roster_store("new0").open
     return world
 
 
@@ -31,7 +31,7 @@ def catches_up(world, node):
 
 
 def is_delivered(world, node):
-    return members_shown(world.board(node), world.node(node).members.sync).delivered
+    return members_shown(world.roster_store(node), world.node(node).members.sync).delivered
 
 
 def test_a_refusal_keeps_only_the_nodes_behind_that_have_its_change_open(world, monkeypatch):

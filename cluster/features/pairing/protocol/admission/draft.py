@@ -14,8 +14,8 @@ from cluster.features.pairing.protocol.admission.vacancies import (
     Vacancy,
     trial_keys,
 )
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import next_serial
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import NodeProposal, Proposal, proposal_of
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.members import MAX_STATEMENT_BYTES, Statement
@@ -24,10 +24,10 @@ from cluster.protocol.messages.members import MAX_STATEMENT_BYTES, Statement
 class Draft:
     """What the inviters of one change have heard. Places are counted as in `vacancy.places`."""
 
-    def __init__(self, board: Board, vacancy: Vacancy | NodeVacancy, wall_ms: int) -> None:
+    def __init__(self, roster_store: RosterStore, vacancy: Vacancy | NodeVacancy, wall_ms: int) -> None:
         """Begin a change. Raise ValueError if it cannot be made, or a plan would be too large to send."""
-        self.board, self.vacancy, self.begun_ms = board, vacancy, wall_ms
-        self.serial = next_serial(board.proposals.get(board.me), wall_ms)
+        self.roster_store, self.vacancy, self.begun_ms = roster_store, vacancy, wall_ms
+        self.serial = next_serial(roster_store.proposals.get(roster_store.me), wall_ms)
         self.proposal: Proposal | None = None
         self.agreed: set[int] = set()
         """The places at which both codes have been typed, and the newcomer has stored the plan."""
@@ -56,7 +56,7 @@ class Draft:
 
     def plan(self, position: int, proposal: Proposal, inviter: bytes, newcomer: bytes) -> Plan:
         """Return the plan for one place, with the inviter's and the newcomer's commitments."""
-        history, me = self.board.history, self.board.me
+        history, me = self.roster_store.history, self.roster_store.me
         roster, links = encode(history.first), tuple(history.links.values())
         if isinstance(proposal, NodeProposal):
             policies = self.vacancy.places[position].policies
@@ -71,14 +71,14 @@ class Draft:
     def _checked(self, keys: dict[int, DeviceKeys]) -> Proposal:
         vacancy, ordered = self.vacancy, [keys[position] for position in sorted(keys)]
         edits = (
-            vacancy.edits(self.board, self.begun_ms, ordered)
+            vacancy.edits(self.roster_store, self.begun_ms, ordered)
             if isinstance(vacancy, NodeVacancy)
             else vacancy.edits(ordered[0])
         )
         proposal = proposal_of(self.serial, edits)
         if len(encode(proposal)) > MAX_STATEMENT_BYTES:
             raise ValueError("the change is too large; make it in several steps")
-        self.board.check(decode(encode(edits), type(edits)))
+        self.roster_store.check(decode(encode(edits), type(edits)))
         return proposal
 
     def _check_size(self, plan: Plan) -> None:

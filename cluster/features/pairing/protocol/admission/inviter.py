@@ -25,7 +25,7 @@ from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, V
 from cluster.features.pairing.protocol.pairing import Abort, Send
 from cluster.features.pairing.protocol.plan import commitment
 from cluster.features.pairing.protocol.releases import other_release
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import Statement
@@ -56,7 +56,7 @@ class Inviter(Comparing):
 
     def __init__(
         self,
-        board: Board,
+        roster_store: RosterStore,
         vacancy: Vacancy | NodeVacancy,
         meeting: bytes,
         opening: bytes,
@@ -72,15 +72,15 @@ class Inviter(Comparing):
             ValueError: the change cannot be made.
         """
         super().__init__()
-        self._draft: Draft = after._draft if after else Draft(board, vacancy, wall_ms)
+        self._draft: Draft = after._draft if after else Draft(roster_store, vacancy, wall_ms)
         self._position: int = after._position + 1 if after else 0
         self._meeting, self._opening = meeting, opening
         self.seats = vacancy.places[self._position].seats
         welcome = Welcome(
-            board.roster.network,
-            board.roster.name_of(board.me),
+            roster_store.roster.network,
+            roster_store.roster.name_of(roster_store.me),
             self.seats,
-            commitment(board.me, opening),
+            commitment(roster_store.me, opening),
             isinstance(vacancy, NodeVacancy),
         )
         self._said = InviterMessage(RELEASE, welcome)
@@ -143,9 +143,9 @@ class Inviter(Comparing):
         if self.is_rejected:
             self._draft.end("rejected", ended("rejected"))
 
-    def check_unchanged(self, board: Board) -> None:
-        """Raise Refused if a proposal on this newer copy of the board would not be the one in the plan."""
-        newest = board.proposals.get(board.me)
+    def check_unchanged(self, roster_store: RosterStore) -> None:
+        """Raise Refused if a proposal on this newer copy of the roster store would not be the one in the plan."""
+        newest = roster_store.proposals.get(roster_store.me)
         if newest is not None and newest.body.serial >= self._draft.serial:
             raise Refused(
                 "another command on this device proposed a change meanwhile; invite the newcomer again",

@@ -146,7 +146,11 @@ class Newcomer(Comparing):
     def _check(self, plan: Plan) -> None:
         if plan.newcomer_commitment != self._said.commitment:
             raise already_used()
-        welcome, edits, board = self._welcome, plan.proposal.edits, plan.board(self._identity.public)
+        welcome, edits, roster_store = (
+            self._welcome,
+            plan.proposal.edits,
+            plan.roster_store(self._identity.public),
+        )
         policies = plan.policies if isinstance(plan, NodePlan) else ()
         nodes, members = Place(welcome.seats, policies).taken(self._said.keys)
         is_seated = (
@@ -154,11 +158,11 @@ class Newcomer(Comparing):
             if isinstance(plan, NodePlan)
             else not nodes and edits.added == members
         )
-        inviter = board.roster.name_of(plan.inviter) if board.may_vote(plan.inviter) else ""
+        inviter = roster_store.roster.name_of(plan.inviter) if roster_store.may_vote(plan.inviter) else ""
         offered = (welcome.network, welcome.inviter, welcome.commitment)
-        if not is_seated or offered != (board.roster.network, inviter, plan.inviter_commitment):
+        if not is_seated or offered != (roster_store.roster.network, inviter, plan.inviter_commitment):
             raise ValueError("the plan differs from the offer")
-        board.check(edits)
+        roster_store.check(edits)
         if nodes:
             policy_records(policies, self._adopt, welcome.network, 0)
 

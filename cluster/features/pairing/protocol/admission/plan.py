@@ -14,10 +14,10 @@ from cluster.features.pairing.protocol.admission.policies import (
     policies_digest,
     policy_records,
 )
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.describing import fingerprint
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.history import acknowledgements_last
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import NodeProposal, Proposal, statement_id
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.members import MAX_LINKS, Link, Statement
@@ -50,16 +50,16 @@ class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         """The id that the proposal has once it is signed."""
         return statement_id(Statement(self.inviter, encode(self.proposal), bytes(64)))
 
-    def board(self, me: bytes) -> Board:
-        """Verify the roster and the links, and return them as the board of `me`. Raise ValueError if invalid."""
+    def roster_store(self, me: bytes) -> RosterStore:
+        """Verify the roster and the links, and return them as the roster store of `me`. Raise ValueError if invalid."""
         first = decode(self.roster, Roster)
         check_roster(first)
         if encode(first) != self.roster:
             raise RosterError("the roster is not canonically encoded")
-        board = Board(first, me)
-        accept(board, Offer(acknowledgements_last(self.links)), 0, board.apply)
-        board.knows_holders = not board.history.shares
-        return board
+        roster_store = RosterStore(first, me)
+        accept(roster_store, Offer(acknowledgements_last(self.links)), 0, roster_store.apply)
+        roster_store.knows_holders = not roster_store.history.shares
+        return roster_store
 
 
 class NodePlan(Plan, frozen=True):
@@ -113,22 +113,22 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
         A node needs `adopt`. Its records include its policies and its owner's approval, and use up its budgets.
         """
-        board = Board(decode(self.plan.roster, Roster), me)
+        roster_store = RosterStore(decode(self.plan.roster, Roster), me)
         entries: list[Body] = [RosterRecord(wall_ms, self.plan.roster)]
 
         def store(entry: Body) -> None:
             entries.append(entry)
-            board.apply(entry)
+            roster_store.apply(entry)
 
         for offered in (self.plan.links, links):
-            accept(board, Offer(acknowledgements_last(offered)), wall_ms, store)
-        edits, current = self.plan.proposal.edits, board.history.current
+            accept(roster_store, Offer(acknowledgements_last(offered)), wall_ms, store)
+        edits, current = self.plan.proposal.edits, roster_store.history.current
         if current.members.get(me) in edits.added:
             return tuple(map(note, entries))
         node = current.nodes.present.get(me)
         if not isinstance(self.plan, NodePlan) or all(new.entry != node for new in edits.nodes):
             return ()
-        policies = policy_records(self.plan.policies, adopt, board.roster.network, wall_ms)
+        policies = policy_records(self.plan.policies, adopt, roster_store.roster.network, wall_ms)
         linked = (new for epoch in current.line() for new in epoch.edits.nodes if new.entry == node)
         if next(linked).policy != policies_digest(self.plan.policies):
             policies = ()  # another invitation's change was made, and its approvers saw another policy

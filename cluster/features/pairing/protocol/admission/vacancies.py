@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 
 from cluster.features.pairing.protocol.admission.messages import Seat, SeatKeys
 from cluster.features.pairing.protocol.admission.policies import Policies, policies_digest
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.node_edits import node_edits
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, Member, NewNode, NodeEdits
 from cluster.protocol.messages.types import LISTED_KEYS
 from cluster.protocol.wallets.origin import Origin
@@ -82,14 +82,14 @@ class NodeVacancy:
         """The seats of all places."""
         return tuple(seat for place in self.places for seat in place.seats)
 
-    def edits(self, board: Board, wall_ms: int, keys: Sequence[DeviceKeys]) -> NodeEdits:
+    def edits(self, roster_store: RosterStore, wall_ms: int, keys: Sequence[DeviceKeys]) -> NodeEdits:
         """Return the edits that give each place to its keys. Raise ValueError if they do not fit."""
         taken = [place.taken(own) for place, own in zip(self.places, keys, strict=True)]
         if self.own is not None:
             taken.append(self.own.taken(self.own_keys or trial_keys((*self.places, self.own))[-1]))
         added = tuple(member for _, members in taken for member in members)
         return node_edits(
-            board,
+            roster_store,
             wall_ms,
             self.origins,
             joining=[node for nodes, _ in taken for node in nodes],
@@ -98,9 +98,9 @@ class NodeVacancy:
             others=Edits(added, self.removed, (), self.spares),
         )
 
-    def trial_edits(self, board: Board, wall_ms: int) -> NodeEdits:
+    def trial_edits(self, roster_store: RosterStore, wall_ms: int) -> NodeEdits:
         """Return the edits with keys that nobody uses, for checking them before there is a newcomer."""
-        return self.edits(board, wall_ms, trial_keys(self.places))
+        return self.edits(roster_store, wall_ms, trial_keys(self.places))
 
 
 def trial_keys(places: Sequence[Place]) -> tuple[DeviceKeys, ...]:

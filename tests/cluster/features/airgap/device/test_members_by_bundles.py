@@ -24,7 +24,7 @@ POLICY = FRIENDS + "change: {cooldown: 48h}\n"
 
 class SpareWorld(SafeWorld, MemberWorld):
     def epoch(self, seat=SPARE):
-        return self.board_on_disk(seat).history.current.number
+        return self.roster_store_on_disk(seat).history.current.number
 
     def made_online(self, edits):
         self.vote(self.propose_members("node0", edits), "node1")
@@ -38,17 +38,17 @@ class SpareWorld(SafeWorld, MemberWorld):
         self.settle(6_000)
 
     def store_at_spare(self, offer):
-        board = self.board_on_disk(SPARE)
+        roster_store = self.roster_store_on_disk(SPARE)
 
         def store(entry):
             self.seats[SPARE].disk.append(note(entry))
-            board.apply(entry)
+            roster_store.apply(entry)
 
-        accept(board, offer, self.now.wall_ms, store)
+        accept(roster_store, offer, self.now.wall_ms, store)
 
     def by_file(self):
         """Carry node1's members file to the spare, have its owner answer, and carry the spare's file back."""
-        self.store_at_spare(everything(self.board("node1")))
+        self.store_at_spare(everything(self.roster_store("node1")))
         run = without_bundle(self.premises(SPARE))
         ask_about_changes(run, self.keepers[SPARE])
         self.carry(SPARE, "node1")
@@ -95,7 +95,7 @@ def test_one_round_trip_after_the_delay_completes_a_change(world):
     assert world.epochs() == {1}
     world.trip()
     assert world.epochs() == world.epochs("coord") == {world.epoch()} == {2}
-    assert world.board("node0").history.final.number == 2
+    assert world.roster_store("node0").history.final.number == 2
 
 
 def test_an_approval_before_the_delay_signs_nothing_by_itself(world):
@@ -115,7 +115,7 @@ def test_a_refusal_reaches_the_online_nodes(world):
     change = world.propose_members("node0", new_approver(world))
     world.keepers[SPARE].yes = False
     world.trip()
-    standing = world.node("node0").members.standing(world.board("node0").open[change], world.now)
+    standing = world.node("node0").members.standing(world.roster_store("node0").open[change], world.now)
     assert standing.delay.reasons == ("node2 refused it",)
 
 
@@ -126,7 +126,7 @@ def test_a_new_clients_payment_brings_its_link_and_the_answer_acknowledges_it(wo
     world.switch_off("node1")
     view = world.asks()
     assert world.round_trip(view, SPARE).outcome is Outcome.FINAL
-    assert world.coordinator.board.history.final.number == 2
+    assert world.coordinator.roster_store.history.final.number == 2
 
 
 def test_nothing_is_signed_for_a_client_that_a_link_in_the_same_bundle_removes(world):
@@ -162,7 +162,7 @@ def test_a_long_history_leaves_out_what_the_signer_has_acknowledged(world, monke
     world.made_online(world.edits(world.newcomer("finn", "viewer")))
     world.trip()
     assert [link.number for link in world.keepers[SPARE].visit.brought.bundle.links] == [3, 4]
-    assert world.board("node0").history.final.number == 4
+    assert world.roster_store("node0").history.final.number == 4
 
 
 def test_after_a_stolen_first_device_the_spare_suspends_it_and_follows_the_new_coordinator(world):
@@ -200,5 +200,5 @@ def test_a_proposal_from_a_file_is_not_as_old_as_the_last_bundle(world):
     world.by_file()
     world.settle(6_000)
     world.trip()
-    vote = world.board("node1").votes(change)[world.key(SPARE)]
+    vote = world.roster_store("node1").votes(change)[world.key(SPARE)]
     assert (vote.body.age_ms, vote.body.endorsement) == (0, None)

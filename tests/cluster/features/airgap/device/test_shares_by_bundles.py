@@ -38,9 +38,10 @@ def four():
 
 
 def awaited(world, seat=SPARE):
-    board, key = world.board("node0"), world.key(seat)
+    roster_store, key = world.roster_store("node0"), world.key(seat)
     return [
-        step.split()[0] for step in (*awaited_dealings(board, key), *awaited_acknowledgements(board, key))
+        step.split()[0]
+        for step in (*awaited_dealings(roster_store, key), *awaited_acknowledgements(roster_store, key))
     ]
 
 

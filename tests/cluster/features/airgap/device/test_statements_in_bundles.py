@@ -311,7 +311,9 @@ def export_text(world, view, monkeypatch):
     """Return what `assent offline export` says."""
     lines = []
     relay = SimpleNamespace(
-        roster=world.roster, board=world.board_on_disk("node0"), ask=lambda ask: world.errand(ask, "client")
+        roster=world.roster,
+        roster_store=world.roster_store_on_disk("node0"),
+        ask=lambda ask: world.errand(ask, "client"),
     )
     output = SimpleNamespace(talk=lambda text, *level: lines.append(text), give=lambda *result: None)
     monkeypatch.setattr(exporting, "give", lambda *arguments: {})

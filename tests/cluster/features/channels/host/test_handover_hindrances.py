@@ -153,7 +153,7 @@ def test_the_device_of_the_host_and_of_a_member_is_lost_and_replaced():
     proposal_id = cluster.propose_members("node0", edits)
     cluster.vote(proposal_id, "node1", "node2")
     cluster.advance(15 * DAY_MS)
-    assert cluster.run(lambda: cluster.board(OTHER).linked(proposal_id))
+    assert cluster.run(lambda: cluster.roster_store(OTHER).linked(proposal_id))
     cluster.admit_node("new", source=OTHER)
     cluster.name_host(OTHER)
     assert cluster.is_paid_with_newcomer()

@@ -50,7 +50,7 @@ def past_htlcs(cluster, name):
 def listed(cluster):
     """Return the members as a client shows them, which knows the newest shares."""
     cluster.look_up("client")
-    roster = cluster.board("client").roster
+    roster = cluster.roster_store("client").roster
     wallet = as_in(roster, cluster.wallet)
     assert wallet.holders is not None
     return channel_list(wallet, roster, verified(wallet, cluster.status())).members

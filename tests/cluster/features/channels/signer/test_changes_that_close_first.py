@@ -34,7 +34,7 @@ def naming(cluster, edits, t=0):
 
 
 def left_out(cluster, edits):
-    [shown] = node_change(cluster.board("node0"), edits).left_out
+    [shown] = node_change(cluster.roster_store("node0"), edits).left_out
     assert not edits.wallets and "close its channels first" in str(shown)
     return str(shown)
 
@@ -49,7 +49,7 @@ def refusal(cluster, edits):
 @pytest.mark.parametrize("way", [Exit.RETIRED, Exit.RENEWED, Exit.LOST])
 def test_one_member_can_be_replaced(cluster, way):
     edits = change(cluster, ["node3"], node3=way)
-    assert edits.wallets and not node_change(cluster.board("node0"), edits).left_out
+    assert edits.wallets and not node_change(cluster.roster_store("node0"), edits).left_out
     cluster.node("node1").members.check(edits)
 
 
@@ -154,9 +154,11 @@ def test_a_change_waits_until_enough_members_can_vouch_for_each_channel_again():
 
 @pytest.mark.parametrize("n", [MAX_MEMBERS, MAX_MEMBERS + 1])
 def test_no_more_holders_get_the_key_than_the_log_can_have_members(cluster, n):
-    board, first = cluster.board("node0"), cluster.wallet.first_charter
+    roster_store, first = cluster.roster_store("node0"), cluster.wallet.first_charter
     holders = [*cluster.group.members, *(bytes([i]) * 32 for i in range(n - cluster.group.n))]
-    why = channel_changes.holders_obstacle(board, first, board.history.current.nodes, holders, 3)
+    why = channel_changes.holders_obstacle(
+        roster_store, first, roster_store.history.current.nodes, holders, 3
+    )
     assert (f"at most {MAX_MEMBERS} members" in why) if n > MAX_MEMBERS else not why
 
 

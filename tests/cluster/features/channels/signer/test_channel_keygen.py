@@ -141,7 +141,7 @@ def test_no_leaf_of_another_wallet_may_use_its_key(made):
 def test_no_other_key_is_dealt_under_its_name(made):
     world, vault, channels = made
     disguised = replace(origin_of(vault), wallet_id=channels.wallet_id, name="channels", index=1)
-    edits = node_edits(world.node("node0").members.board, world.now.wall_ms, [disguised])
+    edits = node_edits(world.node("node0").members.roster_store, world.now.wall_ms, [disguised])
     with pytest.raises(NothingToAnswer, match="wallet channels"):
         world.answer("node0", MembersProposed(edits))
 
@@ -150,7 +150,7 @@ def test_no_other_key_is_dealt_under_its_name(made):
 def test_only_a_working_member_is_kept_and_only_while_there_are_channels(made, way, monkeypatch):
     world, vault, _ = made
     node, leaving = world.node("node0"), {world.seats["node3"].identity.public: way}
-    edits = node_edits(node.members.board, world.now.wall_ms, [origin_of(vault)], leaving=leaving)
+    edits = node_edits(node.members.roster_store, world.now.wall_ms, [origin_of(vault)], leaving=leaving)
     node.members.check(edits)
     monkeypatch.setattr(node.dealing.channels, "has_channels", lambda wallet_id: True)
     if way >= Exit.LOST:
@@ -162,7 +162,7 @@ def test_only_a_working_member_is_kept_and_only_while_there_are_channels(made, w
 
 def test_it_is_no_proof_in_a_roster_link_that_release_9_must_verify(made):
     world, vault, channels = made
-    epoch = world.node("node0").members.board.history.current
+    epoch = world.node("node0").members.roster_store.history.current
     assert quorum_with(vault.charter, epoch, NO_EDITS) == 3
     assert quorum_with(channels.charter, epoch, NO_EDITS) is None
 
@@ -178,15 +178,21 @@ def test_it_is_no_proof_in_a_roster_link_that_release_9_must_verify(made):
 )
 def test_its_policy_does_not_keep_a_stolen_node_in_the_other_wallets(made, way, quorum, is_refused):
     world, vault, _ = made
-    board, leaving = world.node("node0").members.board, {world.seats["node3"].identity.public: way}
-    edits = node_edits(board, world.now.wall_ms, [origin_of(vault)], leaving=leaving)
+    roster_store, leaving = (
+        world.node("node0").members.roster_store,
+        {world.seats["node3"].identity.public: way},
+    )
+    edits = node_edits(roster_store, world.now.wall_ms, [origin_of(vault)], leaving=leaving)
     text = OPEN.replace("approve}", f"approve, quorum: {quorum}}}")
     profile = profile_of_text(text.replace("{cooldown", "{nodes: [role3], cooldown"))
     with pytest.raises(Refused) if is_refused else nullcontext():
         check_effects(
-            board, edits, {"channels": dict.fromkeys(world.node_names, profile)}, now_ms=world.now.wall_ms
+            roster_store,
+            edits,
+            {"channels": dict.fromkeys(world.node_names, profile)},
+            now_ms=world.now.wall_ms,
         )
-    [left_out] = node_change(board, edits).left_out
+    [left_out] = node_change(roster_store, edits).left_out
     assert "assent channel setup" in left_out.do
 
 

@@ -64,7 +64,7 @@ def test_two_devices_with_one_invitation_both_hear_the_inviter(monkeypatch):
     relay.open(world.key("node0"), INVITE, frozenset())
     with ExitStack() as stack:
         endpoint = stack.enter_context(closing(CoordinatorEndpoint("tcp://127.0.0.1:*", os.urandom(32), {})))
-        links = RelayingLinks(endpoint, world.board_on_disk("coord"), relay)
+        links = RelayingLinks(endpoint, world.roster_store_on_disk("coord"), relay)
         links.receive()
         where = (endpoint.address, endpoint.public_key, guest_key(INVITE.secret).secret)
         devices = [stack.enter_context(closing(NodeEndpoint(*where))) for _ in range(2)]

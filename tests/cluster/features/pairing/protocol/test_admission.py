@@ -32,7 +32,7 @@ from cluster.features.pairing.protocol.admission.steps import Compare
 from cluster.features.pairing.protocol.pairing import Abort, Send
 from cluster.features.pairing.protocol.plan import commitment
 from cluster.features.pairing.protocol.releases import PROBE
-from cluster.protocol.members.board import Board
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Proposal
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED, mismatch_text
@@ -60,7 +60,7 @@ def random(label: str) -> bytes:
 
 
 def inviter_of(world: MemberWorld, opening: str = "inviter") -> Inviter:
-    return Inviter(world.board_on_disk("node0"), VACANCY, MEETING, random(opening), 0)
+    return Inviter(world.roster_store_on_disk("node0"), VACANCY, MEETING, random(opening), 0)
 
 
 def keys_of(name: str) -> tuple[SeatKeys, ...]:
@@ -126,7 +126,7 @@ def test_the_proposal_is_signed_only_after_both_typed_and_the_newcomer_stored():
     assert action == Propose(VACANCY.edits(keys_of("dora")))
 
     proposal_id = world.propose_members("node0", action.edits)
-    inviter.proposed(world.board("node0").open[proposal_id].statement)
+    inviter.proposed(world.roster_store("node0").open[proposal_id].statement)
     exchange(inviter, newcomer)
     last = newcomer.step()
     assert isinstance(last.action, Done)
@@ -137,8 +137,8 @@ def test_the_proposal_is_signed_only_after_both_typed_and_the_newcomer_stored():
     me = TestIdentity("dora").public
     assert last.store.records(me, (), 0) == ()
     world.vote(proposal_id, "node1")
-    records = last.store.records(me, tuple(world.board("node1").history.links.values()), 0)
-    assert Board.of(records, me).history.final.members[me].name == "dora"
+    records = last.store.records(me, tuple(world.roster_store("node1").history.links.values()), 0)
+    assert RosterStore.of(records, me).history.final.members[me].name == "dora"
 
 
 def test_the_newcomers_agreement_alone_proposes_nothing(fresh):
@@ -261,8 +261,8 @@ def test_another_proposal_of_the_inviter_ends_the_invitation():
     world = MemberWorld(POLICY)
     world.settle()
     inviter, _, _ = agreed(world)
-    inviter.check_unchanged(world.board_on_disk("node0"))
+    inviter.check_unchanged(world.roster_store_on_disk("node0"))
     world.propose_members("node0", world.edits(world.newcomer("till", "viewer")))
     with pytest.raises(Refused) as refused:
-        inviter.check_unchanged(world.board_on_disk("node0"))
+        inviter.check_unchanged(world.roster_store_on_disk("node0"))
     assert refused.value.code == "admission-overtaken"

@@ -57,11 +57,18 @@ def vacancy_of(world: NodeWorld, *names: str, t: int = 0, policies=(POLICY,)) ->
 
 
 def inviters_of(world: NodeWorld, vacancy: NodeVacancy) -> list[Inviter]:
-    board, inviters = world.board_on_disk("node0"), [None]
+    roster_store, inviters = world.roster_store_on_disk("node0"), [None]
     for place in vacancy.places:
         name = place.seats[0].name
         inviters.append(
-            Inviter(board, vacancy, random(name), random(f"to {name}"), world.now.wall_ms, after=inviters[-1])
+            Inviter(
+                roster_store,
+                vacancy,
+                random(name),
+                random(f"to {name}"),
+                world.now.wall_ms,
+                after=inviters[-1],
+            )
         )
     return inviters[1:]
 
@@ -116,7 +123,7 @@ def test_two_newcomers_join_in_one_proposal_and_sign_with_the_new_threshold():
     assert isinstance(action, Propose)
 
     proposal_id = world.propose_members("node0", action.edits)
-    shop[0].proposed(world.board("node0").open[proposal_id].statement)
+    shop[0].proposed(world.roster_store("node0").open[proposal_id].statement)
     exchange(*pairs)
     stored = {}
     for inviter, newcomer in pairs:
@@ -129,7 +136,7 @@ def test_two_newcomers_join_in_one_proposal_and_sign_with_the_new_threshold():
 
     world.vote(proposal_id, "node0", "node1", "node2")
     world.wait(3 * DAY_MS)
-    links = tuple(world.board("coord").history.all_links())
+    links = tuple(world.roster_store("coord").history.all_links())
     for name, pending in stored.items():
         records = pending.records(world.key(name), links, world.now.wall_ms, adopt_first)
         assert [record.kind for record in records[-3:]] == ["node-joined", "policy", "policy"]
@@ -268,6 +275,6 @@ def test_a_node_starts_without_a_policy_that_the_approvers_of_its_link_were_not_
     agree(inviter, newcomer)
     world.vote(world.propose_members("node0", inviter.step(0).edits), "node1", "node2")
     world.wait(3 * DAY_MS)
-    links = tuple(world.board("coord").history.all_links())
+    links = tuple(world.roster_store("coord").history.all_links())
     records = pending_of(second_inviter.plan, None).records(world.key("office"), links, 0, adopt_first)
     assert records[-1].kind == "node-joined"

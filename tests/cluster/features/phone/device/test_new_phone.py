@@ -203,9 +203,11 @@ def test_an_abandoned_second_invitation_leaves_a_waiting_phone_as_it_was(new):
     new.compares()
     asyncio.run(new.phone.admit_terms(accept_unreviewed=False))
     new.world.vote(new.host.change, "node0", yes=False)
-    before, board = new.phone.state(), new.world.board_on_disk("node0")
+    before, roster_store = new.phone.state(), new.world.roster_store_on_disk("node0")
     other = Vacancy((Seat("person", "cara"),))
-    new.host.inviter = Inviter(board, other, InvitedHost.invitation.meeting, bytes(32), new.world.now.wall_ms)
+    new.host.inviter = Inviter(
+        roster_store, other, InvitedHost.invitation.meeting, bytes(32), new.world.now.wall_ms
+    )
     own = asyncio.run(new.phone.admit(LINK, SECRET))["own"]
     assert new.phone.state() == before
     code = " ".join(new.host.inviter.step(0).own_code)

@@ -60,7 +60,7 @@ def test_a_phone_signs_at_its_second_approval_and_goes_on_without_an_unlock(seat
     assert (world.epochs(), phone.asks("members")["changes"][0]["needs_answer"]) == ({1}, True)
     phone.asks("answer-members", id=change.hex(), yes=True, proven=True)
     unlocks = phone.unlocks
-    assert world.board("node0").history.final.number == phone.asks("members")["epoch"] == 2
+    assert world.roster_store("node0").history.final.number == phone.asks("members")["epoch"] == 2
     assert phone.unlocks == unlocks
 
 
@@ -116,9 +116,9 @@ def test_an_approvers_phone_votes_only_with_the_passkey(seated):
     with raises_code(AuthenticationError, "passkey-required"):
         phone.asks("answer-members", id=change.hex(), yes=True)
     phone.asks("answer-members", id=change.hex(), yes=False)
-    assert world.board("node0").votes(change)[world.key("ann")].body.answer.name == "NO"
+    assert world.roster_store("node0").votes(change)[world.key("ann")].body.answer.name == "NO"
     phone.asks("answer-members", id=change.hex(), yes=True, proven=True)
-    assert world.board("node0").votes(change)[world.key("ann")].body.answer.name == "YES"
+    assert world.roster_store("node0").votes(change)[world.key("ann")].body.answer.name == "YES"
 
 
 @pytest.mark.parametrize(("seat", "was_away"), [("node1", False), ("node1", True), ("ann", False)])

@@ -42,7 +42,7 @@ def approves(phone, change):
 
 
 def attempt_at(world):
-    [attempt] = world.board("coord").dealings.attempts.values()
+    [attempt] = world.roster_store("coord").dealings.attempts.values()
     return attempt
 
 

@@ -53,7 +53,7 @@ def running(world: World, folder: Path) -> Iterator[SimpleNamespace]:
     )
     party = SimpleNamespace(
         need_roster=lambda: machine.roster,
-        need_board=lambda: machine.board,
+        need_roster_store=lambda: machine.roster_store,
         datadir=SimpleNamespace(path=folder),
         part=SimpleNamespace(identity=coordinator),
         config=SimpleNamespace(tell=()),

@@ -25,7 +25,7 @@ SERVICES = ("http://127.0.0.1:1",)
 def party_of(world, path):
     return SimpleNamespace(
         need_roster=lambda: world.coordinator.roster,
-        need_board=lambda: world.coordinator.board,
+        need_roster_store=lambda: world.coordinator.roster_store,
         datadir=SimpleNamespace(path=path),
         part=SimpleNamespace(identity=world.key("coord")),
         config=SimpleNamespace(tell=()),
@@ -81,7 +81,7 @@ def test_a_lost_phones_parcel_stays_until_the_shares_without_it_are_final(tmp_pa
     assert kept() == {"node1.old": b"the only copy of its seed", "node1": b"new"}
     world.stop("node2")
     world.admit_node("new1", OPEN)
-    [chain] = world.coordinator.board.history.shares.values()
+    [chain] = world.coordinator.roster_store.history.shares.values()
     assert world.key("node1") not in chain.current.target.holders and chain.current is not chain.final
     assert kept() == {"node1.old": b"the only copy of its seed", "node1": b"new"}
     world.restart("node2")

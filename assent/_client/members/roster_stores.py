@@ -6,17 +6,17 @@ import os
 from typing import TYPE_CHECKING
 
 from assent._client.members.known import RESTARTING, ask_or_look_up, is_served, known_members, node_beside
-from assent._client.members.recorded import recorded_board, with_roster
+from assent._client.members.recorded import recorded_roster_store, with_roster
 from assent.node import Node, process_of
-from cluster.admin.member_files import board_of, read_members_file
+from cluster.admin.member_files import read_members_file, roster_store_of
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
 from cluster.process.config import read_config
-from cluster.protocol.members.board import Board
 from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster
 
@@ -28,7 +28,7 @@ __all__ = [
     "RESTARTING",
     "barred_parties",
     "catch_up",
-    "known_board",
+    "known_roster_store",
     "known_members",
     "node_beside",
     "present_roster",
@@ -42,16 +42,18 @@ RESCUE_WAIT_S = 1.0
 """How long a rescue waits for a reply of the node beside its client, which may hang."""
 
 
-def known_board(datadir: DataDir) -> Board:
+def known_roster_store(datadir: DataDir) -> RosterStore:
     """Return a party's links, proposals and votes, from its process or else from its records."""
     return ask_or_look_up(
-        datadir, lambda: board_of(process_of(datadir).export_members()), lambda: recorded_board(datadir)
+        datadir,
+        lambda: roster_store_of(process_of(datadir).export_members()),
+        lambda: recorded_roster_store(datadir),
     )
 
 
 def present_roster(node: Node) -> Roster:
     """Return the roster that a running node obeys now. `Node.roster` is the first, without later members."""
-    return board_of(node.export_members()).roster
+    return roster_store_of(node.export_members()).roster
 
 
 def barred_parties(client: DataDir, timeout_s: float | None = None) -> frozenset[bytes]:
@@ -77,15 +79,15 @@ def store_members_file(datadir: DataDir, text: str) -> None:
         Node(datadir).import_members(text)
         return
     with with_roster(datadir) as party:
-        board = party.need_board()
-        offer = read_members_file(text, board)
+        roster_store = party.need_roster_store()
+        offer = read_members_file(text, roster_store)
 
         def store(entry: Body) -> None:
             party.append_records(entry)
-            board.apply(entry)
+            roster_store.apply(entry)
 
         takes_all = party.config.role in {"node", "person", "coordinator"}
-        accept(board, offer if takes_all else Offer(offer.links), system_clock().wall_ms, store)
+        accept(roster_store, offer if takes_all else Offer(offer.links), system_clock().wall_ms, store)
 
 
 def catch_up(client: ClientSession) -> MembersShown:
@@ -110,4 +112,4 @@ def catch_up(client: ClientSession) -> MembersShown:
             ),
             _CATCH_UP_S,
         )
-        return members_shown(machine.board, sync, wall_ms=system_clock().wall_ms)
+        return members_shown(machine.roster_store, sync, wall_ms=system_clock().wall_ms)

@@ -48,7 +48,7 @@ RECORD_KINDS = frozenset(
         "shares-kept",
     }
 )
-"""The kinds of record from which a board is rebuilt."""
+"""The kinds of record from which a roster store is rebuilt."""
 
 MAX_VERSIONS = 16
 PROPOSAL_WINDOW_MS = 86_400_000
@@ -85,7 +85,7 @@ Change = Signed[Proposal]
 Versioned = Signed[Proposal | Vote | Countdown]
 
 
-class Board:
+class RosterStore:
     """The links, proposals and votes known to the device with the identity key `me`. Only records change it."""
 
     def __init__(self, first: Roster, me: bytes) -> None:
@@ -98,9 +98,9 @@ class Board:
         self.proposals: dict[bytes, Change] = {}
         """The newest proposal of each author, whether open or not."""
         self.knows_holders = True
-        """False on a newcomer's board that lacks the share links of earlier changes."""
+        """False on a newcomer's roster store that lacks the share links of earlier changes."""
         self.version = 0
-        """A counter that rises with every change of the board."""
+        """A counter that rises with every change of the roster store."""
         self._votes: dict[bytes, dict[bytes, Signed[Vote]]] = {}
         self._countdowns: dict[bytes, dict[bytes, Signed[Countdown]]] = {}
         self._proposed_charters: set[bytes] = set()
@@ -114,21 +114,21 @@ class Board:
         self._dealings_for: Mapping[bytes, Change] | None = None
 
     @classmethod
-    def of(cls, records: Iterable[Record], me: bytes) -> Board | None:
-        """Rebuild a board from a device's records, or return None if they have no roster. Raises ValueError."""
+    def of(cls, records: Iterable[Record], me: bytes) -> RosterStore | None:
+        """Rebuild a roster store from a device's records, or return None if they have no roster. Raises ValueError."""
         entries = [read(record) for record in records if record.kind in RECORD_KINDS]
         rosters = [entry.roster for entry in entries if isinstance(entry, RosterRecord)]
         if not rosters:
             return None
-        board = cls(decode(rosters[-1], Roster), me)
+        roster_store = cls(decode(rosters[-1], Roster), me)
         for entry in entries:
-            board.apply(entry)
-        return board
+            roster_store.apply(entry)
+        return roster_store
 
     # Records.
 
     def apply(self, entry: Body) -> None:
-        """Update the board from a new or replayed record."""
+        """Update the roster store from a new or replayed record."""
         if isinstance(entry, StatementRecord):
             self._add_statement(entry)
         elif isinstance(entry, LinkRecord):
@@ -332,5 +332,5 @@ class Board:
 def later_roster(records: Sequence[Record]) -> Roster | None:
     """Return the roster in the records of a device that holds no share, or None if they have no link."""
     has_links = any(record.kind == "roster-link" for record in records)
-    board = Board.of(records, b"") if has_links else None
-    return None if board is None else board.roster
+    roster_store = RosterStore.of(records, b"") if has_links else None
+    return None if roster_store is None else roster_store.roster
