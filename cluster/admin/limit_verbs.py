@@ -189,7 +189,7 @@ def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> Poli
     from policy.linting.profile import pitfalls  # imported late: only a review needs the linter
 
     new, place = Texts(request.text, request.base), wallet_named(node, request.wallet)
-    weighed(node, new, place)  # raises if this node cannot use it
+    weighing = weighed(node, new, place)  # raises if this node cannot use it
     record = judge.profiles.in_force(place)
     warnings = tuple(pitfalls(judge.profiles.read(new), has_backend=not node.policies.own.is_phone))
     if record is None:
@@ -200,7 +200,9 @@ def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> Poli
     review = _listing(_review(node, judge, old, new, node.me, place), destinations, request.skip or 0)
     if place == NO_WALLET and before.rescue_scripts != after.rescue_scripts:
         warnings += tuple(_other_rescues(node, judge, after))
-    return replace(review, replaces=place in node.policies.own.pending, warnings=warnings + review.warnings)
+    own = node.policies.own
+    replaces = place in own.pending if weighing.loosens else bool(own.ended_by(new, place))
+    return replace(review, replaces=replaces, warnings=warnings + review.warnings)
 
 
 def _other_rescues(node: Node, judge: PolicyJudge, new: Profile) -> Iterator[str]:

@@ -19,7 +19,7 @@ from cluster.admin.payee_requests import (
 )
 from cluster.admin.pending import PayeeProposed
 from cluster.admin.verbs import Controlled, Proof, Result, Verb, query
-from cluster.errors import PeerError
+from cluster.errors import PeerError, StateError
 from cluster.protocol.machine.step import Now
 from cluster.signer.node.node import Node
 from cluster.signer.node.policies.payees.payee_gate import PayeeGate
@@ -32,7 +32,17 @@ __all__ = ["PAYEES", "payees_shown"]
 
 def _load(node: Node) -> PayeeGate:
     node.policies.payee_gate = PayeeGate(partial(_load_handler, node))
+    node.policies.own.with_edits = partial(_with_edits, node)
     return node.policies.payee_gate
+
+
+def _with_edits(node: Node, old: str, waiting: str, active: str) -> str:
+    try:
+        with node.parts.guard():
+            from cluster.io.settings.carried_edits import with_edits  # imported late: few changes are carried
+    except StateError as error:  # nothing may hold up a tightening
+        raise ValueError(str(error)) from None
+    return with_edits(old, waiting, active)
 
 
 def _load_handler(node: Node) -> PayeeHandler:

@@ -38,9 +38,23 @@ class ProposalsCancelled(Event, frozen=True):
     def describe(self) -> str:
         """Return what is cancelled, and what to do."""
         if not self.titles:
-            return "a tightening cancels here any proposal that waits to change this policy; see `assent pending` later"
+            return "a tightening may cancel here a waiting change of this policy; see `assent pending` later"
         lead = "this tightening has cancelled at this node; propose again what you still want:"
         return "\n  ".join([lead, *self.titles])
+
+
+class ChangeStillWaits(Event, frozen=True):
+    """The looser policy with the id `change` has been carried over a tightening."""
+
+    level: ClassVar[Level] = Level.WARNING
+    change: str
+
+    def describe(self) -> str:
+        """Return that the change goes on, and how to stop it."""
+        return (
+            f"the looser policy {self.change[:16]} still waits, and will keep this tightening; "
+            f"to stop it: assent policy cancel {self.change[:16]}"
+        )
 
 
 def set_policy(
@@ -69,6 +83,9 @@ def set_policy(
         progress(CooldownRestarted(result.replaced))
     if result.in_force and (cancelled := _cancelled(node, waiting)):
         progress(ProposalsCancelled(cancelled))
+    for proposal in _waiting_proposals(node) if result.in_force and result.changes and waiting else ():
+        if isinstance(proposal, ChangeShown) and proposal.wallet == (wallet or proposal.wallet):
+            progress(ChangeStillWaits(proposal.id))
     return result, rescues
 
 

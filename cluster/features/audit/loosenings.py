@@ -7,21 +7,24 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
+from dataclasses import dataclass
 
 from cluster.features.audit.record_logs import Entry
 from cluster.features.audit.recoveries import OF_A_RUN
 from cluster.features.audit.run import Run
 from cluster.features.audit.standing import Standing
 from cluster.io.settings.amount_edits import with_parts
+from cluster.io.settings.carried_edits import with_edits
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.payees import with_payee
 from cluster.protocol.inputs.proposed_payees import list_item
 from cluster.protocol.messages.codec import BadMessage, decode, open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.payees import AmountsProposal, PayeeProposal
-from cluster.protocol.records.changes import ChangeProposed, ConsentRecord
+from cluster.protocol.records.changes import ChangeListsProposed, ChangeProposed, ConsentRecord
 from cluster.protocol.records.journal import PolicyListsRecord, PolicyRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.carried_changes import carried
 from cluster.protocol.requests.payee_book import Dossier
 from cluster.protocol.requests.policy_changes import Terms, consent_in, missing_consents, rule_of
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
@@ -31,13 +34,40 @@ from policy.profile.later_nodes import with_later_roles
 from policy.profile.profile import Profile
 
 
+@dataclass(frozen=True, slots=True)
+class _Proposed:
+    """A change that was proposed while the policy `old` was active."""
+
+    terms: Terms
+    old: PolicyRecord | None
+    record: ChangeProposed
+
+    def digest_over(self, active: PolicyRecord) -> bytes | None:
+        """Return the digest to which the change leads if it is carried over the policy `active`, or None."""
+        if self.old is None:
+            return None
+        records = self.old, self.record, active
+        with_files = (it for it in records if isinstance(it, PolicyListsRecord | ChangeListsProposed))
+        payees = tuple({digest: data for record in with_files for digest, data in record.payees}.items())
+
+        def read(text: str, base: str) -> Profile:
+            return profile_of_texts(text, base, payees)
+
+        old, proposed, present = ((record.text, record.base) for record in records)
+        if (merged := carried(old, proposed, present, read, with_edits)) is None:
+            return None
+        # The consents sign the digests. The texts in the log are only the node's claim.
+        is_signed = (read(*old).digest, read(*proposed).digest) == (self.terms.base_digest, self.terms.digest)
+        return read(*merged).digest if is_signed else None
+
+
 class Loosenings:
     """Follows the policies in one node's log, with its proposed changes and their consents."""
 
     def __init__(self, run: Run, standing: Standing) -> None:
         self._run, self._standing, self._me = run, standing, standing.roster_store.me
         self._policies: dict[bytes, PolicyRecord] = {}
-        self._proposed: dict[bytes, Terms] = {}
+        self._proposed: dict[bytes, _Proposed] = {}
         self._agreed: dict[bytes, set[bytes]] = {}
         self._used: set[bytes] = set()
         self._has_run = False
@@ -51,7 +81,10 @@ class Loosenings:
         match body := entry.body:
             case ChangeProposed():
                 terms = body.base_digest, body.digest, body.version, body.since_ms, body.nonce
-                self._proposed[entry.wallet_id] = Terms(entry.wallet_id, self._me, *terms)
+                active = self._policies.get(entry.wallet_id) or self._policies.get(NO_WALLET)
+                self._proposed[entry.wallet_id] = _Proposed(
+                    Terms(entry.wallet_id, self._me, *terms), active, body
+                )
             case ConsentRecord():
                 self._add_consent(body)
             case WalletRecord():
@@ -100,16 +133,19 @@ class Loosenings:
         old, new = self._run.profile(before), self._run.profile(after)
         if old is None or new is None:
             return ""  # N4 reports it
-        agreed = {self._me} | self._consents(old, new, wallet_id)
+        agreed = {self._me} | self._consents(before, old, new, wallet_id)
         lacking = next(missing_consents(rule_of(old), self._standing.roster_store.roster, agreed), "")
         if not lacking or not self._is_looser(_with_proposal(before, old, applied), new):
             return ""
         return f"loosened its policy without the consents that the old one asks for: {lacking}"
 
-    def _consents(self, old: Profile, new: Profile, wallet_id: bytes) -> set[bytes]:
+    def _consents(self, before: PolicyRecord, old: Profile, new: Profile, wallet_id: bytes) -> set[bytes]:
         """Return who has consented to exactly this change. Each change can be used once."""
-        terms = self._proposed.get(wallet_id)
-        if terms is None or (terms.base_digest, terms.digest) != (old.digest, new.digest):
+        if (proposed := self._proposed.get(wallet_id)) is None:
+            return set()
+        terms = proposed.terms
+        is_as_proposed = (terms.base_digest, terms.digest) == (old.digest, new.digest)
+        if not is_as_proposed and proposed.digest_over(before) != new.digest:
             return set()
         agreed = () if terms.id in self._used else self._agreed.get(terms.id, ())
         self._used.add(terms.id)

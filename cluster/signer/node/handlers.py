@@ -313,7 +313,8 @@ class Handlers:
             case PeerHeads():
                 return self.beats.needs(entry)
             case PolicyListsRecord(version=version):
-                return version == self.policies.profiles.kept[wallet_id].version
+                is_active = version == self.policies.profiles.kept[wallet_id].version
+                return is_active or self.policies.own.starts_from(entry)
             case ChangeListsProposed():
                 return self.policies.own.needs(entry)
             case SignedRecord() if self.judge.needs(entry, wallet_id):

@@ -42,3 +42,7 @@ def test_a_tightening_names_what_it_cancels(tmp_path, monkeypatch, capsys):
         assert f"{payee.id[:16]}, “mill”" in said
         assert change.id[:16] in said
         assert "cancelled" not in set_limit("30_000sat")
+        assert "still waits" not in set_limit("60_000sat", code=5)
+        [change] = (it for it in Node(home.datadir).changes() if it.own)
+        said = set_limit("30_000sat}, fee: {max: 900sat")
+        assert f"{change.id[:16]} still waits" in said and "cancelled" not in said

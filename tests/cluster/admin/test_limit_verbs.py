@@ -110,6 +110,8 @@ def test_a_higher_limit_waits():
     assert fields_of(form.limits())[DAILY] == 500_000
     assert form.review({"id": waiting["id"]})["limits"] == [change]
     assert form.review(edited)["replaces"]
+    assert form.review(form.edit({DAILY: "400000"}))["replaces"]
+    assert not form.review(form.edit({POCKET: "100000"}))["replaces"]
 
 
 def test_a_review_hides_no_other_change_behind_a_limit(solo):

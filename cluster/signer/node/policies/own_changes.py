@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
-from cluster.protocol.machine.step import ApprovalPrompt, Now
+from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import NO_ID, Kind, PolicyChange, PolicyEnded, PolicyReceipt
@@ -28,6 +28,7 @@ from cluster.protocol.records.changes import (
 )
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.requests.carried_changes import WithEdits, carried
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.policy_changes import (
     Consent,
@@ -47,6 +48,7 @@ from policy.budget.elapsed import Moment
 from policy.comparing.diff import Diff
 from policy.profile.change_rule import ChangeRule
 from policy.profile.payee_lists import NO_PAYEES, USE_PAYEE_FILE
+from policy.profile.profile import Profile
 
 if TYPE_CHECKING:
     from cluster.protocol.requests.changed_destinations import ChangedDestinations
@@ -65,16 +67,25 @@ MAX_ENDED = 64
 
 DAY_MS = 24 * 3_600_000
 
+OVERTAKEN = (
+    "the waiting policy change {} has ended, because it conflicts with the new policy; propose it again"
+)
+
 
 @dataclass(slots=True)
 class Pending:
     """A looser policy that waits for consents and a cooldown before it becomes active.
 
     The cooldown began at `since`, when the wall clock showed `at_ms`. `agreed` has the keys of those who consented.
+    The owner proposed to replace `old` by `proposed`. `texts` would take effect now: they differ from `proposed` once
+    the change has been carried over another one, and `active` is the digest and next version that they follow.
     """
 
     terms: Terms
+    old: Texts
+    proposed: Texts
     texts: Texts
+    active: tuple[bytes, int]
     since: Moment
     at_ms: int
     agreed: set[bytes] = field(default_factory=set)
@@ -108,6 +119,8 @@ class Changes:
         self.ended: dict[bytes, PolicyEnded] = {}
         self.is_offline = False
         self.is_phone = False
+        self.with_edits: WithEdits | None = None
+        """Set by a feature. Without it, no change is carried over another."""
         self.ages: dict[bytes, Age] = {}
         """On a phone or an air-gapped signer, the age of each pending change as its peers report it."""
         self._proposed_ms: list[int] = []
@@ -142,8 +155,10 @@ class Changes:
         self._proposed_ms = [*self._proposed_ms[1 - MAX_A_DAY :], entry.since_ms]
         payees = entry.payees if isinstance(entry, ChangeListsProposed) else NO_PAYEES
         texts = Texts(entry.text, entry.base, payees)
-        pending = Pending(terms, texts, Moment(entry.since_ms, entry.sure), entry.at_ms, {self._me})
-        self.pending[wallet_id] = pending
+        record = self._judge.profiles.in_force(wallet_id)
+        old = Texts("") if record is None or record.digest != entry.base_digest else texts_of(record)
+        active, since = (entry.base_digest, entry.version), Moment(entry.since_ms, entry.sure)
+        self.pending[wallet_id] = Pending(terms, old, texts, texts, active, since, entry.at_ms, {self._me})
 
     def _forget(self, change_id: bytes, outcome: PolicyEnded, at_ms: int) -> None:
         pending = self.find(change_id)
@@ -162,6 +177,10 @@ class Changes:
         """
         is_pending = any(pending.terms.nonce == entry.nonce for pending in self.pending.values())
         return is_pending or entry.since_ms in self._proposed_ms
+
+    def starts_from(self, policy: PolicyRecord) -> bool:
+        """Return True if a waiting change was proposed over this policy, which is needed to carry it."""
+        return any(pending.terms.base_digest == policy.digest for pending in self.pending.values())
 
     # Queries.
 
@@ -229,6 +248,25 @@ class Changes:
             old, profiles.read_whole(texts), f"{record.text}\n{record.base}", f"{texts.text}\n{texts.base}"
         )
 
+    def ended_by(self, texts: Texts, wallet_id: bytes) -> list[Pending]:
+        """Return the waiting changes that would end if `texts` became the policy that is stored under `wallet_id`."""
+        profiles = self._judge.profiles
+        concerned = (it for key, it in self.pending.items() if wallet_id in {key, profiles.place(key)})
+        return [pending for pending in concerned if self._carried(pending, texts) is None]
+
+    def _carried(self, pending: Pending, active: Texts) -> Texts | None:
+        if self.with_edits is None:
+            return None
+        versions = pending.old, pending.proposed, active
+        payees = tuple({digest: data for texts in versions for digest, data in texts.payees}.items())
+
+        def read(text: str, base: str) -> Profile:
+            return self._judge.profiles.read_whole(Texts(text, base, payees))
+
+        old, proposed, present = ((texts.text, texts.base) for texts in versions)
+        merged = carried(old, proposed, present, read, self.with_edits)
+        return None if merged is None else Texts(*merged, payees)
+
     # Owner commands.
 
     def propose(self, texts: Texts, wallet_id: bytes, turn: Turn) -> bool:
@@ -244,7 +282,7 @@ class Changes:
             own = profiles.kept.get(wallet_id)
             if own is None or texts_of(own) != texts:
                 self.adopt(texts, wallet_id, turn)
-                self._end_overtaken(turn)
+                self._follow_policies(turn)
             return True
         now_ms = self._judge.budget_time(turn.now)
         self._check_proposal(texts, wallet_id, now_ms)
@@ -380,7 +418,7 @@ class Changes:
         """Activate the policy changes that are ready and announce the others again. Return True if any was ready."""
         if not self.pending:
             return False
-        self._end_overtaken(turn)
+        self._follow_policies(turn)
         now_ms = self._judge.budget_time(turn.now)
         timed = () if self.asks_again else self.pending.values()
         ready = [change for change in timed if self.standing(change, now_ms).ripe]
@@ -409,7 +447,7 @@ class Changes:
         if pending.terms.id in self.ended:
             return  # overtaken by another change activated in this step
         try:
-            parsed_digest = self._judge.profiles.read_whole(pending.texts).digest
+            parsed_digest = self._judge.profiles.read_whole(pending.proposed).digest
         except ValueError:
             parsed_digest = NO_ID
         if parsed_digest != pending.terms.digest:  # this release parses the text differently
@@ -417,7 +455,7 @@ class Changes:
             return
         self._end(pending, ChangeState.IN_FORCE, NO_ID, turn)
         self.adopt(pending.texts, pending.terms.wallet_id, turn)
-        self._end_overtaken(turn)
+        self._follow_policies(turn)
 
     def adopt(self, texts: Texts, wallet_id: bytes, turn: Turn) -> None:
         """Activate a profile. The caller must have checked that this is allowed."""
@@ -426,13 +464,19 @@ class Changes:
         turn.store(record, wallet_id)
         self._judge.profiles.listed_since(wallet_id)  # fill the cache now, not during the next payment
 
-    def _end_overtaken(self, turn: Turn) -> None:
-        """Cancel pending policy changes that are outdated, because the profile they would replace has changed."""
+    def _follow_policies(self, turn: Turn) -> None:
+        """Carry each waiting change over a new active policy, or else end it and tell the owner."""
         profiles = self._judge.profiles
         for wallet_id, pending in list(self.pending.items()):
-            current = (profiles.digest_for(wallet_id), profiles.next_version(wallet_id))
-            if (pending.terms.base_digest, pending.terms.version) != current:
+            active = (profiles.digest_for(wallet_id), profiles.next_version(wallet_id))
+            if pending.active == active:
+                continue
+            record = profiles.in_force(wallet_id)
+            if record is not None and (texts := self._carried(pending, texts_of(record))) is not None:
+                pending.texts, pending.active = texts, active
+            else:
                 self._end(pending, ChangeState.OVERTAKEN, self._me, turn)
+                turn.notify(Notice(pending.terms.id, "", OVERTAKEN.format(pending.terms.id.hex()[:16])))
 
     def _end(self, pending: Pending, code: ChangeState, by: bytes, turn: Turn) -> None:
         terms = pending.terms
@@ -444,18 +488,16 @@ class Changes:
     def _announce(self, pending: Pending, turn: Turn, *coordinators: bytes) -> None:
         """Announce a change to the given coordinators, or to all if none is given."""
         terms = pending.terms
-        old = self._judge.profiles.in_force(terms.wallet_id)
-        assert old is not None  # a change always loosens an active profile
         body = PolicyChange(
             version=terms.version,
             base_digest=terms.base_digest,
             digest=terms.digest,
             since_ms=terms.since_ms,
             nonce=terms.nonce,
-            text=pending.texts.text,
-            base=pending.texts.base,
-            old_text=old.text,
-            old_base=old.base,
+            text=pending.proposed.text,
+            base=pending.proposed.base,
+            old_text=pending.old.text,
+            old_base=pending.old.base,
             counts_from_ms=max(self._judge.corrections.corrected(pending.since).policy_ms, pending.at_ms),
             in_doubt=self._judge.clock_in_doubt,
         )

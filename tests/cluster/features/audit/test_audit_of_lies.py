@@ -270,6 +270,26 @@ def test_consents_count_for_one_change_and_only_if_they_are_signed(world: Audite
     assert any("loosened" in finding.text for _, finding in world.audited().findings)
 
 
+def test_consents_cover_a_change_that_keeps_a_later_tightening_and_no_other(world: AuditedCompany) -> None:
+    loose = rules_of(world).replace(ASK, "then: approve")
+    world.propose_policy(CULPRIT, loose)
+    world.settle()
+    [pending] = world.node(CULPRIT).policies.own.pending.values()
+    for name in ("ann", "cara"):
+        world.answer_change(name, pending.terms.id, True)
+    world.settle()
+    world.propose_policy(CULPRIT, rules_of(world).replace("max_rate: 2_000sat", "max_rate: 1_000sat"))
+    tightened = list(world.seats[CULPRIT].disk)
+    world.wait(COOLDOWN_MS + 600_000)
+    assert world.text(CULPRIT) == loose.replace("max_rate: 2_000sat", "max_rate: 1_000sat") != loose
+    assert world.audited().proven
+    world.stop(CULPRIT)
+    world.seats[CULPRIT].disk = tightened
+    world.restart(CULPRIT)
+    world.adopt(CULPRIT, loose)
+    assert any("loosened" in finding.text for _, finding in world.audited().findings)
+
+
 def test_a_tightening_of_release_14_that_eases_proofs_needs_no_consents(world: AuditedCompany) -> None:
     plain = rules_of(world)
     joint = "  - {name: joint, when: {pays_only: anyone}, then: refuse, quorum: {roles: [a, b]}}\n"

@@ -149,7 +149,9 @@ def test_a_waiting_change_of_an_owner_does_not_bring_the_payee_back(is_listed: b
     world.disallow("cara")
     world.wait(COOLDOWN_MS)
     assert not world.listing()
-    assert world.node("node0").policies.own.ended[pending.terms.id].code in {"cancelled", "overtaken"}
+    ended = world.node("node0").policies.own.ended[pending.terms.id]
+    assert ended.code == ("in-force" if is_listed else "cancelled")
+    assert (OTHER in world.text("node0")) == is_listed
 
 
 def test_a_replay_does_not_remove_a_payee_that_was_added_again() -> None:
