@@ -26,4 +26,4 @@ def todays_reply(stored: bytes) -> bytes:
 def todays_answer(stored: bytes) -> bytes:
     """Return an air-gapped signer's stored message as one of this release. The signed bytes stay as they are."""
     said, signature = decode(stored, tuple[bytes, bytes])
-    return msgpack.encode([RELEASE, said, signature, b""])
+    return msgpack.encode([RELEASE, said, signature, b"", b""])

@@ -46,6 +46,9 @@ class Devices:
     cost: Sequence[str] = QUICK
     """The options for the passphrase's key derivation cost; () for the real default."""
 
+    second: str = ""
+    """The device that offers to run the second coordinator. On one machine none does so by itself."""
+
     def __post_init__(self) -> None:
         self.people = {name: Person(self.root, name) for name in (*self.names, *self.treasurers)}
 
@@ -74,6 +77,7 @@ class Devices:
     def join(self, name: str, *more: str) -> Terminal:
         """Run `assent join` on another device, through the seed phrase step."""
         more += ("--treasurer",) if name in self.treasurers else ()
+        more += ("--listen", f"127.0.0.1:{free_port()}") if name == self.second else ()
         at = self.begin(name, "join", self.invitation, *self.cost, *more)
         at.answer("called.*: ", name)
         self.people[name].sets_up(at)

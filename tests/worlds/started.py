@@ -38,6 +38,9 @@ class StartedWorld(PolicedWorld):
     A seat has its party's roster name, except that the first device's coordinator and client are "coord" and
     "client". A node called "phone" and those in `offline` have no client. All nodes run online here: stop a node
     to model that it is air-gapped or switched off. `policies` has each node's policy text.
+
+    With `offers`, the joining computers offer a second coordinator, as they do on a local network. Its seat is
+    "second".
     """
 
     listed = HOST_KEYS
@@ -52,6 +55,7 @@ class StartedWorld(PolicedWorld):
         offline: Sequence[str] = (),
         rescue: str = RESCUE,
         seed: int = 1,
+        offers: bool = False,
     ) -> None:
         self._joined = tuple(nodes or NODES[set_up])
         n = len(self._joined)
@@ -60,7 +64,9 @@ class StartedWorld(PolicedWorld):
         computers = [name for name in self._joined[1:] if name != "phone" and name not in offline]
         self.clients = ("client", *map(client_name, computers))
         people = dict.fromkeys(treasurers if set_up == "company" else (), (TREASURER,))
-        super().__init__("", self.wish.threshold, n, seed=seed, people=people)
+        self.second_host = computers[0] if offers else ""
+        coordinators = ("coord", "second") if offers else ("coord",)
+        super().__init__("", self.wish.threshold, n, seed=seed, people=people, coordinators=coordinators)
         self.policies = dict(zip(self.node_names, self.plan.policies, strict=True))
         for name, policy in self.policies.items():
             self.adopt(name, policy)
@@ -72,6 +78,8 @@ class StartedWorld(PolicedWorld):
         """Return the seats that are lost with the device of the node or treasurer `name`."""
         if name == self._joined[0]:
             return (name, "coord", "client")
+        if name == self.second_host:
+            return (name, "second", client_name(name))
         return (name, client_name(name)) if client_name(name) in self.clients else (name,)
 
     def lose(self, name: str) -> None:
@@ -96,6 +104,8 @@ class StartedWorld(PolicedWorld):
         parts += [self._part(name, "person", name) for name in self.people]
         commitments = [bytes(32)] * len(parts)
         parts += [self._part(name, "client", name) for name in self.clients[1:]]
+        if self.second_host:
+            parts.append(self._part("second", "coordinator", f"{self.second_host}-coordinator"))
         ids = {"cluster_id": tagged_hash("test/cluster"), "wallet_id": tagged_hash("test/wallet")}
         self.plan = make_plan(self.wish, parts, beside, commitments, READY, **ids)
         return decode(self.plan.roster, Roster)
@@ -112,6 +122,6 @@ class StartedWorld(PolicedWorld):
             host_pubkeys=tuple(secret.host_key.point().to_bytes() for secret in secrets),
             signing_pubkeys=tuple(secret.signing_key.point().to_bytes() for secret in secrets),
             roles=(name,) if role == "node" else self.people.get(name, ()),
-            endpoint="tcp://127.0.0.1:7711" if role == "coordinator" else "",
+            endpoint={"coord": "tcp://127.0.0.1:7711", "second": "tcp://127.0.0.1:7811"}.get(seat, ""),
             person="",
         )

@@ -30,6 +30,7 @@ from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.public_part import PublicPart, read_public_part, write_public_part
+from cluster.protocol.roster.roster import CoordinatorEntry
 from cluster.signer.judge.profiles import Texts
 
 __all__ = ["Device", "name_beside", "store_plan"]
@@ -131,6 +132,12 @@ class Device:
         part = part_of(seed, "client", client_name(self.name), network)
         return write_public_part(part, seed.keys(network).identity())
 
+    def coordinator_file(self, endpoint: str) -> bytes:
+        """Return the public key file of the coordinator that this computer offers to run at `endpoint`."""
+        seed, network = self.seed_of("coordinator"), self.datadir.network
+        part = part_of(seed, "coordinator", name_beside(self.name, "coordinator"), network, listen=endpoint)
+        return write_public_part(part, seed.keys(network).identity())
+
     def _file(self, role: str) -> bytes:
         return read_file(public_file(self.datadir_of(role)))
 
@@ -142,15 +149,15 @@ class Device:
         for datadir in (self.datadir, *map(self.datadir_of, roles)):
             write_private(datadir.config_file, write_config(change(read_config(datadir))))
 
-    def moved(self, endpoint: str, read: CheckedPlan, *roles: str) -> None:
-        """Make this device reach the coordinator at `endpoint` instead of at the address in the roster.
+    def moved(self, endpoint: str, entry: CoordinatorEntry, *roles: str) -> None:
+        """Make this device reach a coordinator at `endpoint` instead of at the address in the roster.
 
         The override is saved in the main config.yaml, and in that of each extra role in `roles`, such as
         `client`. Nothing is saved if the two addresses are equal.
         """
-        entry = read.roster.coordinators[0]
         if entry.endpoint != endpoint:
-            self.settle(lambda config: replace(config, coordinators={entry.name: endpoint}), *roles)
+            moved = {entry.name: endpoint}
+            self.settle(lambda config: replace(config, coordinators={**config.coordinators, **moved}), *roles)
 
     def let_phones_in(self, gateway: GatewayConfig) -> None:
         """Store the coordinator's gateway settings, which phones use during and after the pairing."""

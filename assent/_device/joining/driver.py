@@ -56,14 +56,16 @@ def look(invitation: Invitation, socks: str = "") -> ServerReply:
     return read_server_reply(reply)
 
 
-def begin_pairing(device: Device, progress: Progress, setup: PairingSetup | None = None) -> Pairing:
+def begin_pairing(
+    device: Device, progress: Progress, setup: PairingSetup | None = None, coordinator_file: bytes = b""
+) -> Pairing:
     """Create this device's pairing state machine, resuming from the saved `progress`.
 
     It gets a fresh random value, from which the confirmation codes that owners compare are derived.
     """
     me = device.me
     if setup is None and device.role == "node":  # the first device's client is in `setup`
-        me = replace(me, client_file=device.client_file)
+        me = replace(me, client_file=device.client_file, coordinator_file=coordinator_file)
     return Pairing.begin(me, progress, os.urandom(32), profile_of_text, setup)
 
 

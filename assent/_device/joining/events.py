@@ -88,6 +88,24 @@ class RepeatedAttempts(Event, frozen=True):
         )
 
 
+class HostsCoordinator(Event, frozen=True):
+    """This computer runs the second coordinator."""
+
+    endpoint: str
+
+    def describe(self) -> str:
+        return f"this computer runs the second coordinator; keep it on, and reachable at {self.endpoint}"
+
+
+class OfferNotTaken(Event, frozen=True):
+    """The owner gave an address for the second coordinator, but the plan does not put it here."""
+
+    level: ClassVar[Level] = Level.WARNING
+
+    def describe(self) -> str:
+        return "this computer runs no coordinator: only the first to offer one does, and never the spare"
+
+
 class StartingProcesses(Event, frozen=True):
     """This device's node is being started in the background."""
 

@@ -15,6 +15,7 @@ from assent._device.joining.events import InvitedBy, NameInUse
 from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Owner
 from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
+from assent._device.joining.second_coordinator import CoordinatorOffer
 from assent._device.joining.treasurer import await_wallet
 from assent.events import Progress as Report
 from cluster.errors import UsageError
@@ -47,12 +48,17 @@ class JoinOptions:
     is_treasurer: bool = False
     socks: str = ""
     kdf_memory_mib: int | None = None
+    listen: str = ""
+    """Where this computer offers to run the second coordinator: HOST:PORT, `none`, or "" to decide by the network."""
+    bind: str = ""
 
 
 def join_wallet(options: JoinOptions, owner: Owner, report: Report) -> PairedWallet:
     """Pair this device with the others and wait for the wallet. After an interruption, calling again resumes."""
     if options.socks:
         check_endpoint(f"tcp://{options.socks}")
+    offer = CoordinatorOffer(options.listen, options.bind)
+    offer.check(is_treasurer=options.is_treasurer)
     datadir, invitation, taken_names = _find_pairing(options, owner, report)
     role = "person" if options.is_treasurer else "node"
     with begin_setup(datadir, "join", owner):
@@ -72,7 +78,7 @@ def join_wallet(options: JoinOptions, owner: Owner, report: Report) -> PairedWal
                 progress.agreed is None
             ):  # else a wrong invitation would overwrite the one that the approval needs
                 store_progress(datadir, role, progress)
-        plan = _pair(device, progress, owner, report)
+        plan = _pair(device, progress, owner, report, offer)
         if device.role == "person":
             wallet = await_wallet(device, plan, report)
         else:
@@ -104,23 +110,26 @@ def _find_pairing(
     return setup_datadir(options.root, state.network), invitation, state.names
 
 
-def _pair(device: Device, progress: Progress, owner: Owner, report: Report) -> CheckedPlan:
+def _pair(
+    device: Device, progress: Progress, owner: Owner, report: Report, offer: CoordinatorOffer
+) -> CheckedPlan:
     """Run the pairing, tell the pairing server that this device has finished, and return the approved plan."""
     invitation = Invitation.read(progress.invitation)
     with connect(invitation, socks=read_config(device.datadir).socks) as connection:
-        done = _run_under_free_name(Driver(device, connection, owner, report), progress)
-        device.moved(invitation.endpoint, done.plan)
+        done = _run_under_free_name(Driver(device, connection, owner, report), progress, offer)
+        device.moved(invitation.endpoint, done.plan.roster.coordinators[0])
         notify(connection, done)
+    offer.take_up(device, done.plan, report)
     return done.plan
 
 
-def _run_under_free_name(driver: Driver, progress: Progress) -> Done:
+def _run_under_free_name(driver: Driver, progress: Progress, offer: CoordinatorOffer) -> Done:
     """Run the pairing. If another device has taken this device's name meanwhile, ask for a new name and retry."""
     device = driver.device
     if progress.agreed is None and device.part().name != device.name:
         device.rename(device.name)  # an earlier rename was interrupted between its two files
     while True:
-        pairing = begin_pairing(device, progress)
+        pairing = begin_pairing(device, progress, coordinator_file=offer.file(device, progress))
         try:
             return driver.run(pairing)
         except NameTaken as error:

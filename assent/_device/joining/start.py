@@ -162,7 +162,8 @@ def start_wallet(
             device.let_phones_in(gateway)
         plan = _pair(device, invited, wish, progress, owner, report)
         if is_onion(Invitation.read(invited.invitation).endpoint):
-            device.moved(local_endpoint(invited), plan, "client")  # reach the local coordinator without Tor
+            # Reach the local coordinator without Tor.
+            device.moved(local_endpoint(invited), plan.roster.coordinators[0], "client")
         wallet = finish_wallet(device, plan, report, proposes=True)
         delete_progress(datadir, "node")
         delete_progress(coordinator, "coordinator")

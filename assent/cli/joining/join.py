@@ -45,10 +45,19 @@ __all__ = ["join"]
     help="SOCKS5 proxy to use if the invitation has a .onion address (default: Tor at 127.0.0.1:9050).",
 )
 @click.option(
+    "--listen",
+    default="",
+    metavar="HOST:PORT",
+    help=(
+        "For a new wallet: offer to run its second coordinator at this address, or `none` if this computer does not "
+        "stay on (default: offer it if the first device is another computer on the local network or VPN)."
+    ),
+)
+@click.option(
     "--bind",
     default="",
     metavar="ADDRESS:PORT",
-    help="For a new coordinator: the local address to listen at, if it differs from the invitation's (NAT).",
+    help="For a new coordinator: the local address to listen at, if it differs from the public one (NAT).",
 )
 @phone_options
 @click.argument("invitation", default="")
@@ -58,6 +67,7 @@ def join(
     treasurer: bool,
     kdf_memory: int | None,
     socks: str,
+    listen: str,
     bind: str,
     phones: PhoneOptions,
     invitation: str,
@@ -90,10 +100,15 @@ def join(
             return
         if not any(load_progress(datadir, "node", Progress) for datadir in datadirs):
             invitation = TerminalOwner(call).invitation()
+    bind = bind and f"tcp://{bind.removeprefix('tcp://')}"
     if (to_cluster := MemberInvitation.read(invitation)) is not None:
-        bind = bind and f"tcp://{bind.removeprefix('tcp://')}"
+        if listen:
+            raise UsageError(
+                "--listen goes with the invitation of `assent start`; give it to `assent member add` instead",
+                code="conflicting-options",
+            )
         gateway = None if phones == PhoneOptions() else partial(phones.choose, call.output, has_phones=True)
         enter(call, to_cluster, EnterOptions(call.datadir, call.network, socks, bind, kdf_memory, gateway))
         return
-    options = JoinOptions(call.datadir, call.network, invitation, treasurer, socks, kdf_memory)
+    options = JoinOptions(call.datadir, call.network, invitation, treasurer, socks, kdf_memory, listen, bind)
     show_wallet(call.output, join_wallet(options, TerminalOwner(call), call.output.report))

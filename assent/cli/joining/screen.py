@@ -217,6 +217,9 @@ def _notes(review: PlanReview) -> list[str]:
         notes.append(f"Approvers, each on their own device: {people}.")
     client, coordinator = plan.roster.clients[0], plan.roster.coordinators[0]
     notes.append(f"Payments are requested by {client.name}, through {coordinator.endpoint}.")
+    if plan.second_host:
+        second = plan.roster.coordinators[1]
+        notes.append(f"A second coordinator runs on {plan.second_host}, at {second.endpoint}.")
     if others := ", ".join(other.name for other in plan.roster.clients[1:]):
         notes.append(f"These may request them too, in case that device is lost: {others}.")
     return notes

@@ -8,8 +8,9 @@ import socket
 import struct
 import sys
 
-__all__ = ["is_elsewhere", "is_own", "own_address"]
+__all__ = ["address_towards", "is_elsewhere", "is_own", "own_address"]
 
+_DISCARD_PORT = 9
 _SIOCGIFADDR = 0x8915 if sys.platform == "linux" else 0xC0206921
 _INTERNAL_INTERFACES = ("lo", "docker", "br-", "veth", "virbr", "vmnet", "bridge")
 """Name prefixes of loopback, container and virtual machine interfaces, which other devices cannot reach."""
@@ -47,3 +48,18 @@ def is_elsewhere(host: str) -> bool:
         return not ipaddress.ip_address(host).is_global and not is_own(host)
     except ValueError:
         return False
+
+
+def address_towards(host: str) -> str:
+    """Return the IPv4 address by which this machine reaches another on a local network or a VPN, or else "".
+
+    Beyond those, a router may hide this machine. No packet is sent.
+    """
+    if not is_elsewhere(host):
+        return ""
+    try:
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+            probe.connect((host, _DISCARD_PORT))
+            return str(probe.getsockname()[0])
+    except OSError:
+        return ""

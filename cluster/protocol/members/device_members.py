@@ -8,12 +8,17 @@ from cluster.protocol.members.epoch import Epoch
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Member
 
-__all__ = ["beside", "client_name", "parts_of"]
+__all__ = ["beside", "client_name", "coordinator_name", "parts_of"]
 
 
 def client_name(node: str) -> str:
     """Return the roster name of the client on the device of the node `node`, shortened to fit."""
     return f"{node[:24]}-client"
+
+
+def coordinator_name(node: str) -> str:
+    """Return the roster name of the coordinator on the device of the node `node`. It may be too long to be valid."""
+    return f"{node}-coordinator"
 
 
 def beside(roster_store: RosterStore, node: bytes) -> tuple[Member, ...]:
@@ -26,7 +31,7 @@ def beside(roster_store: RosterStore, node: bytes) -> tuple[Member, ...]:
     joined = next((epoch for epoch in reversed(line) if node in epoch.nodes.present), None)
     if joined is None:
         return ()
-    names = {n for seat in _names_of_seat(joined, node) for n in (client_name(seat), f"{seat}-coordinator")}
+    names = {n for seat in _names_of_seat(joined, node) for n in (client_name(seat), coordinator_name(seat))}
     members = joined.members.values() if joined.parent is None else joined.edits.added
     own = (m for m in members if m.name in names and m.kind in {"client", "coordinator"})
     renewed = (n.replaces for n in joined.edits.nodes if n.entry.identity == node)

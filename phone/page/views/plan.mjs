@@ -45,6 +45,7 @@ export function plan(found, yes, no) {
       found.tries > 0 && notice("bad", t("codes.tries", { count: found.tries })),
       table(found.table),
       people.length > 0 && el("p", {}, t("plan.people", { names: names(people) })),
+      found.second_host && el("p", {}, t("plan.second", { name: found.second_host })),
       foreign.map(custom),
       trueThreshold(found),
       found.risks.map((risk) => notice("warn", t(`plan.risk.${risk.code}`, { names: oneOf(risk.names) }))),

@@ -29,6 +29,7 @@ __all__ = [
     "is_approval",
     "read_device_message",
     "introduced_client",
+    "offered_coordinator",
     "signed",
     "approval_message",
 ]
@@ -95,13 +96,15 @@ class DeviceMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 class Signed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An encoded `DeviceMessage`, with a signature by the sending device's identity key.
 
-    `client` is the public key file of a joining computer's client, until that computer has the plan.
+    `client` and `coordinator` are the public key files of a joining computer's client and of the coordinator that it
+    offers to run, until that computer has the plan.
     """
 
     release: int
     said: bytes
     signature: Bytes64
     client: Annotated[bytes, Meta(max_length=16 * 1024)]
+    coordinator: Annotated[bytes, Meta(max_length=16 * 1024)]
 
 
 class ServerReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -136,16 +139,22 @@ def is_approval(identity: bytes, plan: bytes, yes: bytes) -> bool:
     return _verifies(identity, approval_message(plan), yes)
 
 
-def signed(said: DeviceMessage, identity: Identity, client: bytes = b"") -> bytes:
+def signed(said: DeviceMessage, identity: Identity, client: bytes = b"", coordinator: bytes = b"") -> bytes:
     """Encode and sign a device's message."""
     exact = encode(said)
-    return encode(Signed(RELEASE, exact, identity.sign(_MESSAGE_DOMAIN + exact), client))
+    return encode(Signed(RELEASE, exact, identity.sign(_MESSAGE_DOMAIN + exact), client, coordinator))
 
 
 def introduced_client(message: bytes) -> PublicPart | None:
     """Return the client that a device's message introduces, if any. Raise ValueError if it is invalid."""
     client = decode(message, Signed).client
     return read_public_part(client) if client else None
+
+
+def offered_coordinator(message: bytes) -> PublicPart | None:
+    """Return the coordinator that a device's message offers to run, if any. Raise ValueError if it is invalid."""
+    coordinator = decode(message, Signed).coordinator
+    return read_public_part(coordinator) if coordinator else None
 
 
 def read_device_message(message: bytes) -> tuple[DeviceMessage, PublicPart]:

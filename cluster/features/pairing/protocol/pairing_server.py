@@ -18,6 +18,7 @@ from cluster.features.pairing.protocol.messages import (
     Trouble,
     introduced_client,
     is_approval,
+    offered_coordinator,
     read_device_message,
 )
 from cluster.features.pairing.protocol.participant import UNOPENED
@@ -30,6 +31,7 @@ from cluster.features.pairing.protocol.plan import (
     plan_digest,
 )
 from cluster.features.pairing.protocol.releases import PROBE, other_release
+from cluster.protocol.members.device_members import coordinator_name
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.messages.types import Bytes32
@@ -39,7 +41,7 @@ from cluster.protocol.roster.roster import Roster, RosterError
 __all__ = ["DeviceState", "PairingServer", "PairingServerRecord", "ExpectedDevices"]
 
 PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes]], Plan]
-"""Builds the pairing plan from the devices (by arrival) and their clients, and the commitments (in roster order)."""
+"""Builds the plan from the devices (by arrival), their clients and coordinators, and the commitments (by roster)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +94,7 @@ class PairingServer:
     _parts: dict[bytes, PublicPart] = field(default_factory=dict)
     _devices: dict[bytes, DeviceState] = field(default_factory=dict)
     _clients: dict[bytes, PublicPart] = field(default_factory=dict)
+    _coordinators: dict[bytes, PublicPart | None] = field(default_factory=dict)
     _order: tuple[bytes, ...] = ()
 
     @classmethod
@@ -133,9 +136,13 @@ class PairingServer:
         try:
             said, part = read_device_message(message)
             client = introduced_client(message)
+            coordinator = offered_coordinator(message)
         except ValueError:
             return self._reply("unreadable")
         error = self._process(said, part, client, now_ms)
+        if not error and not self.plan:
+            self._coordinators[part.identity] = coordinator
+            self._make_plan_if_complete()
         return self._reply(error, part.name, part.identity)
 
     def _admission_error(self, now_ms: int) -> Trouble:
@@ -168,7 +175,7 @@ class PairingServer:
         client: PublicPart | None,
         now_ms: int,
     ) -> Trouble:
-        """Register a joining device, and build the plan if it is the last. Return an error code, or "" on success."""
+        """Register a joining device. Return an error code, or "" on success."""
         error = self._admission_error(now_ms) if known is None else ""
         if not error and (
             known is None or known.file != said.part or self._clients.get(part.identity) != client
@@ -181,13 +188,22 @@ class PairingServer:
         self._clients.pop(part.identity, None)
         if client is not None:
             self._clients[part.identity] = client
-        if len(self._parts) == self.wanted.devices:
-            parts = (*self._parts.values(), *self._clients.values())
-            roster = roster_of((*parts, *self.wanted.beside), bytes(32))
-            commitments = [self._devices[seat.identity].commitment for seat in devices_of(roster)]
-            self.plan = encode(self.make(parts, commitments))
-            self._order = _order_of(self.plan)
         return ""
+
+    def _make_plan_if_complete(self) -> None:
+        if len(self._parts) != self.wanted.devices:
+            return
+        parts = (*self._parts.values(), *self._clients.values())
+        everyone = (*parts, *self.wanted.beside)
+        offers = [
+            offer
+            for owner, offer in self._coordinators.items()
+            if offer is not None and _is_usable_offer(offer, self._parts[owner], everyone)
+        ]
+        roster = roster_of(everyone, bytes(32))
+        commitments = [self._devices[seat.identity].commitment for seat in devices_of(roster)]
+        self.plan = encode(self.make((*parts, *offers), commitments))
+        self._order = _order_of(self.plan)
 
     def _conflict(self, part: PublicPart, client: PublicPart | None) -> Trouble:
         """Return an error code if the device `part` cannot join (say, its name is taken), or "" if it can."""
@@ -262,6 +278,17 @@ class PairingServer:
 def _is_client_of(client: PublicPart, node: PublicPart) -> bool:
     expected = ("node", "client", client_name(node.name), "")
     return (node.role, client.role, client.name, client.person) == expected and client.name != node.name
+
+
+def _is_usable_offer(offer: PublicPart, node: PublicPart, everyone: Sequence[PublicPart]) -> bool:
+    """Return True if a node's coordinator has its name, and shares no name, key or address with another party."""
+    if (node.role, offer.role, offer.name) != ("node", "coordinator", coordinator_name(node.name)):
+        return False
+    try:
+        roster_of((*everyone, offer), bytes(32))
+    except RosterError:
+        return False
+    return all(offer.endpoint != other.endpoint for other in everyone)
 
 
 def _order_of(plan: bytes) -> tuple[bytes, ...]:

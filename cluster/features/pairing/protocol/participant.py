@@ -79,11 +79,18 @@ class OwnIdentity:
     identity: Identity
     client_file: bytes = b""
     """The public key file of the client that a joining computer adds to the roster. Other devices have none."""
+    coordinator_file: bytes = b""
+    """The public key file of the second coordinator, if this computer offers to run it."""
 
     @property
     def client(self) -> PublicPart | None:
         """The client that this device adds to the roster, or None."""
         return read_public_part(self.client_file) if self.client_file else None
+
+    @property
+    def coordinator(self) -> PublicPart | None:
+        """The second coordinator that this device offers to run, or None."""
+        return read_public_part(self.coordinator_file) if self.coordinator_file else None
 
 
 class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -123,7 +130,9 @@ class Participant:
     @classmethod
     def again(cls, pairing: bytes, me: OwnIdentity, profile_of: ProfileOf, agreed: Agreed) -> Participant:
         """Resume a pairing after a restart, from the approval (`agreed`) that this device's owner already gave."""
-        read = read_plan(agreed.plan, me.part, agreed.commitment, agreed.wanted, profile_of, me.client)
+        read = read_plan(
+            agreed.plan, me.part, agreed.commitment, agreed.wanted, profile_of, me.client, me.coordinator
+        )
         return cls(pairing, me, profile_of, b"", agreed.commitment, read, yes=agreed.yes)
 
     def send(self) -> bytes:
@@ -139,7 +148,9 @@ class Participant:
             self.refuses,
             self.kept,
         )
-        return signed(said, self.me.identity, self.me.client_file if self.read is None else b"")
+        if self.read is not None:
+            return signed(said, self.me.identity)
+        return signed(said, self.me.identity, self.me.client_file, self.me.coordinator_file)
 
     def receive(self, answer: bytes) -> None:
         """Process the server's reply. Raise Refused if it reports an error, or Misbehaviour if it is inconsistent."""
@@ -153,8 +164,9 @@ class Participant:
         if not heard.plan:
             return
         if self.read is None:
+            me = self.me
             read = read_plan(
-                heard.plan, self.me.part, self.commitment, heard.wanted, self.profile_of, self.me.client
+                heard.plan, me.part, self.commitment, heard.wanted, self.profile_of, me.client, me.coordinator
             )
             if self.begun is not None:
                 self.begun.check(read)

@@ -17,7 +17,7 @@ from msgspec import Meta, Struct
 
 from cluster.errors import Misbehaviour
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
-from cluster.protocol.members.device_members import client_name
+from cluster.protocol.members.device_members import client_name, coordinator_name
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.types import Bytes32
 from cluster.protocol.roster.public_part import PublicPart, entry_of, own_entry
@@ -91,6 +91,12 @@ class CheckedPlan:
         return digest(self.plan.charter)
 
     @property
+    def second_host(self) -> str:
+        """The name of the node whose computer runs the second coordinator, or "" if there is none."""
+        others = {entry.name for entry in self.roster.coordinators[1:]}
+        return next((node.name for node in self.roster.nodes if coordinator_name(node.name) in others), "")
+
+    @property
     def asked(self) -> tuple[int, ...]:
         """The indexes of the devices whose codes the owner must type here: the next two, if there are two.
 
@@ -122,11 +128,12 @@ def read_plan(
     wanted: int,
     profile_of: ProfileOf,
     client: PublicPart | None = None,
+    coordinator: PublicPart | None = None,
 ) -> CheckedPlan:
     """Decode and validate the proposed roster, charter and policies in `exact`. Raise Misbehaviour if invalid.
 
-    `part` is this device's roster entry, and `client` the client that it introduced, if any. Call this before
-    revealing the random bytes hashed in `own_commitment`.
+    `part` is this device's roster entry, and `client` and `coordinator` are those that it introduced, if any. Call this
+    before revealing the random bytes hashed in `own_commitment`.
     """
     try:
         plan = decode(exact, Plan)
@@ -136,6 +143,7 @@ def read_plan(
         own_entry(roster, part)
         _check_shape(plan, roster, charter, wanted)
         _check_clients(roster, part.name, client)
+        _check_second_coordinator(roster, part.name, coordinator)
         profiles = tuple(profile_of(text) for text in plan.policies)
         if any(profile.network.value != roster.network for profile in profiles):
             raise ValueError("a policy is for another network")
@@ -159,7 +167,7 @@ def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> N
         raise ValueError(f"the plan is for {devices} devices, expected {wanted}")
     if (len(plan.policies), len(plan.commitments)) != (len(roster.nodes), devices):
         raise ValueError("the plan has the wrong number of policies or commitments")
-    if len(roster.coordinators) != 1 or not roster.clients or roster.epoch != 1:
+    if len(roster.coordinators) not in {1, 2} or not roster.clients or roster.epoch != 1:
         raise ValueError("the roster has parties that the summary would not show")
     if any(client.person for client in roster.clients) or any(
         node.role != node.name for node in roster.nodes
@@ -190,6 +198,20 @@ def _check_clients(roster: Roster, name: str, own: PublicPart | None) -> None:
     listed = next((client for client in others if client.name == client_name(name)), None)
     if listed is not None and (own is None or listed != entry_of(own)):
         raise ValueError("the roster gives this device a client whose key it does not have")
+
+
+def _check_second_coordinator(roster: Roster, name: str, own: PublicPart | None) -> None:
+    """Raise ValueError unless a second coordinator is named after a node, and is `own` if that is this device.
+
+    Otherwise the first device could run both, while the summary says that another computer relays messages too.
+    """
+    if len(roster.coordinators) == 1:
+        return
+    second = roster.coordinators[1]
+    if second.name not in {coordinator_name(node.name) for node in roster.nodes}:
+        raise ValueError("the roster has parties that the summary would not show")
+    if second.name == coordinator_name(name) and (own is None or second != entry_of(own)):
+        raise ValueError("the roster gives this device a coordinator that it did not offer")
 
 
 @dataclass(frozen=True, slots=True)

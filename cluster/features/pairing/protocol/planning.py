@@ -16,10 +16,12 @@ from cluster.features.pairing.protocol.set_ups import (
     SET_UPS,
     TREASURER,
     built_in_name,
+    is_last_a_spare,
     node_policies,
     ready_policy,
 )
 from cluster.features.pairing.protocol.tiers import TIERS, Tiers, with_tiers
+from cluster.protocol.members.device_members import coordinator_name
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.public_part import PublicPart, own_entry, roster_of
 from cluster.protocol.roster.roster import PAIRED_VERSION, ROSTER_VERSION, Roster, RosterError
@@ -106,22 +108,36 @@ def make_plan(
     """Return the pairing plan (roster, charter and policies) for the devices that joined.
 
     Args:
-        parts: each device's public keys, name and role, in order of arrival, and the clients that they introduced.
+        parts: each device's public keys, name and role, in order of arrival, and the clients and coordinators that
+            they introduced.
         beside: the coordinator and client of the device that ran `assent start`.
         commitments: one per device: the nodes sorted by name, then the approvers.
         profiles: the text of each built-in policy, by name.
         cluster_id: 32 random bytes.
         wallet_id: 32 random bytes.
     """
-    roster = roster_of((*parts, *beside), cluster_id)
+    others = [part for part in parts if part.role != "coordinator"]
+    roster = roster_of((*others, *_second_coordinator(wish, parts), *beside), cluster_id)
     # The first device's client comes first, so that the first address, which set-up shows, is one of its own.
     first = {part.identity for part in beside}
     clients = tuple(sorted(roster.clients, key=lambda client: client.identity not in first))
-    roster = replace(roster, version=PAIRED_VERSION, clients=clients)
+    coordinators = tuple(sorted(roster.coordinators, key=lambda entry: entry.identity not in first))
+    roster = replace(roster, version=PAIRED_VERSION, clients=clients, coordinators=coordinators)
     last = [part.name for part in parts if part.role == "node"][-1]
     policies = _policies(wish, last, roster, profiles)
     charter = _charter(wish, roster, wallet_id)
     return Plan(PLAN_VERSION, wish.set_up, encode(roster), encode(charter), policies, tuple(commitments))
+
+
+def _second_coordinator(wish: RequestedWallet, parts: Sequence[PublicPart]) -> list[PublicPart]:
+    """Return the coordinator of the first computer that offers one and is not the spare, if there is any.
+
+    A stolen first device can then not hide a freeze or a rejection from the other nodes.
+    """
+    nodes = [part.name for part in parts if part.role == "node"]
+    staying = nodes[:-1] if is_last_a_spare(len(nodes), wish.offline) else nodes
+    offers = {part.name: part for part in parts if part.role == "coordinator"}
+    return [offers[name] for name in map(coordinator_name, staying) if name in offers][:1]
 
 
 def _policies(

@@ -24,6 +24,7 @@ __all__ = [
     "TREASURER",
     "built_in_name",
     "every_ready_text",
+    "is_last_a_spare",
     "is_plain_address",
     "node_policies",
     "policy_names",
@@ -82,6 +83,11 @@ def every_ready_text(profiles: Mapping[str, str]) -> tuple[tuple[str, str], ...]
     return tuple(dict.fromkeys(pair for texts in versions for pair in texts.items()))
 
 
+def is_last_a_spare(nodes: int, offline: Sequence[str]) -> bool:
+    """Return True if the node that joins last is the spare, which may stay switched off."""
+    return nodes > 2 and not offline
+
+
 def policy_names(set_up: str, roster: Roster, *, last: str, offline: Sequence[str] = ()) -> tuple[str, ...]:
     """Return the name of each node's ready policy, in the roster's order.
 
@@ -90,7 +96,7 @@ def policy_names(set_up: str, roster: Roster, *, last: str, offline: Sequence[st
         offline: the names of the air-gapped signers.
     """
     default, for_last = SET_UPS[set_up]
-    has_last = len(roster.nodes) > 2 and not offline
+    has_last = is_last_a_spare(len(roster.nodes), offline)
     air_gapped = for_last if for_last == _COUPLE_SPARE else SPARE
     special = ({last: for_last} if has_last else {}) | dict.fromkeys(offline, air_gapped)
     return tuple(special.get(node.name, default) for node in roster.nodes)

@@ -38,6 +38,7 @@ def plan_shown(plan: CheckedPlan, me: str, built_in: Mapping[str, str], now_ms: 
         "names": list(profiles),
         "people": [{"name": person.name, "roles": list(person.roles)} for person in plan.roster.people],
         "network": plan.roster.network,
+        "second_host": plan.second_host,
         "table": to_builtins(table),
         "policies": policies,
         "threshold_note": threshold_note(plan),

@@ -22,6 +22,7 @@ export default {
   "plan.risk.no-spare": "Every device is needed: if one is lost with its seed phrase, the money is gone for good. Add a spare device, which may stay switched off.",
   "plan.risk.both-treasurers": "Both treasurers must approve, so neither can be away. Three treasurers are safer.",
   "plan.risk.no-rescue": "There is no rescue address to move everything to after a theft or a loss. Adding one later means changing the rules on each device, with a delay.",
+  "plan.second": "{name} passes messages on too, so it should stay switched on.",
   "plan.rescue.title": "The rescue address",
   "plan.rescue": "A rescue sends all the money to this address, which another device chose. Compare every character with the wallet that it belongs to.",
   "plan.agree": "I agree",

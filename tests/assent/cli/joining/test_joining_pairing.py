@@ -26,6 +26,7 @@ from assent._device.joining import join
 from assent._device.joining.device import Device
 from assent._device.joining.driver import Driver, begin_pairing
 from assent._device.joining.events import RepeatedAttempts
+from assent._device.joining.second_coordinator import CoordinatorOffer
 from assent.cli.joining.status import awaited
 from assent.events import ignore
 from cluster.errors import PeerError, Refused
@@ -39,6 +40,8 @@ from cluster.process.config import read_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.release import RELEASE
+
+DEFAULT_OFFER = CoordinatorOffer("", "")
 
 
 def connection(receive):
@@ -132,7 +135,7 @@ def test_where_the_first_device_was_reached_is_not_forgotten(phone, monkeypatch)
     corrected = Invitation(f"127.0.0.1:{port}", Invitation.read(progress.invitation).secret)
     progress = replace(progress, accepted=True, invitation=str(corrected))
     with PairingListener(corrected.endpoint, corrected.line_key.secret):
-        join._pair(phone, progress, None, ignore)
+        join._pair(phone, progress, None, ignore, DEFAULT_OFFER)
     assert read_config(phone.datadir).coordinators == {"home-coordinator": corrected.endpoint}
 
 
@@ -155,7 +158,7 @@ def test_a_name_that_was_taken_meanwhile_costs_no_seed_phrase(phone, is_half_ren
     owner = SimpleNamespace(device_name=lambda suggestion: answers.pop(0) or suggestion)
     driver = Driver(phone, connection(lambda message: server.receive(message, 0)), owner, ignore, interrupt)
     with pytest.raises(KeyboardInterrupt):
-        join._run_under_free_name(driver, Progress(PROGRESS_VERSION, str(invitation)))
+        join._run_under_free_name(driver, Progress(PROGRESS_VERSION, str(invitation)), DEFAULT_OFFER)
     assert [part.name for part in server._parts.values()] == ["home", "phone", "offline"]
     assert (read_config(phone.datadir).name, phone.part().identity, answers) == ("offline", identity, [])
 
@@ -163,7 +166,7 @@ def test_a_name_that_was_taken_meanwhile_costs_no_seed_phrase(phone, is_half_ren
 def test_no_server_renames_a_device_after_its_approval(phone):
     taken = connection(lambda message: encode(ServerReply(RELEASE, "name", "phone", "regtest", 2, ())))
     with pytest.raises(Refused) as caught:
-        join._run_under_free_name(Driver(phone, taken, None, ignore), approved(phone))
+        join._run_under_free_name(Driver(phone, taken, None, ignore), approved(phone), DEFAULT_OFFER)
     assert caught.value.code == "name-taken"
 
 

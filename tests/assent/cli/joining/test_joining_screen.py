@@ -20,6 +20,7 @@ from assent.cli.commands import run
 from assent.cli.joining import screen
 from assent.cli.joining.terminal_owner import TerminalOwner
 from cluster.errors import StateError, UsageError
+from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
 from cluster.features.pairing.protocol.pairing import Pairing
 from cluster.features.pairing.protocol.planning import ready_policy
 from cluster.io.storage.datadir import DataDir
@@ -310,3 +311,9 @@ def test_an_unusable_rescue_address_is_refused_before_anything_is_made(typed, mo
     assert caught.value.code == "invalid-rescue-address"
     owner = Screen(monkeypatch, typed, f"bitcoin:{RESCUE.upper()}").owner
     assert owner.rescue_address(lambda text: parse_rescue(text, "regtest")) == RESCUE
+
+
+def test_only_a_new_wallet_takes_an_address_for_its_second_coordinator(last_error):
+    invitation = MemberInvitation(fresh_invitation(), bytes(32))
+    assert run(["join", str(invitation), "--listen", "127.0.0.1:7811"]) == 2
+    assert last_error() == "conflicting-options"
