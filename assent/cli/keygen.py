@@ -12,7 +12,7 @@ from assent._client.new_wallets.keygen import (
     check_wallet_name,
     make_wallet,
     prepare_proposal,
-    with_newest_roster,
+    repeated_or_new,
 )
 from assent._client.parsing.values import duration_s
 from assent._client.session import ClientSession
@@ -91,10 +91,10 @@ def propose_wallet(
     timeout_s, life_s = duration_s(timeout, "--timeout"), duration_s(expires, "--expires")
     nodes = [member.strip() for member in members.split(",")] if members else []
     with as_client(call) as unlocked:
-        # A repeat resumes what was proposed, and needs no coordinator if that wallet is finished.
-        is_repeat = any(p.charter.name == name and not p.failed for p in unlocked.book.proposed.values())
-        client = unlocked if is_repeat else with_newest_roster(unlocked)
-        proposal, thresholds = prepare_proposal(client, name, nodes, template, index), client.book.thresholds
+        client, proposal = repeated_or_new(
+            unlocked, name, lambda session: prepare_proposal(session, name, nodes, template, index)
+        )
+        thresholds = client.book.thresholds
         wallet = proposal.existing
         if wallet is not None:
             call.output.talk(f"wallet {name} already exists")

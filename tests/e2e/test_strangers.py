@@ -214,6 +214,21 @@ def test_an_owner_with_a_wrong_passphrase_approves_nothing(cluster: CrashCluster
         process.communicate()
 
 
+def test_a_wallet_that_was_refused_while_no_command_waited_gives_up_its_name(cluster: CrashCluster) -> None:
+    def proposes(threshold: str) -> str:
+        words = ["keygen", "--name", "w", "--threshold", threshold, "--timeout", "3s"]
+        return cluster.run(CLIENT, *words, passphrase=True).facts["error"]["code"]
+
+    cluster.start(COORDINATOR, *cluster.nodes)
+    assert proposes("2") == "keygen-waiting"
+    [first] = eventually(lambda: cluster.pending("home"))
+    assert proposes("3") == "wallet-name-taken"
+    cluster.run("home", "refuse", str(first["id"]), passphrase=True).need()
+    eventually(lambda: proposes("3") == "keygen-waiting")
+    [second] = eventually(lambda: cluster.pending("home"))
+    assert (second["wallet"], second["t"]) == ("w", 3)
+
+
 @pytest.mark.parametrize("file", ["seed", "passphrase", "directory", "database", "config", "note"])
 def test_what_others_could_read_is_refused(cluster: CrashCluster, file: str) -> None:
     place = place_of(cluster, "home")

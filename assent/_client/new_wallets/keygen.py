@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from msgspec import structs
@@ -44,9 +44,13 @@ __all__ = [
     "new_charter",
     "prepare_proposal",
     "present_nodes",
+    "repeated_or_new",
     "unfit_lock",
     "with_newest_roster",
 ]
+
+_STATUS_S = 5
+"""How long to wait for the coordinator to say how an earlier proposal stands."""
 
 _STATES = {
     "asked": "waiting for approval",
@@ -136,6 +140,57 @@ def with_newest_roster(client: ClientSession) -> ClientSession:
     return replace(client, book=wallets_of_client(client.party))
 
 
+def repeated_or_new(
+    client: ClientSession, name: str, plan: Callable[[ClientSession], Proposal]
+) -> tuple[ClientSession, Proposal]:
+    """Return what `plan` proposes under a name, with the client that goes on to make it.
+
+    A repeat resumes the earlier proposal, and needs no coordinator if that wallet is finished. A proposal that was
+    refused or has expired while no command waited for it gives up its name.
+    """
+    if earlier := _holding_name(client.book, name):
+        try:
+            return client, plan(client)
+        except ConfigError as error:
+            if error.code != "wallet-name-taken" or not _give_up_if_failed(client, earlier):
+                raise
+    client = with_newest_roster(client)
+    return client, plan(client)
+
+
+def _holding_name(book: ClientWallets, name: str) -> Proposed | None:
+    """Return this client's latest proposal with this name that it does not know to have failed."""
+    proposals = [entry for entry in book.proposed.values() if entry.charter.name == name and not entry.failed]
+    return proposals[-1] if proposals else None
+
+
+def _give_up_if_failed(client: ClientSession, earlier: Proposed) -> bool:
+    """Ask the coordinator about an unfinished proposal. If it has failed, store that and return True."""
+    if earlier.wallet is not None:
+        return False
+    with client.line() as connection:
+        view = _resume(client, connection, earlier)
+        connection.wait(lambda: bool(view.nodes) or _has_ended(view), _STATUS_S)
+        if view.wallet is not None or not _has_ended(view):
+            return False
+        connection.send(connection.client.give_up(digest(earlier.exact), now(), os.urandom(32)))
+    client.party.enter()
+    return True
+
+
+def _resume(client: ClientSession, connection: ClientConnection, earlier: Proposed) -> KeygenView:
+    view = KeygenView(earlier.charter, earlier.request)
+    if earlier.expires_at_ms <= now().wall_ms:
+        view.state = StatusState.ASKED_BEFORE  # the signed proposal has expired, so it cannot be resent
+    keep(client.party)
+    connection.client.keygen[digest(earlier.exact)] = view
+    return view
+
+
+def _has_ended(view: KeygenView) -> bool:
+    return view.wallet is not None or view.state in {StatusState.FAILED, StatusState.REJECTED}
+
+
 def present_nodes(roster: Roster) -> dict[str, NodeEntry]:
     """Return the nodes that may hold a new wallet, by name. A removed node that an old wallet keeps is left out."""
     return {node.name: node for node in roster.nodes if node not in roster.former}
@@ -208,13 +263,7 @@ def make_wallet(
     states: dict[bytes, KeygenProgressed] = {}
     with client.line() as connection:
         if earlier is not None:
-            view = KeygenView(earlier.charter, earlier.request)
-            if earlier.expires_at_ms <= now().wall_ms:
-                view.state = (
-                    StatusState.ASKED_BEFORE
-                )  # the signed proposal has expired, so it cannot be resent
-            keep(client.party)
-            connection.client.keygen[charter_id] = view
+            _resume(client, connection, earlier)
         else:
             _propose(client, connection, charter, life_s)
         view = connection.client.keygen[charter_id]
@@ -230,7 +279,7 @@ def make_wallet(
                 if states.get(identity) != event:
                     states[identity] = event
                     client.progress(event)
-            return view.wallet is not None or view.state in {StatusState.FAILED, StatusState.REJECTED}
+            return _has_ended(view)
 
         ended = connection.wait(has_ended, timeout_s)
         if ended and view.wallet is None:
@@ -270,17 +319,16 @@ def _earlier_proposal(
 
     Raise ConfigError if that proposal has other nodes or settings than those given.
     """
-    proposals = [entry for entry in book.proposed.values() if entry.charter.name == name and not entry.failed]
-    if not proposals:
+    if (earlier := _holding_name(book, name)) is None:
         return None
-    charter = proposals[-1].charter
+    charter = earlier.charter
     same_members = [member.identity for member in charter.members] == [node.identity for node in nodes]
     if not same_members or not shape.fits(charter) or index not in {None, charter.index}:
         raise ConfigError(
             f"this client has already proposed a wallet {name} with other parameters; choose another name",
             code="wallet-name-taken",
         )
-    return proposals[-1]
+    return earlier
 
 
 def new_charter(

@@ -9,7 +9,7 @@ from assent._client.channels.host_link import host_of
 from assent._client.channels.host_reliance import check_new_wallet
 from assent._client.channels.listing import dealing_key
 from assent._client.channels.setup import Wishes, make_channel_wallet, plan_channel_wallet
-from assent._client.new_wallets.keygen import check_wallet_name, with_newest_roster
+from assent._client.new_wallets.keygen import check_wallet_name, repeated_or_new
 from assent._client.parsing.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS
@@ -106,9 +106,10 @@ def setup(
         name, [node.strip() for node in members.split(",")] if members else [], threshold, hostile, host
     )
     with as_client(call) as unlocked:
-        is_repeat = any(p.charter.name == name and not p.failed for p in unlocked.book.proposed.values())
-        client = unlocked if is_repeat else with_newest_roster(unlocked)
-        proposal, roster = plan_channel_wallet(client, wishes), client.party.need_roster()
+        client, proposal = repeated_or_new(
+            unlocked, name, lambda session: plan_channel_wallet(session, wishes)
+        )
+        roster = client.party.need_roster()
         wallet = proposal.existing
         if wallet is None:
             is_accepted = acknowledge_channels(call, proposal.charter, is_given=accept_unreviewed)

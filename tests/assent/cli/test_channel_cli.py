@@ -45,7 +45,7 @@ def home(tmp_path_factory):
 @pytest.fixture
 def command(monkeypatch, capsys):
     monkeypatch.setattr(ClientSession, "line", lambda session: pytest.fail("a coordinator was contacted"))
-    monkeypatch.setattr("assent.cli.channel.setup.with_newest_roster", lambda client: client)
+    monkeypatch.setattr("assent._client.new_wallets.keygen.with_newest_roster", lambda client: client)
 
     def call(*words, at="client", fails=0):
         capsys.readouterr()

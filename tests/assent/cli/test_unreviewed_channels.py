@@ -88,7 +88,7 @@ def test_set_up_proposes_nothing_without_it(world, monkeypatch, capsys):
     assert code_of(lambda: make_channel_wallet(None, proposal, 1, 1)) == CODE
     client = SimpleNamespace(book=SimpleNamespace(proposed={}), party=SimpleNamespace(need_roster=list))
     monkeypatch.setattr(setup, "as_client", lambda call: nullcontext(client))
-    monkeypatch.setattr(setup, "with_newest_roster", lambda client: client)
+    monkeypatch.setattr("assent._client.new_wallets.keygen.with_newest_roster", lambda client: client)
     monkeypatch.setattr(setup, "plan_channel_wallet", lambda *_: proposal)
     for name in ("print_proposal", "check_new_wallet", "_offer_deletion", "_print_wallet"):
         monkeypatch.setattr(setup, name, lambda *_: None)
