@@ -34,6 +34,9 @@ CUT_OFF = "cut-off"
 ASKS_LATER, LAST_APPROVAL = "asks-later", "last-approval"
 """The codes of a phone or air-gapped signer that will ask its owner after the cooldown, and that does so now."""
 
+STARTS_WAIT = "starts-wait"
+"""The code of a receipt if an addition's cooldown begins only with the consent of the node's owner."""
+
 AT_ONCE, AFTER_EARLIER = "at-once", "after-earlier"
 """The codes for amounts that only tighten, so that the owner may apply them now, and that follow earlier ones."""
 
@@ -43,7 +46,7 @@ OWNER_ONLY, LOOSENS = "owner-only", "loosens"
 DAILY_LIMIT, AWAITS_POLICY = "daily-limit", "awaits-policy"
 """The codes for a removal whose proposer has removed too many payees lately, and at a node without any policy."""
 
-ASKS_NOW = frozenset({LAST_APPROVAL, AT_ONCE, NEEDS_PARTY, OWNER_ONLY, LOOSENS})
+ASKS_NOW = frozenset({LAST_APPROVAL, STARTS_WAIT, AT_ONCE, NEEDS_PARTY, OWNER_ONLY, LOOSENS})
 """The codes with which a phone or air-gapped signer asks its owner without waiting for a cooldown."""
 
 _TITLES = {Action.ADD: "the payee", Action.REMOVE: "the removal", Action.AMOUNTS: "the change of amounts"}
@@ -56,7 +59,10 @@ _REMOVAL_WAITS = {
 }
 
 REASONS = {
-    "no-list": "its policy has no `change.payees`, so its owner must add the payee there",
+    "no-list": (
+        "its policy has no `change.payees`; a spare needs none, and on another node `assent policy upgrade` adds it, "
+        "or its owner must add the payee there"
+    ),
     "no-policy": "it has no policy for only this wallet",
     "no-channels": "only channels pay offers, and this policy has none; name the channel wallet with --wallet",
     "long-cooldown": "its cooldown would end after the proposal expires",
@@ -277,6 +283,9 @@ def _waiting(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: 
     report = dossier.reports[node]
     if report.why == LAST_APPROVAL:
         return "the cooldown is over, and its owner must now approve it there"
+    if report.why == STARTS_WAIT:
+        missing = ", and ".join(missing_at(dossier, node, roster))
+        return f"{missing} must consent; its cooldown begins with its owner's consent"
     if report.why == AT_ONCE:
         return "its owner must approve it there; it then takes effect at once, since it only tightens"
     if report.why in {CATCHING_UP, CUT_OFF}:

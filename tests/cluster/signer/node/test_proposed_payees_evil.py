@@ -65,6 +65,8 @@ def test_where_one_party_meets_the_rule_each_owner_must_consent(rule: str, stole
     assert world.listing() <= {stolen}
     assert world.asked("node1") == [payee_id]
     world.reply(payee_id, "node1")
+    assert world.listing() - {stolen} == set()
+    world.wait(COOLDOWN_MS)
     assert (world.listing() - {stolen}, world.asked("node1")) == ({"node1"}, [])
 
 

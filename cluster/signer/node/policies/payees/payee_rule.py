@@ -34,6 +34,7 @@ from cluster.protocol.requests.payee_words import (
     CUT_OFF,
     LAST_APPROVAL,
     OWN_CHANGE,
+    STARTS_WAIT,
 )
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.requests.report_codes import CATCHING_UP
@@ -205,6 +206,8 @@ class PayeeRule(Part):
             tiers=tuple(paying_tiers(profile))[:MAX_WORDS] if dossier.kind is Action.ADD else (),
             consents=tuple(sorted(who[:8] for who in dossier.said(yes=True))),
         )
+        if self._waits_from_consent(dossier) and self._me not in agreed:
+            return replace(report, why=STARTS_WAIT, due_ms=0, needs_owner=True)
         if wait_ms or waits_for or not self._node.is_settled():
             return report
         if not changes.catch_up.may_ripen(rule.cooldown_ms):
@@ -212,6 +215,17 @@ class PayeeRule(Part):
         if changes.asks_again and not any(it.lacking for it in demands_of(rule, roster, agreed | {self._me})):
             return replace(report, why=LAST_APPROVAL)
         return report if lacks_consents(report) else PayeeReport(PayeeState.IN_FORCE)
+
+    def _waits_from_consent(self, dossier: Dossier) -> bool:
+        """Return True if an addition rests on this node's owner, so that it waits as her own change would.
+
+        Otherwise a thief could let its cooldown pass, and her mistaken consent would leave no time to cancel.
+        """
+        place = self._node.place(dossier)
+        profile = None if place is None else self._judge.profiles.profile_for(place)
+        if profile is None or dossier.kind is not Action.ADD or self._node.changes.is_offline:
+            return False
+        return needs_owner(rule_of(profile), self._roster, ())
 
     def _behind(self, report: PayeeReport, rule: ChangeRule, turn: Turn) -> PayeeReport:
         """Return the receipt for a proposal whose cooldown has ended while this node may lack a cancellation."""

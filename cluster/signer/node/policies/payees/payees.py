@@ -152,7 +152,7 @@ class PayeeHandler(PayeeRule):
         """Make the owner's proposal, or consent if the same is pending. Raise UsageError if that is impossible."""
         dossier = self.sync.propose(draft, self._roster, turn)
         if "consent" in self.rights(dossier, turn.now.wall_ms):
-            self.sync.say(dossier, PayeeReply(True), turn)
+            self._reply(dossier, True, turn)
         return dossier
 
     def answer(self, proposal_id: bytes, yes: bool, turn: Turn) -> None:
@@ -167,9 +167,23 @@ class PayeeHandler(PayeeRule):
                 f"{title(dossier.kind, dossier.id.hex())} is {state} here, so it can no longer be answered"
             )
         was_shown_ripe = (own := dossier.reports.get(self._me)) is not None and own.why == LAST_APPROVAL
-        self.sync.say(dossier, PayeeReply(yes), turn)
+        self._reply(dossier, yes, turn)
         if yes and was_shown_ripe and self._assess(dossier, turn).why == LAST_APPROVAL:
             self._apply(dossier, turn)
+
+    def _reply(self, dossier: Dossier, yes: bool, turn: Turn) -> None:
+        is_first_consent = yes and self._me not in dossier.replies
+        if is_first_consent and dossier.id in self.timed and self._waits_from_consent(dossier):
+            self._start_cooldown(dossier, turn)
+            self.ages.pop(dossier.id, None)
+        self.sync.say(dossier, PayeeReply(yes), turn)
+
+    def _start_cooldown(self, dossier: Dossier, turn: Turn) -> None:
+        since, earlier = self._judge.moment(turn.now), self.timed.get(dossier.id)
+        at_ms = max(
+            turn.now.wall_ms, 0 if earlier is None else earlier.at_ms
+        )  # a phone's clock can be set back
+        turn.store(PayeeTimed(at_ms, dossier.id, since.policy_ms, since.sure))
 
     # Messages and timers.
 
@@ -253,8 +267,7 @@ class PayeeHandler(PayeeRule):
             report = self._removals.advance(dossier, self._restored_ms, self._latest_ms(turn), turn)
         else:
             if dossier.id not in self.timed and self._is_clock_checked:
-                since = self._judge.moment(turn.now)
-                turn.store(PayeeTimed(turn.now.wall_ms, dossier.id, since.policy_ms, since.sure))
+                self._start_cooldown(dossier, turn)
             report = self._assess(dossier, turn)
         if (
             earlier is None
