@@ -49,7 +49,7 @@ MAX_SHOWN = 48
 
 def is_open(payee: PayeeProposed) -> bool:
     """Return True if a proposal belongs in a list of what waits."""
-    return payee.is_asked or payee.state == PayeeState.PENDING
+    return payee.is_asked or payee.state == PayeeState.PENDING or bool(payee.open_at)
 
 
 def title_of(proposal: PayeeProposed) -> str:
@@ -69,11 +69,13 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
     """Return a node's open proposals, or else those in any state whose id starts with `prefix`."""
     if (handler := node.policies.payees) is None:
         return []
+    listless = {key for key, it in node.notes.by_node.items() if it.note.policy and not it.note.policy.payees}
     if prefix is not None:
         found = [it for it in handler.dossiers.values() if it.id.hex().startswith(prefix)]
     else:
         asked = [it for it in handler.dossiers.values() if handler.is_asked(it, wall_ms)]
-        found = list({it.id: it for it in (*asked, *handler.pending())}.values())
+        elsewhere = [it for it in handler.dossiers.values() if _open_at(it, node.roster, wall_ms, listless)]
+        found = list({it.id: it for it in (*asked, *handler.pending(), *reversed(elsewhere))}.values())
     wallets = node.keygen.wallets.values()
     return [
         replace(
@@ -84,6 +86,7 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
             lines=handler.lines(dossier, wall_ms, local_date),
             warnings=_warnings(dossier, handler.sync.book, node.roster, wallets),
             timed_by=handler.timed_by(dossier),
+            open_at=_open_at(dossier, node.roster, wall_ms, listless),
         )
         for dossier in found[:MAX_SHOWN]
     ]
@@ -146,6 +149,7 @@ def payee_shown(
         refusals=sorted(map(roster.name_of, dossier.said(yes=False))),
         tiers=tiers_of(dossier),
         at_nodes=list(node_lines(dossier, roster, wall_ms, local_date)),
+        open_at=_open_at(dossier, roster, wall_ms),
     )
     if dossier.kind is Action.AMOUNTS:
         return AmountsProposed(
@@ -157,6 +161,14 @@ def payee_shown(
             **asdict(shown), unconfirmed=unconfirmed, is_enough=_is_enough(dossier, roster, wallets)
         )
     return shown
+
+
+def _open_at(dossier: Dossier, roster: Roster, wall_ms: int, listless: Collection[bytes] = ()) -> list[str]:
+    """Name the nodes whose part is open. A silent one without a list of payees, as a spare, has none in an addition."""
+    if dossier.proposal.expires_at_ms <= wall_ms:
+        return []
+    exempt = set(listless).difference(dossier.reports) if dossier.kind is Action.ADD else set()
+    return [it.name for it in roster.nodes if dossier.is_open_at(it.identity) and it.identity not in exempt]
 
 
 def _is_enough(removal: Dossier, roster: Roster, wallets: Collection[Wallet]) -> bool:

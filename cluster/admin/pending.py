@@ -282,6 +282,7 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     `standing` is the part of them about the replies and the nodes, and `at_nodes` that about the nodes alone.
     `warnings` name an earlier removal, or amounts that do not fit together. An added payee can be paid under `tiers`.
     `timed_by` names the other nodes that have timed the cooldown for this one, if it now asks its owner.
+    `open_at` names the nodes whose part is open: it waits there, or they have signed nothing about it.
     """
 
     proposer: str
@@ -302,6 +303,7 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     tiers: list[str] = []
     at_nodes: list[str] = []
     timed_by: list[str] = []
+    open_at: list[str] = []
 
 
 class RemovalProposed(PayeeProposed, frozen=True, kw_only=True, tag="payee-removal"):

@@ -22,7 +22,7 @@ from worlds.suppliers import (
 )
 from worlds.twins import unlike
 
-from cluster.admin.payee_views import shown_at_approver
+from cluster.admin.payee_views import shown_at_approver, shown_at_node
 from cluster.errors import StateError
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.payees import PayeeReport
@@ -191,3 +191,23 @@ def test_a_node_that_cannot_load_the_code_says_so_once_signs_on_and_catches_up_a
     world.restart("node0")
     world.settle(11_000)
     assert world.ends(payee_id, "node0") == {("pending", "none")}
+
+
+def test_a_proposal_is_listed_on_every_device_while_any_nodes_part_is_open() -> None:
+    world = SupplierWorld()
+
+    def listed(who):
+        wall_ms = world.now.wall_ms
+        shown = shown_at_node(world.node(who), wall_ms) if who in world.node_names else None
+        return [
+            it.open_at for it in (shown_at_approver(world.fetch(who), wall_ms) if shown is None else shown)
+        ]
+
+    for change in (world.add, world.disallow):
+        world.stop("node2")
+        change()
+        assert [listed(who) for who in ("node0", "node1", "ann", "cara")] == [[["node2"]]] * 4
+        world.restart("node2")
+        world.wait(60_000)
+        world.wait(COOLDOWN_MS)
+        assert [listed(who) for who in ("node0", "node2", "ann")] == [[]] * 3
