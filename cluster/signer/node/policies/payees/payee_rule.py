@@ -225,7 +225,8 @@ class PayeeRule(Part):
         profile = None if place is None else self._judge.profiles.profile_for(place)
         if profile is None or dossier.kind is not Action.ADD or self._node.changes.is_offline:
             return False
-        return needs_owner(rule_of(profile), self._roster, ())
+        agreed = self._judge.suspensions.counted(dossier.said(yes=True), dossier.wallet_id)
+        return needs_owner(rule_of(profile), self._roster, agreed)
 
     def _behind(self, report: PayeeReport, rule: ChangeRule, turn: Turn) -> PayeeReport:
         """Return the receipt for a proposal whose cooldown has ended while this node may lack a cancellation."""
