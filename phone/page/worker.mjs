@@ -27,6 +27,12 @@ const line = new Line({
   message: (message) => phone.receive(message).catch(stop),
   up: (up, unknown) => tell("line", { up, unknown }),
 });
+// The second coordinator's gateway carries only messages, and the page shows nothing of it.
+const otherLine = new Line({
+  greet: (challenge) => taken(phone.greet(challenge, true)),
+  message: (message) => phone.receive(message, true).catch(stop),
+  up: () => {},
+});
 
 // The I/O that Python calls (cluster/features/phone/device/host.py).
 const world = {
@@ -35,6 +41,8 @@ const world = {
   call: (where, path, message, greets) => call(where, path, plain(message), greets && greet),
   connect: (where) => line.connect(where),
   send: (message) => line.send(plain(message)),
+  connect_other: (where) => otherLine.connect(where),
+  send_other: (message) => otherLine.send(plain(message)),
   tell: (event, facts) => tell(event, JSON.parse(facts)),
 };
 
@@ -55,6 +63,7 @@ function stop(error) {
   if (stopped) return;
   stopped = true;
   line.end();
+  otherLine.end();
   console.error(String(error?.type ?? error?.name ?? "stopped"));
   tell("locked");
 }

@@ -89,6 +89,12 @@ class SocketWorld:
     def send(self, message) -> None:
         self.said.append(message)
 
+    def connect_other(self, where) -> None:
+        """Only `SeatedPhone` has a second connection."""
+
+    def send_other(self, message) -> None:
+        pass
+
     def tell(self, event, facts) -> None:
         self.events.append((event, dict(facts)))
 

@@ -47,6 +47,7 @@ class MemoryHost:
 
     def __init__(self, world: MemberWorld) -> None:
         self.world, self.where, self.said = world, "", []
+        self.other, self.said_to_other = "", []
         self.records, self.things, self.parcel = [], {}, b""
 
     async def commit(self, records, things) -> None:
@@ -75,6 +76,12 @@ class MemoryHost:
 
     def send(self, message) -> None:
         self.said.append(message)
+
+    def connect_other(self, where) -> None:
+        self.other, self.said_to_other = where, []
+
+    def send_other(self, message) -> None:
+        self.said_to_other.append(message)
 
     def tell(self, event, facts) -> None:
         pass
@@ -183,10 +190,10 @@ class SeatedPhone:
         return {name for name, record in signed if record.request_id == request_id}
 
     def receive(self, sender, letter, signature, now, entropy) -> Step:
-        if sender == self._gateway():
+        if sender in {self._gateway(), self._other()}:
             # The first device may run the world while the phone waits for its reply.
             run = self._loop.create_task if self._loop.is_running() else self._loop.run_until_complete
-            run(self.phone.receive(signature + letter))
+            run(self.phone.receive(signature + letter, is_other=sender != self._gateway()))
         return self._step()
 
     def tick(self, now, entropy) -> Step:
@@ -197,10 +204,15 @@ class SeatedPhone:
     def _gateway(self) -> bytes:
         return self.world.seats[self.host.where.partition(":")[0]].identity.public
 
+    def _other(self) -> bytes:
+        return self.world.key(self.host.other.partition(":")[0]) if self.host.other else b""
+
     def _step(self) -> Step:
+        to_other, self.host.said_to_other = self.host.said_to_other, []
         said, self.host.said = self.host.said, []
         assert all(header_of(message[64:]).addressee in {self._gateway(), bytes(32)} for message in said)
         send = tuple(Outgoing(self._gateway(), message[64:], message[:64]) for message in said)
+        send += tuple(Outgoing(self._other(), message[64:], message[:64]) for message in to_other)
         return Step((), send, wake_at_ms=self.world.now.monotonic_ms + 500)
 
 

@@ -73,6 +73,14 @@ class BrowserHost:
         """Send a message over the WebSocket that `connect` opened."""
         self._js.send(message)
 
+    def connect_other(self, where: str) -> None:
+        """Have the worker keep a second WebSocket for protocol messages open, or close it."""
+        self._js.connect_other(where)
+
+    def send_other(self, message: bytes) -> None:
+        """Send a message over the WebSocket that `connect_other` opened."""
+        self._js.send_other(message)
+
     def tell(self, event: str, facts: Mapping[str, object]) -> None:
         """Post an event to the page."""
         self._js.tell(event, json.dumps(facts))
@@ -101,13 +109,13 @@ class BrowserPhone:
         rows = [Record(str(kind), plain(wallet), plain(body)) for kind, wallet, body in records]
         self.phone = Phone(BrowserHost(js), rows, {str(name): plain(value) for name, value in things}, ready)
 
-    def greet(self, challenge: Any) -> bytes:
+    def greet(self, challenge: Any, is_other: bool = False) -> bytes:
         """Sign the random challenge with which the coordinator's WebSocket gateway authenticates this phone."""
-        return self.phone.greet(plain(challenge))
+        return self.phone.greet(plain(challenge), is_other=is_other)
 
-    async def receive(self, message: Any) -> None:
+    async def receive(self, message: Any, is_other: bool = False) -> None:
         """Process a message from the gateway."""
-        await self.phone.receive(plain(message))
+        await self.phone.receive(plain(message), is_other=is_other)
 
     async def tick(self) -> int:
         """Run the timers that are due, and return the milliseconds until the next call."""

@@ -24,11 +24,14 @@ from curve import tagged_hash
 __all__ = [
     "ADMISSION",
     "COORDINATOR",
+    "OTHER_GATEWAY",
+    "OtherGateway",
     "DEVICE_VERSION",
     "SECRET_BYTES",
     "DeviceRecord",
     "check_own_seed",
     "coordinator_of",
+    "other_gateway",
     "device_of",
     "keep_device",
     "keep_seed_hash",
@@ -49,9 +52,19 @@ ADMISSION = "admission"
 COORDINATOR = "coordinator"
 """The storage key of the identity key of the coordinator at `door`. Without it, that is the first of the set-up."""
 
+OTHER_GATEWAY = "other-gateway"
+"""The storage key of the `OtherGateway`."""
+
 _DEVICE = "device"
 _SEED_HASH = "seed-hash"
 _CONTEXT = b"phone seed under a passkey"
+
+
+class OtherGateway(Struct, array_like=True, frozen=True):
+    """The gateway of the coordinator that the phone used before its present one. It carries only messages."""
+
+    coordinator: bytes
+    where: str
 
 
 class DeviceRecord(Struct, array_like=True, frozen=True):
@@ -106,6 +119,13 @@ def coordinator_of(journal: Journal, roster: Roster) -> bytes:
     """Return the identity key of the coordinator whose gateway this phone uses, or b"" if that has been removed."""
     key = journal.things.get(COORDINATOR) or roster.first.coordinators[0].identity
     return key if roster.coordinator(key) else b""
+
+
+def other_gateway(journal: Journal, roster: Roster) -> OtherGateway | None:
+    """Return the second gateway that this phone connects to, or None if it has none or that has been removed."""
+    stored = journal.things.get(OTHER_GATEWAY)
+    other = decode(stored, OtherGateway) if stored else None
+    return other if other is not None and roster.coordinator(other.coordinator) else None
 
 
 def keep_device(device: DeviceRecord) -> dict[str, bytes]:

@@ -45,6 +45,12 @@ class PhoneHost(Protocol):
     def send(self, message: bytes) -> None:
         """Send `message`, which already starts with its signature, over the connection that `connect` opened."""
 
+    def connect_other(self, where: str) -> None:
+        """Keep a second connection for protocol messages open, to the gateway at `where`. With "", close it."""
+
+    def send_other(self, message: bytes) -> None:
+        """Send `message` over the connection that `connect_other` opened."""
+
     def tell(self, event: str, facts: Mapping[str, object]) -> None:
         """Notify the page of an event."""
 

@@ -232,14 +232,14 @@ class PhoneNode:
         challenge = (await self.call(GetChallenge())).challenge
         return await self._answered(proof_of({**request, "challenge": challenge}, self.identity.sign))
 
-    async def receive(self, message: bytes) -> None:
+    async def receive(self, message: bytes, *, is_other: bool = False) -> None:
         """Process a message from the gateway: either one for this node, or a copy of another node's verdict."""
         signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
         kind = kind_of(msg)
         if kind is Kind.VERDICT:
             is_news = self._others.receive(SignedMessage(msg, signature))
         else:
-            await self.running.receive(message)
+            await self.running.receive(message, is_other=is_other)
             is_news = kind is Kind.ACTIVITY  # it stores nothing, but changes who is shown to have answered
         if is_news:
             self._world.tell("step", {})

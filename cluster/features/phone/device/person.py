@@ -16,7 +16,7 @@ from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.person import Person
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.features.phone.device.backup import Papers
-from cluster.features.phone.device.device import coordinator_of
+from cluster.features.phone.device.device import coordinator_of, other_gateway
 from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.features.phone.device.own_freezes import OwnFreezes
 from cluster.features.phone.device.person_proposals import proposals_stamp, propose_removal, reply_to_proposal
@@ -67,13 +67,16 @@ class PhonePerson:
             roster_digest=digest(self._roster_exact),
             identity=self.identity,
             boot_id=self._world.random(16),
-            coordinators=[
-                rescuer or coordinator_of(self._journal, roster) or roster.coordinators[0].identity
-            ],
+            coordinators=[rescuer] if rescuer else self._coordinators(roster),
             roster_store=RosterStore.of(records, me) or RosterStore(roster.first, me),
         )
         self._freezes.restore(self.person, self._world.now().wall_ms)
         return self.person
+
+    def _coordinators(self, roster: Roster) -> list[bytes]:
+        other = other_gateway(self._journal, roster)
+        keys = (coordinator_of(self._journal, roster), b"" if other is None else other.coordinator)
+        return [key for key in keys if key] or [roster.coordinators[0].identity]
 
     @property
     def roster_store(self) -> RosterStore:
@@ -103,14 +106,14 @@ class PhonePerson:
             await self.running.do(self.person.poll_proposals)
         return await self.running.tick()
 
-    async def receive(self, message: bytes) -> None:
+    async def receive(self, message: bytes, *, is_other: bool = False) -> None:
         """Process a signed message, and notify the page if anything that it displays has changed."""
         try:
             request_id = header_of(message[SIGNATURE_BYTES:]).request_id
         except BadMessage:
             request_id = b""
         before = self._shown(request_id)
-        await self.running.receive(message)
+        await self.running.receive(message, is_other=is_other)
         if await self._store_freezes() or self._shown(request_id) != before:
             self._world.tell("step", {})
 

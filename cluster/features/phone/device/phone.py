@@ -14,6 +14,8 @@ from cluster.features.phone.device.backup import packed
 from cluster.features.phone.device.device import (
     ADMISSION,
     COORDINATOR,
+    OTHER_GATEWAY,
+    OtherGateway,
     coordinator_of,
     device_of,
     keep_device,
@@ -31,7 +33,7 @@ from cluster.features.phone.device.person import PhonePerson
 from cluster.features.phone.device.setup import PhoneSetup
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.roster_store import RosterStore, later_roster
-from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import Roster
 
@@ -244,6 +246,7 @@ class Phone(PhoneSetup):
     async def move(self, link: str, secret: bytes) -> Facts:
         """Switch to the coordinator address in `link`. The passkey is required, as backups will be uploaded there.
 
+        If that is another coordinator's, the phone goes on exchanging messages with the present one too.
         If a member leads a rescue at that address, it may ask only for a rescue, and only until the phone locks.
         """
         from cluster.features.phone.device.members import gateway_coordinator
@@ -255,9 +258,14 @@ class Phone(PhoneSetup):
             self._world.connect(where)
             await running.running.restart(rescuer)
             return {"door": where}
-        things = keep_device(replace(need_device(self.journal), door=where))
+        device = need_device(self.journal)
+        things = keep_device(replace(device, door=where))
         if running is not None:
             things[COORDINATOR] = await gateway_coordinator(running, self._world, where)
+            before = coordinator_of(self.journal, running.roster)
+            if before != things[COORDINATOR]:
+                is_kept = bool(before) and device.door != where
+                things[OTHER_GATEWAY] = encode(OtherGateway(before, device.door)) if is_kept else b""
         await self.journal.commit(things=things)
         self._uploaded = b""
         if running is not None:
@@ -290,15 +298,16 @@ class Phone(PhoneSetup):
 
     # The connection to the gateway.
 
-    def greet(self, challenge: bytes) -> bytes:
+    def greet(self, challenge: bytes, *, is_other: bool = False) -> bytes:
         """Sign the random challenge with which the coordinator's WebSocket gateway authenticates this phone."""
         running = self._need_running()
-        return answer_to(challenge, running.running.coordinator or bytes(32), running.identity)
+        coordinator = running.running.coordinator_at(is_other=is_other)
+        return answer_to(challenge, coordinator or bytes(32), running.identity)
 
-    async def receive(self, message: bytes) -> None:
+    async def receive(self, message: bytes, *, is_other: bool = False) -> None:
         """Process a signed message from the gateway."""
         if self._running is not None:
-            await self._running.receive(message)
+            await self._running.receive(message, is_other=is_other)
         if self._paying is not None:
             await self._paying.apply_approvals()
 
@@ -377,4 +386,6 @@ class Phone(PhoneSetup):
                 running, self.journal, self._world, lambda phone_request: self._call("/wallet", phone_request)
             )
             self._world.connect(need_device(self.journal).door)
+            if running.running.other is not None:
+                self._world.connect_other(running.running.other.where)
         return self._running

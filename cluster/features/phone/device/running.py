@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
-from cluster.features.phone.device.device import coordinator_of
+from cluster.features.phone.device.device import coordinator_of, other_gateway
 from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.roster.roster import Roster
@@ -63,6 +63,8 @@ class Running:
         """The identity key of the member that stands in for the coordinator in a rescue. It is never stored."""
         self.coordinator = coordinator_of(journal, roster)
         """The identity key of the gateway's coordinator. Once that is removed, this is empty and nothing is sent."""
+        self.other = other_gateway(journal, roster)
+        """A second gateway, so that one coordinator cannot hide a freeze, or None."""
         self._journal, self._world, self._extra_values = journal, world, beside
         self._lock = asyncio.Lock()
         self._wake_at_ms: int | None = None
@@ -99,14 +101,24 @@ class Running:
             self.rescuer = b""
         self._machine = self._build(roster, self.rescuer)
         self.coordinator = self.rescuer or coordinator_of(self._journal, roster)
+        other = None if self.rescuer else other_gateway(self._journal, roster)
+        if other != self.other:
+            self.other = other
+            self._world.connect_other("" if other is None else other.where)
         await self._carry_out(self._machine.start(self._world.now(), self._world.random(ENTROPY_BYTES)))
 
-    async def receive(self, message: bytes) -> None:
-        """Pass a message from the coordinator, prefixed with its signature, to the phone's state machine."""
+    def coordinator_at(self, *, is_other: bool) -> bytes:
+        """Return the identity key of the coordinator at one of the two gateways, or b"" if there is none."""
+        if not is_other:
+            return self.coordinator
+        return b"" if self.other is None else self.other.coordinator
+
+    async def receive(self, message: bytes, *, is_other: bool = False) -> None:
+        """Pass a message from a coordinator, prefixed with its signature, to the phone's state machine."""
         signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
 
         def act(now: Now, entropy: bytes) -> tuple[None, Step | None]:
-            sender = self.coordinator
+            sender = self.coordinator_at(is_other=is_other)
             return None, self._machine.receive(sender, msg, signature, now, entropy) if sender else None
 
         await self.answer(act)
@@ -125,6 +137,8 @@ class Running:
         for outgoing in step.send:
             if outgoing.addressee == self.coordinator:
                 self._world.send(outgoing.signature + outgoing.letter)
+            elif outgoing.addressee == self.coordinator_at(is_other=True):
+                self._world.send_other(outgoing.signature + outgoing.letter)
         self._wake_at_ms = step.wake_at_ms
         if step.store or step.ask or step.notify:
             self._world.tell("step", {})
