@@ -1,4 +1,4 @@
-"""The ready policies of releases 0.6 to 0.14 that have changed since, without their test cases.
+"""The ready policies of releases 0.6 to 0.15 that have changed since, without their test cases.
 
 Existing nodes hold them. They are recognised by their exact text, so never edit them.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-__all__ = ["PHRASES_OF_14", "PREVIOUS_POLICIES"]
+__all__ = ["PHRASES_OF_14", "PHRASES_OF_15", "PREVIOUS_POLICIES"]
 
 _SOLO = """\
 # The everyday devices of one person or a shop. The spare has drawer.yaml.
@@ -246,4 +246,27 @@ PHRASES_OF_14: Mapping[str, Mapping[str, str]] = {
         ", amounts: true}": "}",
     },
 }
-"""What release 0.14 had in place of today's phrases, by policy. They also fit once the owner's tiers are filled in."""
+"""What release 0.14 had in place of 0.15's phrases, by policy. They also fit once the owner's tiers are filled in."""
+
+_OWN_WAIT = "# So does a new payee, from when you approve it on this device.\n"
+
+PHRASES_OF_15: Mapping[str, Mapping[str, str]] = {
+    "solo": {
+        " --name NAME` proposes one to all devices": "` adds one",
+        _OWN_WAIT: "",
+        ", payees: friends}": "}",
+    },
+    "couple": {
+        " --name NAME` proposes one to both partners": "` adds one, with the other partner's consent",
+        "# A new payee needs the same as a looser policy, but one proposal changes both devices.\n": "",
+        ", payees: friends}": "}",
+    },
+    "tiers": {
+        "lists:\n"
+        "  friends:           # payees that you can pay by name; the tiers treat them like anyone else\n"
+        "    - own\n\n": "",
+        _OWN_WAIT: "",
+        ", payees: friends}": "}",
+    },
+}
+"""What release 0.15 had in place of today's phrases, by policy."""

@@ -8,7 +8,7 @@ name: couple
 network: regtest
 
 lists:
-  friends:           # known payees; `assent policy allow ADDRESS` adds one, with the other partner's consent
+  friends:           # known payees; `assent policy allow ADDRESS --name NAME` proposes one to both partners
     - own
 
 limits:
@@ -59,7 +59,8 @@ tiers:
 #   then: {ask: {match: true}}
 
 # A looser policy takes both partners' consent, and two days. A change of members without one of them takes 14 days.
-change: {nodes: [ann, bob], cooldown: 48h}
+# A new payee needs the same as a looser policy, but one proposal changes both devices.
+change: {nodes: [ann, bob], cooldown: 48h, payees: friends}
 
 tests:
   wallet: {nodes: [ann, bob, spare], threshold: 2, me: ann}

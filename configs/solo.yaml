@@ -8,7 +8,7 @@ name: solo
 network: regtest
 
 lists:
-  friends:           # known payees; `assent policy allow ADDRESS` adds one
+  friends:           # known payees; `assent policy allow ADDRESS --name NAME` proposes one to all devices
     - own
 
 limits:
@@ -57,7 +57,8 @@ tiers:
 #   then: {ask: {match: true}}
 
 # A looser policy waits for two days, in which you can cancel it on any of your devices.
-change: {cooldown: 48h, cancel: [any-node]}
+# So does a new payee, from when you approve it on this device.
+change: {cooldown: 48h, cancel: [any-node], payees: friends}
 
 tests:
   wallet: {nodes: [home, phone, offline], threshold: 2, me: home}

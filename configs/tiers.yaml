@@ -7,6 +7,10 @@ schema: 1
 name: tiers
 network: regtest
 
+lists:
+  friends:           # payees that you can pay by name; the tiers treat them like anyone else
+    - own
+
 limits:
   amount: {sent: unlimited}
   # These leave enough for a fee spike. A higher fee is taken for a mistake and refused, whoever approves.
@@ -47,7 +51,8 @@ tiers:
 #   then: {ask: {match: true}}
 
 # A looser policy or a new member waits as long as the largest tier, so it is no quicker way around the signer.
-change: {cooldown: 3d, cancel: [any-node]}
+# So does a new payee, from when you approve it on this device.
+change: {cooldown: 3d, cancel: [any-node], payees: friends}
 
 tests:
   wallet: {nodes: [home, phone, offline], threshold: 2, me: home}

@@ -395,6 +395,7 @@ def _clause_edits(
         elif was is not None and now is not None and was != now:
             text = (
                 _counting(was.value, now.value)
+                or (key == "pays_only" and _growing(was.value, now.value))
                 or f"{prefix}{key} {_from_to(key, was.value, now.value, pair)}"
             )
             yield path, line, text, (*rest, now)
@@ -408,6 +409,17 @@ def _counting(was: Value, now: Value) -> str:
         and replace(was, only_unasked=now.only_unasked) == now
     ):
         return f"approved spends {'no longer' if now.only_unasked else 'now also'} count against its budget"
+    return ""
+
+
+def _growing(was: Value, now: Value) -> str:
+    """Describe payees that differ only in whether proposals add to them, or return ""."""
+    if (
+        isinstance(was, Destinations)
+        and isinstance(now, Destinations)
+        and replace(was, grows=now.grows) == now
+    ):
+        return f"{'now also' if now.grows else 'no longer'} covers the payees that later proposals add"
     return ""
 
 

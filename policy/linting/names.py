@@ -51,6 +51,7 @@ def _unused_lists(profile: Profile) -> Iterator[Remark]:
     named = [clause.value for clause in clauses if isinstance(clause.value, Destinations)]
     named += [profile.rescue.to] if profile.rescue else []
     used = {word for destinations in named for word in destinations.words}
+    used.add(profile.change.payees)  # its payees can be paid by name
     inside = frozenset[bytes]().union(*(destinations.scripts for destinations in named))
     for name, destinations in profile.lists.items():
         if name not in used and not (destinations.scripts and destinations.scripts <= inside):

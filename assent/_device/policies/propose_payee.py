@@ -21,6 +21,7 @@ __all__ = [
     "check_payee_name",
     "proposal_waits",
     "propose_at_node",
+    "shares_its_policy",
     "takes_proposals",
 ]
 
@@ -32,6 +33,13 @@ def takes_proposals(node: Node, wallet: str, list_name: str) -> bool:
     policy = policy_for(wallet, node.policies())
     growing = "" if policy is None else rule_of(profile_of_texts(policy.text, policy.base or "")).payees
     return bool(growing) and list_name in {"", growing}
+
+
+def shares_its_policy(node: Node, wallet: str) -> bool:
+    """Return True if a named wallet shares the default policy with another, which no proposal for it may change."""
+    own = {policy.wallet for policy in node.policies()}
+    sharing = {other.name for other in node.wallets()} - own
+    return wallet in sharing and len(sharing) > 1
 
 
 def check_payee_name(name: str) -> None:

@@ -23,7 +23,7 @@ from assent._device.policies.channel_rescues import (
 )
 from assent._device.policies.copied_rules import Copied, rescue_addresses, with_copies, with_rescue_to
 from assent._device.policies.own_addresses import wallet_with
-from assent._device.policies.policies import active_texts
+from assent._device.policies.policies import active_texts, policy_for
 from assent._device.policies.profile_files import profile_of
 from assent._device.policies.ready import built_in_policy_texts
 from assent._device.policies.rescue_address import parse_rescue
@@ -60,6 +60,7 @@ __all__ = [
     "PolicyUpgrade",
     "UpgradeAvailable",
     "UpgradePlan",
+    "offered_upgrades",
     "plan_upgrade",
     "propose_upgrade",
     "report_upgrade",
@@ -250,12 +251,23 @@ def write_upgrade(plan: UpgradePlan, file: Path) -> PolicyUpgrade:
 def report_upgrade(node: Node, progress: Progress) -> None:
     """Report if a running node's default policy has a newer version, unless its upgrade is pending."""
     with suppress(ClusterError):  # the node is stopped
-        text = next((policy.text for policy in node.policies() if policy.wallet is None), "")
-        for pending in own_changes(node.changes(), ""):
-            text = node.change_texts(pending.id).text
-        name, roster = read_config(node.datadir).name, _policy_roster(present_roster(node), node.datadir)
-        if text and is_outdated(text, name, roster, built_in_policy_texts()):
+        if offered_upgrades(node, ""):
             progress(UpgradeAvailable())
+
+
+def offered_upgrades(node: Node, wallet: str) -> list[Upgrade]:
+    """Return the upgrades of a wallet's policy: several if the owner must choose, and none if one is pending.
+
+    Each includes any other pending change, because proposing it replaces that change.
+    """
+    if (policy := policy_for(wallet, node.policies())) is None:
+        return []
+    text = policy.text
+    for pending in own_changes(node.changes(), policy.wallet or ""):
+        text = node.change_texts(pending.id).text
+    roster = _policy_roster(present_roster(node), node.datadir)
+    arguments = text, read_config(node.datadir).name, roster, built_in_policy_texts()
+    return possible_upgrades(*arguments, Choices()) if is_outdated(*arguments) else []
 
 
 def _policy_roster(roster: Roster, datadir: DataDir) -> Roster:

@@ -7,7 +7,7 @@ import click
 from assent._client.parsing.values import duration_s
 from assent._device.policies.allow_payee import allow_payee, parse_payee, plan_allow
 from assent._device.policies.policies import change_waits
-from assent._device.policies.propose_payee import check_payee_name, takes_proposals
+from assent._device.policies.propose_payee import check_payee_name, shares_its_policy, takes_proposals
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import confirm, owner_signer
 from assent.cli.policy.options import policy_wallet_option
@@ -54,11 +54,12 @@ def policy_allow(
 
     ADDRESS is a Bitcoin address, an offer, node:KEY for a Lightning node, or the descriptor of the payee's wallet.
 
-    If the policy has `change.payees`, as a company's does, run the command once, on a node or an approver's device.
-    It proposes the payee to all nodes, and the others consent with `assent approve`.
+    Run the command once, on a node or an approver's device. It proposes the payee to all nodes, and the others consent
+    with `assent approve`, or by running the same command.
 
-    Otherwise run it on each node that should sign payments to this payee. It may wait for the other nodes' owners to
-    consent, and meanwhile gives your consent to any other node that adds the same payee and changes nothing else.
+    That needs `change.payees` in the policy, which the ready ones have. Without it, run the command on each node that
+    should sign payments to this payee. It may wait for the other nodes' owners to consent, and meanwhile gives your
+    consent to any other node that adds the same payee and changes nothing else.
 
     \b
     Examples:
@@ -70,13 +71,17 @@ def policy_allow(
     if node is not None:
         node.require_running()
     typed = parse_payee(payee, datadir.network, list_name, note)
-    if node is None or (not here and takes_proposals(node, wallet, list_name)):
+    if node is None or not (here or _is_local(node, wallet, list_name)):
         from assent.cli.policy.propose_payee import propose_to_all
 
         check_payee_name(note)
         propose_to_all(call, typed, wallet, node, skip_prompt=yes)
         return
     plan = plan_allow(node, typed, wallet, call.output.report)
+    if not here and not wallet:
+        from assent._device.policies.upgrade import report_upgrade
+
+        report_upgrade(node, call.output.report)  # the ready policies of earlier releases take no proposals
     call.output.talk(f"{plan.payee.note or 'the payee'}: {plan.payee.text}")
     call.output.talk("Verify it with the payee over a different channel than the one it arrived by.")
     confirm(call, "Allow it?", "not allowed", skip=yes)
@@ -85,3 +90,8 @@ def policy_allow(
         call.output.give(result, result.change.id)
         raise change_waits(result.change)
     call.output.give(result, call.output.styled(f"allowed: {result.payee}", Level.APPROVAL))
+
+
+def _is_local(node: Node, wallet: str, list_name: str) -> bool:
+    """Return True if no proposal to all nodes could add the payee to this wallet's policy."""
+    return not takes_proposals(node, wallet, list_name) or shares_its_policy(node, wallet)

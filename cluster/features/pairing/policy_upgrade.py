@@ -139,8 +139,9 @@ def _upgrade(text: str, origin: Origin, rescue_to: str) -> Upgrade:
         replaced = {key: old[key] for key in ("limits", "tiers", "change")}
         merge.dropped += _own_rules(owner, new)
         owner = owner | replaced | {"lists": section_at(new, "lists") | section_at(owner, "lists") or None}
-    elif not _may_grow(owner, new):
-        new = _without_proposals(new)
+    else:
+        owner = _with_added_lists(owner, old, new)
+        new = new if _may_grow(owner, new) else _without_proposals(new)
     if origin.name == TILL:
         merge.dropped.append("receive_only: true (the till would sign what its owner approves on it)")
     rescue = section_at(owner, "rescue")
@@ -154,6 +155,16 @@ def _upgrade(text: str, origin: Origin, rescue_to: str) -> Upgrade:
         )
     recognised = origin.name if origin.is_recognised else ""
     return Upgrade(origin.set_up, origin.spare, recognised, text, tuple(merge.kept), tuple(merge.dropped))
+
+
+def _with_added_lists(owner: Section, old: Section, new: Section) -> Section:
+    """Give the owner's policy the lists that only the new ready policy has, since `change.payees` may name one."""
+    added = {
+        name: items
+        for name, items in section_at(new, "lists").items()
+        if name not in section_at(old, "lists")
+    }
+    return owner | {"lists": added | section_at(owner, "lists")} if added else owner
 
 
 def _may_grow(owner: Section, new: Section) -> bool:

@@ -12,7 +12,7 @@ from profiles.shipped import NAMES, texts
 from worlds.pairings import READY, party, raises_code
 
 from assent_migrations.earlier_policies import EARLIER_POLICIES
-from assent_migrations.ready_policies import as_before, as_in_14
+from assent_migrations.ready_policies import as_before, as_in_14, as_in_15
 from cluster.errors import UsageError
 from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
 from cluster.features.pairing.protocol.set_ups import (
@@ -21,13 +21,16 @@ from cluster.features.pairing.protocol.set_ups import (
     ready_policy,
 )
 from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
+from cluster.features.pairing.ready_policies import rebuilt
 from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.named_amounts import named_amounts, typed_parts
 from cluster.io.settings.payees import with_payee
 from cluster.io.settings.policy_merge import tiers_of
 from cluster.io.settings.policy_text import read_values, write_values
+from cluster.protocol.messages.device_notes import DeviceNote
 from cluster.protocol.roster.public_part import roster_of
+from cluster.signer.judge.noted_policy import noted_policy
 
 RESCUE = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
 BOB = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
@@ -100,7 +103,7 @@ def test_release_13s_payees_amounts_and_rescue_are_kept(set_up, payees):
     upgrade = upgraded(text.replace("then: approve", "then: approve\n    notify: true", 1), roster=roster)
     assert (f"{BOB}   # landlord" in upgrade.text, upgrade.dropped) == (True, ())
     old, new = read_values(text), read_values(upgrade.text)
-    assert new["change"].pop("payees", "") == ("suppliers" if set_up == "company" else "")
+    assert new["change"].pop("payees", "") == payees
     assert new["change"].pop("amounts", False) == (set_up == "company")
     assert new["change"].pop("cancel", []) == (["any-node"] if set_up == "solo" else [])
     assert new["tiers"][0].pop("notify")
@@ -157,7 +160,7 @@ def test_stricter_edits_are_kept():
     assert values["limits"]["fee"] == read_values(READY["solo"])["limits"]["fee"] | {"max": "40_000sat"}
     when = tiers_of(values)["pocket-money"]["when"]
     assert (when["sent_up_to"], when["fee_rate_up_to"]) == ("50_000sat", "200sat/vB")
-    assert values["change"] == {"cooldown": "7d", "cancel": ["any-node"]}
+    assert values["change"] == {"cooldown": "7d", "cancel": ["any-node"], "payees": "friends"}
     assert deny in upgrade.text
 
 
@@ -270,3 +273,48 @@ def test_a_policy_of_release_14_gets_the_new_keys_and_keeps_its_amounts_and_paye
     upgrade = upgraded(old, roster=roster)
     assert (profile_of_text(upgrade.text).digest, upgrade.dropped) == (profile_of_text(new).digest, ())
     assert named_amounts(upgrade.text, "") == named_amounts(old, "")
+
+
+@pytest.mark.parametrize(
+    ("name", "sha256"),
+    [("solo", "c5a5b9847ad91f71"), ("couple", "bc2da3f1cc7493de"), ("tiers", "6d057e4200523c08")],
+)
+def test_the_texts_of_release_15_are_still_known(name, sha256):
+    text = as_in_15(READY)[name]
+    assert hashlib.sha256(text.encode()).hexdigest().startswith(sha256)
+    assert (name, text) in every_ready_text(READY)
+
+
+def of_15_and_today(set_up, rescue=""):
+    ready = with_tiers(READY, Tiers(50_000, 7_000_000, "spare") if set_up == "tiers" else None)
+    return [
+        node_policies(set_up, ROSTER, texts, last="spare", rescue=rescue)[0]
+        for texts in (as_in_15(ready), ready)
+    ]
+
+
+@pytest.mark.parametrize("rescue", ["", RESCUE])
+@pytest.mark.parametrize("set_up", ["solo", "couple", "tiers"])
+def test_a_policy_of_release_15_takes_proposals_after_the_upgrade(set_up, rescue):
+    old, new = of_15_and_today(set_up, rescue)
+    assert is_outdated(old, "home", ROSTER, READY)
+    upgrade = upgraded(old)
+    assert (upgrade.text, upgrade.kept, upgrade.dropped) == (new, (), ())
+    assert profile_of_text(new).change.payees == "friends"
+
+
+@pytest.mark.parametrize("set_up", ["solo", "couple", "tiers"])
+def test_a_policy_of_either_release_is_rebuilt_from_its_note_with_its_payees(set_up):
+    for text in of_15_and_today(set_up, RESCUE):
+        profile = profile_of_text(with_payee(text, "friends", BOB) if "friends:" in text else text)
+        ready = rebuilt(DeviceNote.of("home", noted_policy(profile)), ROSTER, READY)
+        assert (ready.kind, ready.profile.digest) == (set_up, profile.digest)
+
+
+def test_the_three_tiers_get_their_list_beside_the_owners():
+    old, _ = of_15_and_today("tiers")
+    text = old + f"lists: {{traps: [{BOB}]}}\ndeny: [{{name: trap, when: {{pays_any: [traps]}}}}]\n"
+    profile = profile_of_text(upgraded(text).text)
+    assert (set(profile.lists), profile.change.payees) == ({"friends", "traps"}, "friends")
+    denying = profile_of_text(upgraded(text.replace("traps", "friends")).text)
+    assert (len(denying.listed_scripts), denying.change.payees) == (1, "")
