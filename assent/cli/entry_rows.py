@@ -8,7 +8,7 @@ from cluster.admin.dates import local_date
 from cluster.admin.pending import PayeeProposed
 from cluster.errors import one_line
 
-__all__ = ["payee_entry", "payee_text", "is_ahead", "to_answer", "to_stop"]
+__all__ = ["is_ahead", "lacking_at", "payee_entry", "payee_text", "to_answer", "to_stop"]
 
 
 def to_answer(entry_id: str, until_ms: int | None = None) -> str:
@@ -30,6 +30,17 @@ def to_stop(entry_id: str, earliest_ms: int | None) -> str:
     if is_ahead(earliest_ms):
         return f"{how}, by {local_date(earliest_ms)}"
     return f"{how}, now, since it takes effect as soon as no consent is missing"
+
+
+def lacking_at(proposal: PayeeProposed) -> list[str]:
+    """Name the nodes that have not signed that a proposal is in force, in one phrase for each reason."""
+    groups: dict[str, list[str]] = {}
+    for node in (node for node in proposal.nodes if node.state != "in-force"):
+        phrase = {"pending": "still waits at", "unknown": "not confirmed by"}.get(
+            node.state, "not applied at"
+        )
+        groups.setdefault(phrase, []).append(node.node)
+    return [f"{phrase} {', '.join(nodes)}" for phrase, nodes in groups.items()]
 
 
 def payee_text(payee: PayeeProposed) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -32,6 +33,7 @@ from cluster.protocol.messages.states import ChangeState, Stage, StoreState
 if TYPE_CHECKING:
     from assent._client.status.cluster_status import ClusterStatus, NodeReport
     from assent._device.monitoring.client_store import ClientStore
+    from cluster.admin.pending import PayeeProposed
 
 __all__ = ["status"]
 
@@ -74,7 +76,9 @@ def status(call: Call) -> None:
         case _:
             node = Node(datadir).status()
             routed, rows = _routed_beside(datadir)
-            _print_with_service(call.output, datadir, to_builtins(node) | routed, [*_lines(node), *rows])
+            proposals = Node(datadir).payees()
+            facts = to_builtins(node) | routed | {"proposals": proposals}
+            _print_with_service(call.output, datadir, facts, [*_lines(node, proposals), *rows])
 
 
 def _print_client(call: Call, datadir: DataDir) -> None:
@@ -250,7 +254,7 @@ def _channel_lines(facts: NodeStatus, wallet: str) -> list[str]:
     return [line for member in facts.channels if member.wallet == wallet for line in channel_lines(member)]
 
 
-def _lines(facts: NodeStatus) -> list[str]:
+def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = ()) -> list[str]:
     rows, store = _head_lines(facts), facts.state_store
     rows += [] if store is None else [_store_line(store)]
     rows += _chain_lines(facts)
@@ -279,6 +283,7 @@ def _lines(facts: NodeStatus) -> list[str]:
         change.state in {ChangeState.PENDING, ChangeState.CONSENTED} for change in facts.policy_changes
     )
     rows += [f"  looser policies that wait: {open_changes} (assent policy changes)"] if open_changes else []
+    rows += map(_proposal_line, proposals)
     rows += [warning(f"  {facts.clocks_say}")] if facts.clocks_say else []
     rows += [f"  {name}: {one_line(str(section))}" for name, section in (facts.features or {}).items()]
     rows += [alarm(f"  RESTART NEEDED: {facts.missing_code}")] if facts.missing_code else []
@@ -286,6 +291,14 @@ def _lines(facts: NodeStatus) -> list[str]:
     if facts.clock_in_doubt and not facts.clock_off_ms:
         rows.append(warning("  the clock is in doubt: no budget is given back before `assent clock confirm`"))
     return rows + _message_lines(facts)
+
+
+def _proposal_line(proposal: PayeeProposed) -> str:
+    from assent.cli.entry_rows import lacking_at
+    from cluster.admin.payee_views import title_of
+
+    name = f" ({one_line(proposal.name)})" if proposal.name else ""
+    return warning(f"  {title_of(proposal)}{name}: {'; '.join(lacking_at(proposal))} (assent pending)")
 
 
 def _head_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:

@@ -65,7 +65,7 @@ def inbox_at_approver(connection: PersonConnection, progress: Progress) -> Appro
         if connection.person.name not in request.approvals.refused:
             (pending if _waits_for(request, connection.person.name) else others).append(request)
     for payee in list_payees(connection):
-        if payee.can:
+        if payee.can or payee.open_at:
             (pending if payee.is_asked else others).append(payee)
     for proposal in changes.changes:
         if proposal.can:

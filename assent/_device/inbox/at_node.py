@@ -63,8 +63,9 @@ def waiting_parts(node: Node, request: RequestShown) -> list[RequestShown]:
 
 
 def is_open(proposal: ChangeShown | PayeeProposed) -> bool:
-    """Return True if the owner can cancel a proposal, or if it is a looser policy that still waits."""
-    return "cancel" in (proposal.can or ()) or (isinstance(proposal, ChangeShown) and proposal.is_announced)
+    """Return True if the owner can cancel a proposal, or if any node's part of it is open."""
+    is_waiting = proposal.is_announced if isinstance(proposal, ChangeShown) else bool(proposal.open_at)
+    return is_waiting or "cancel" in (proposal.can or ())
 
 
 def find_at_node(node: Node, typed: str) -> Found[Matter | MemberChange]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.entry_rows import lacking_at
 from assent.cli.owner import confirm, owner_signer
 from assent.events import Level
 from assent.node import Node
@@ -56,7 +57,8 @@ def policy_amounts(call: Call, *, pairs: tuple[str, ...], wallet: str, yes: bool
     if any(it.state in {"pending", "unknown"} for it in proposal.nodes) or proposal.state != "in-force":
         output.give(proposal, proposal.id)
         raise proposal_waits(proposal)
-    output.give(proposal, output.styled(f"in force: {proposal.id}", Level.APPROVAL))
+    line = "; ".join([f"in force: {proposal.id}", *lacking_at(proposal)])
+    output.give(proposal, output.styled(line, Level.APPROVAL))
 
 
 def _table(shown: AmountsShown) -> str:

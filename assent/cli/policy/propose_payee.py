@@ -6,6 +6,7 @@ from assent._client.approver.payees import propose_payee
 from assent._device.policies.allow_payee import Payee, PayeeAllowed
 from assent._device.policies.propose_payee import proposal_waits, propose_at_node
 from assent.cli.call import Call
+from assent.cli.entry_rows import lacking_at
 from assent.cli.owner import confirm, owner_signer
 from assent.cli.people import as_person
 from assent.events import Level
@@ -29,4 +30,5 @@ def propose_to_all(call: Call, payee: Payee, wallet: str, node: Node | None, *, 
     if not result.in_force:
         call.output.give(result, proposal.id)
         raise proposal_waits(proposal)
-    call.output.give(result, call.output.styled(f"allowed: {payee.typed}", Level.APPROVAL))
+    line = "; ".join([f"allowed: {payee.typed}", *lacking_at(proposal)])
+    call.output.give(result, call.output.styled(line, Level.WARNING if proposal.open_at else Level.APPROVAL))
