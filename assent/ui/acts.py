@@ -121,6 +121,10 @@ class ListProposals(AboutWallet, frozen=True, tag="payee-proposals"):
     """List the open proposals of payees."""
 
 
+class ListUpgrades(AboutWallet, frozen=True, tag="upgrades"):
+    """List the newer ready policies that fit this node's."""
+
+
 class NewPayee(AboutWallet, frozen=True):
     """A payee as it was typed."""
 
@@ -142,7 +146,7 @@ class ProposePayee(NewPayee, frozen=True, tag="propose-payee"):
     secret: Short = ""
 
 
-AboutProposals = ListProposals | CheckPayee | ProposePayee
+AboutProposals = ListProposals | ListUpgrades | CheckPayee | ProposePayee
 
 
 class Batch(AboutWallet, frozen=True):

@@ -204,6 +204,8 @@ class Dashboard:
                 return policy_facts(self._treasurer.policies(act.wallet))
             case acts.ListProposals():
                 return self._proposing.open(act.wallet)
+            case acts.ListUpgrades():
+                return self._proposing.upgrades(act.wallet)
             case acts.CheckPayee():
                 return self._proposing.check(act)
             case acts.ProposePayee():
@@ -270,6 +272,8 @@ class Dashboard:
                 for one in (*opens["open"], *pending["pending"])
             ]
             matters += [opens.get("left_out"), pending.get("left_out")]
+            proposals: Any = self._seat.ask({"do": "payees"}, None)["payees"]
+            matters += [(one["id"], one["consents"], one["nodes"]) for one in proposals]
             waiting = len(pending["pending"]) + len(pending.get("left_out", ()))
             waiting += sum(change["needs_answer"] for change in changes)
         if not wallets and self._client is not None:

@@ -11,6 +11,7 @@ from assent._client.approver import payees as approver
 from assent._device.policies.allow_payee import Payee, parse_payee
 from assent._device.policies.policies import policy_for
 from assent._device.policies.propose_payee import propose_at_node, takes_proposals
+from assent._device.policies.upgrade import offered_upgrades
 from assent.ui.acts import NewPayee
 from assent.ui.node_seat import NodeSeat
 from assent.ui.passphrase import Owner
@@ -42,6 +43,11 @@ class Proposing:
             found, can_propose = [], False
         proposals = [proposal for proposal in found if proposal.wallet in (None, wallet)]
         return {"proposals": to_builtins(proposals), "can_propose": can_propose}
+
+    def upgrades(self, wallet: str) -> Facts:
+        """Return the newer ready policies that fit this device's node. Those of earlier releases take no proposals."""
+        found = offered_upgrades(self.seat, wallet) if isinstance(self.seat, NodeSeat) else []
+        return {"upgrades": to_builtins(found)}
 
     def check(self, act: NewPayee) -> Facts:
         """Return the address and the name as they would be proposed. Raise UsageError for the field that is wrong."""

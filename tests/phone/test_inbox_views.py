@@ -7,13 +7,13 @@ from cluster.io.settings.payee_files import with_payee_lists
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
-from cluster.signer.node.owner_commands import PolicyProposed
+from cluster.signer.node.owner_commands import Freeze, PolicyProposed
 from taproot import Network
 
 
 def listing(*entries):
     lines = "".join(f"    - {entry}\n" for entry in ("own", *entries))
-    policy = SOLO.replace("change: {cooldown", "change: {nodes: [role1], payees: friends, cooldown")
+    policy = SOLO.replace("change: {cooldown", "change: {nodes: [role1], cooldown")
     return policy.replace("    - own\n", lines, 1)
 
 
@@ -188,3 +188,37 @@ def test_a_payee_that_is_added_already_leads_to_its_removal(handler, looked):
     at.phone.press("Remove this payee")
     at.phone.sees("Remove this payee?")
     assert addresses(at.phone) == [ACME] and "Acme" in at.phone.text
+
+
+def test_a_lower_limit_stays_in_view_until_the_other_devices_have_it(handler, looked):
+    at = handler()
+    phone = at.phone
+    at.worker.goes_on(lambda: at.world.stop("offline"))
+    for step in ("Settings", "Limits", "Change limits"):
+        phone.press(step)
+    phone.type("Largest payment", "50000")
+    phone.press("Review the change")
+    phone.press("Propose to all devices")
+    phone.sees("phone proposes other amounts")
+    phone.press("Done")
+    for view, steps in (("home", ()), ("limits", ("Settings", "Limits"))):
+        for step in steps:
+            phone.press(step)
+        phone.at(view)
+        for text in ("are in force on “phone”", "It still waits on “home”", "Not confirmed by “offline”"):
+            phone.reads(text)
+        looked(phone, f"lowered-{view}")
+
+
+def test_a_frozen_wallets_banner_names_the_devices_that_have_not_confirmed(handler, looked):
+    at = handler()
+
+    def freeze():
+        at.world.stop("offline")
+        at.world.answer("phone", Freeze(at.wallet.wallet_id, 3_600_000))
+        at.world.run(ms=6_000)
+
+    at.worker.goes_on(freeze)
+    at.phone.reads("“savings” is frozen")
+    at.phone.reads("The freeze is not confirmed by “offline”.")
+    looked(at.phone, "frozen-unconfirmed")

@@ -48,3 +48,6 @@ def test_an_owner_proposes_amounts_and_a_treasurer_consents(company, opens):  # 
     look(anna, "amounts-treasurer")
     confirms(anna, "anna")
     eventually(lambda: "anna" in company.desk("home").ask("payees")["payees"][0]["consents"])
+    anna.press("Rules")
+    anna.reads("office proposes other amounts")
+    look(anna, "amounts-under-rules")

@@ -11,7 +11,7 @@ import { changeBanner, releaseNotice } from "../views/members.mjs";
 import { openProposals } from "../views/proposal.mjs";
 import { frozenBanner } from "../views/safety.mjs";
 import { STEP } from "../views/waiting.mjs";
-import { ago, firstDevice, moment, names, visible } from "../words.mjs";
+import { ago, firstDevice, moment, names, quoted, visible } from "../words.mjs";
 import { budgetsCard } from "./budgets.mjs";
 import { chart } from "./chart.mjs";
 import { devicesCard } from "./devices.mjs";
@@ -55,7 +55,9 @@ function frozen(app, status) {
   const own = status.wallets.map((one) => frozenBanner(app, status, one)).filter(Boolean);
   const devices = app.condition.devices.filter((one) => one.is_frozen).map(({ name }) => visible(name));
   if (own.length || !devices.length || app.state.role !== "person") return own;
-  return banner("frozen", t("desk.frozen", { names: names(devices) }), t("desk.frozen.text"), () => app.go("members"));
+  const others = app.condition.devices.filter((one) => !one.is_frozen).map(({ name }) => quoted(name));
+  const text = [t("desk.frozen.text"), others.length > 0 && t("home.frozen.unconfirmed", { names: names(others) })].filter(Boolean).join(" ");
+  return banner("frozen", t("desk.frozen", { names: names(devices) }), text, () => app.go("members"));
 }
 
 function spans(app) {

@@ -1,6 +1,7 @@
 // The known payees: their names, whole addresses, and what this device's rules say of them.
 import { address, button, card, command, el, field, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
+import { upgradeCard } from "../views/limits.mjs";
 import { matchesQuery, nodePolicies } from "../views/node-rules.mjs";
 import { proposalTitle, standing } from "../views/payee-proposal.mjs";
 import { removeButton } from "../views/remove-payee.mjs";
@@ -53,16 +54,25 @@ function proposals(app) {
 const proposalsCard = (app, open) => open.length > 0 && card(
   el("h2", {}, t("desk.payees.proposed")),
   table([["name", "desk.column.payee"], ["long", "desk.entry.address"], ["long", "desk.column.status"], ["act", "desk.payees.column.proposal"]], open.map((one) => [
-    [el("bdi", {}, quoted(one.name)), el("small", {}, one.kind === "payee" ? t("desk.request.by", { name: visible(one.proposer) }) : proposalTitle(one))],
+    [one.name ? el("bdi", {}, quoted(one.name)) : el("span", { class: "soft" }, t("desk.payees.unnamed")), el("small", {}, one.kind === "payee" ? t("desk.request.by", { name: visible(one.proposer) }) : proposalTitle(one))],
     one.addresses.map(address),
     standing(one).map((line) => el("p", { class: "soft" }, line)),
     button(t(one.is_asked ? "desk.request.review" : "desk.request.show"), () => app.go("proposal", { id: one.id }), one.is_asked ? "small" : "quiet small"),
   ])));
 
+let newer = {};
+
+// Ready rules of an earlier release take no proposals until they are upgraded.
+function upgradeOffer(app) {
+  const { wallet } = app;
+  app.chores.every(60_000, `upgrades ${wallet}`, async () => { newer = { ...(await app.phone.act("upgrades", { wallet })), wallet }; });
+  return newer.wallet === wallet && newer.upgrades.length > 0 && upgradeCard(app, wallet, newer.upgrades);
+}
+
 // Where a payee is added, if this device cannot propose one.
 function whoAdds(app, { can_propose: canPropose, fault }) {
   if (app.state.role === "viewer") return el("small", {}, t("desk.payees.add.elsewhere"));
-  if (canPropose === false) return [el("small", {}, t("desk.payees.add.terminal")), command(t("desk.payees.add.command"))];
+  if (canPropose === false) return [upgradeOffer(app), el("small", {}, t("desk.payees.add.terminal")), command(t("desk.payees.add.command"))];
   return fault && el("small", {}, t("desk.payees.add.not-now"), " ", fault);
 }
 

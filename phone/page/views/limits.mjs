@@ -8,7 +8,7 @@ import { clock } from "./clock.mjs";
 import { grantList } from "./grants.mjs";
 import { actionWords, figureLabel, figureOf, labelOf, quantity, tierTitle } from "./limit-words.mjs";
 import { amountList, warningList } from "./payee-proposal.mjs";
-import { proposalBanner, waitingChanges } from "./proposal.mjs";
+import { waitingChanges } from "./proposal.mjs";
 import { bullets, technical } from "./technical.mjs";
 
 function usage(limit, { whose, left, exhausted, more_in_ms: more }) {
@@ -67,7 +67,7 @@ const tierCard = (app, found, tier) => card(
 const isSet = (tier) => tier.name || tier.limits.some((limit) => limit.limit !== null);
 
 // There are several if this device's policy does not tell the set-up or the spare.
-function upgrade(app, wallet, upgrades) {
+export function upgradeCard(app, wallet, upgrades) {
   const hasSpares = (one) => upgrades.some((other) => other !== one && other.set_up === one.set_up);
   const label = (one) => t(upgrades.length === 1 ? "limits.upgrade.review" : `limits.upgrade.${hasSpares(one) ? "spare" : "set-up"}`, { kind: one.set_up, name: one.spare });
   const dropped = [...new Set(upgrades.flatMap((one) => one.dropped))];
@@ -84,8 +84,7 @@ export async function limits(app, { wallet }) {
     return { title: t("devices.no-rules"), lead: t("devices.no-rules.text"), back: app.back, acts: [button(t("devices.give-rules"), () => app.go("change", { wallet }))] };
   }
   const found = await app.ask({ do: "limits", wallet }), all = found.tiers.flatMap((tier) => tier.limits);
-  const { upgrades } = app.state.desk ? { upgrades: [] } : await app.phone.act("upgrades", { wallet });
-  const { payees: proposed = [] } = await app.ask({ do: "payees" });
+  const { upgrades } = await app.phone.act("upgrades", { wallet });
   const own = grants.filter((one) => one.wallet === wallet), tiers = found.tiers.filter(isSet);
   return {
     title: t("limits.title"),
@@ -93,9 +92,8 @@ export async function limits(app, { wallet }) {
     back: app.back,
     body: [
       await clock(app, t(status.budgets_await_date ? "clock.budgets" : "limits.clock")),
-      waitingChanges(app, status.policy_changes, wallet),
-      proposed.filter((one) => one.kind === "amounts" && [wallet, null].includes(one.wallet)).map((one) => proposalBanner(app, one)),
-      upgrades.length > 0 && upgrade(app, wallet, upgrades),
+      await waitingChanges(app, status.policy_changes, wallet),
+      upgrades.length > 0 && upgradeCard(app, wallet, upgrades),
       !found.receive_only && all.some((limit) => limit.field) && button(t("limits.edit"), () => app.go("edit-limits", { wallet }), "no"),
       tiers.length > 1 && el("p", { class: "soft" }, t("limits.order")),
       !found.receive_only && tiers.some(isShared) && el("p", { class: "soft" }, t("limits.own-count")),

@@ -4,6 +4,7 @@ import { t } from "../text.mjs";
 import { firstDevice, grouped, names, quoted, short, visible } from "../words.mjs";
 import { destination } from "./destinations.mjs";
 import { ruleParts } from "./policy.mjs";
+import { waitingChanges } from "./proposal.mjs";
 import { removeButton } from "./remove-payee.mjs";
 import { technical } from "./technical.mjs";
 
@@ -37,16 +38,17 @@ const groupCard = (group) => !group.is_too_large && card(
   el("div", { class: "line" }, el("h2", {}, t("node-rules.of", { names: names(group.nodes) })), group.digest && el("code", {}, short(group.digest))),
   ruleParts(group.sentences), written(t("node-rules.text"), group.text), written(t("node-rules.base"), group.base));
 
-function rulesView(read) {
+async function rulesView(app, wallet, read) {
   const { found, fault } = read;
+  const { policy_changes: changes = [] } = await app.ask({ do: "status" }); // this fails on a locked phone, which must not show the last answer
   return {
     title: t("node-rules.title"),
     lead: found && found.groups.length > 0 ? t("node-rules.lead", { needed: found.threshold }) : "",
-    body: [gaps(read), found ? found.groups.map(groupCard) : card(waiting(fault))],
+    body: [await waitingChanges(app, changes, wallet), gaps(read), found ? found.groups.map(groupCard) : card(waiting(fault))],
   };
 }
 
-export const nodeRules = (app) => rulesView(nodePolicies(app));
+export const nodeRules = (app) => rulesView(app, app.wallet, nodePolicies(app));
 nodeRules.live = true;
 
 export const useLine = (use) => el("p", { class: "soft" },
@@ -83,8 +85,7 @@ function payeesCard(app, found) {
 
 // A phone has no view of payees, so they follow the rules.
 export async function rulesAndPayees(app, { wallet }) {
-  await app.ask({ do: "status" }); // this fails on a locked phone, which must not show the last answer
-  const read = nodePolicies(app, wallet), view = rulesView(read);
+  const read = nodePolicies(app, wallet), view = await rulesView(app, wallet, read);
   const isAnyRead = read.found && read.found.groups.some(({ digest }) => digest);
   const remove = button(t("removal.title"), () => app.go("remove-payee"), "no");
   return { ...view, back: app.back, body: [...view.body, isAnyRead && payeesCard(app, read.found), remove] };

@@ -26,30 +26,44 @@ function removalStanding(matter) {
   ].filter(Boolean);
 }
 
+// A sentence about the devices that have signed one of these states, or false if none has.
+function about(matter, key, ...states) {
+  const found = nodesIn(matter, ...states);
+  return found.length > 0 && t(key, { names: names(found) });
+}
+
 // Who must still act on a proposal, and by when.
-export function standing(matter) {
-  const { kind, state, missing, nodes, is_asked: isAsked, expires_at_ms: expiresMs, takes_effect_at_ms: dueMs } = matter;
-  if (kind === "payee-removal") return removalStanding(matter);
-  // Lower amounts hold at once on the proposer's device, and may still wait on the others.
-  const isPartly = kind === "amounts" && state === "in-force" && nodesIn(matter, "pending").length > 0;
-  if (state !== "pending" && !isAsked && !isPartly) {
-    // A device that was off, or whose rules differ, still signs by the old amounts.
-    const isEverywhere = nodes.every((one) => one.state === "in-force");
-    if (kind === "amounts" && state === "in-force" && !isEverywhere) return [t("amounts.partly", { names: names(nodesIn(matter, "in-force")) })];
-    // An owner's refusal may bind only their own device.
-    const others = nodesIn(matter, "pending", "in-force");
-    return [t(`proposed.${kind}.${state === "in-force" ? "in-force" : others.length ? "elsewhere" : "ended"}`, { names: names(others) })];
-  }
-  if (nodes.every((node) => node.state === "unknown")) return [t("payee.unheard", { time: moment(expiresMs) })];
+function remainingSteps({ missing, nodes, expires_at_ms: expiresMs, takes_effect_at_ms: dueMs }) {
   return [
-    isPartly && t("amounts.partly", { names: names(nodesIn(matter, "in-force")) }),
     missing.length > 0 ? t("payee.missing", { names: names(missing.map(visible)), time: moment(expiresMs) }) : t("payee.agreed"),
     dueMs > Date.now() && !nodes.some((one) => one.why === "at-once") && t("payee.due", { time: moment(dueMs) }),
+  ];
+}
+
+// How a proposal stands. It counts as in force only on the devices that have signed that, and the others are named.
+export function standing(matter) {
+  const { kind, state, nodes } = matter, say = (key, ...states) => about(matter, key, ...states);
+  if (kind === "payee-removal") return removalStanding(matter);
+  const areAll = (wanted) => nodes.every((one) => one.state === wanted), ended = t(`proposed.${kind}.ended`);
+  const silent = say("proposed.silent", "unknown"), waits = say("proposed.waits", "pending");
+  // An owner's refusal may bind only their own device.
+  if (["cancelled", "expired", "removed"].includes(state) && !matter.is_asked) {
+    return [say(`proposed.${kind}.elsewhere`, "pending", "in-force") || ended, silent].filter(Boolean);
+  }
+  if (areAll("unknown")) return [t("payee.unheard", { time: moment(matter.expires_at_ms) })];
+  if (areAll("in-force")) return [t(`proposed.${kind}.in-force`)];
+  const partly = say(`proposed.${kind}.partly`, "in-force");
+  return [
+    partly || (!waits && !silent && ended),
+    waits,
+    ...(waits ? remainingSteps(matter) : []),
+    (partly || waits || silent) && say(`proposed.${kind}.not-on`, "cancelled", "expired", "not-taken", "removed"),
+    silent,
   ].filter(Boolean);
 }
 
 // The devices' own words on how each of them stands.
-export const atNodes = (matter) => bullets((matter.at_nodes ?? []).map((line) => el("bdi", {}, technical(line))));
+const atNodes = (matter) => bullets((matter.at_nodes ?? []).map((line) => el("bdi", {}, technical(line))));
 
 export const addressList = (addresses) => el("ul", { class: "list places" }, addresses.map((to) => el("li", {}, destination(to))));
 
@@ -65,26 +79,25 @@ export const warningList = (warnings = []) => warnings.map((warning) => notice("
 function nodeState(kind, { state, why, missing, takes_effect_at_ms: dueMs }) {
   if (kind === "payee-removal" && why === "unchanged") return t("removal.node.unchanged");
   if (kind === "payee-removal") return t(`removal.node.${["in-force", "unknown", "pending"].includes(state) ? state : "listed"}`);
+  if (why === "no-list") return t("payee.node.no-list");
   if (state !== "pending") return t(`amounts.node.${["in-force", "unknown"].includes(state) ? state : "ended"}`);
-  if (["last-approval", "at-once"].includes(why)) return t("amounts.node.asks");
+  if (["starts-wait", "last-approval", "at-once"].includes(why)) return t("amounts.node.asks");
   if (missing.length > 0) return t("amounts.node.missing");
   if (!(dueMs > Date.now())) return t("amounts.node.waits");
   return t(why === "asks-later" ? "amounts.node.asks-later" : "amounts.node.due", { time: moment(dueMs) });
 }
 
-function devices(app, matter) {
-  if (matter.kind !== "payee") {
-    return card(el("h2", {}, t("proposed.devices")), facts(matter.nodes.map((one) => [visible(one.node), nodeState(matter.kind, one)])), details(atNodes(matter)));
-  }
-  const report = [matter.tiers?.length > 0 && el("p", {}, t("payee.tiers", { names: names(matter.tiers.map((tier) => quoted(tierTitle(tier)))) })), atNodes(matter)];
-  const isPlain = matter.nodes.every((node) => node.state === "pending") && (app.state.desk || app.state.role !== "node");
-  return isPlain ? details(report) : card(report);
-}
+export const onEachDevice = (matter) => card(
+  el("h2", {}, t("proposed.devices")),
+  facts(matter.nodes.map((one) => [visible(one.node), nodeState(matter.kind, one)])),
+  matter.tiers?.length > 0 && el("p", {}, t("payee.tiers", { names: names(matter.tiers.map((tier) => quoted(tierTitle(tier)))) })),
+  details(atNodes(matter)));
 
 // When a phone asks its owner. After the cooldown they must read who has timed it.
-function ownTurn(matter, own) {
+function ownTurn(app, matter, own) {
   if (own?.state !== "pending") return false;
   if (own.why === "at-once") return notice("good", t("proposed.at-once"));
+  if (own.why === "starts-wait") return notice("info", t(app.state.desk ? "proposed.starts-wait" : "proposed.starts-wait.phone"));
   if (own.why === "asks-later") return notice("wait", t("proposed.asks-later"));
   const timers = matter.timed_by?.length ? names(matter.timed_by.map(quoted)) : t("proposed.this-device");
   return own.why === "last-approval" && notice("warn", t("proposed.last-approval", { names: timers, time: moment(matter.made_at_ms) }));
@@ -114,8 +127,8 @@ export function payeeProposal(app, matter, answer) {
       card(kind === "amounts" ? amountList(matter.amounts) : [addressList(matter.addresses), claim("places.claim", matter.name)],
         facts([[t("spend.wallet"), matter.wallet], [t("payee.consents"), names(matter.consents.map(visible))]])),
       mayConsent && kind === "payee" && notice("warn", t("payee.verify")),
-      ownTurn(matter, own),
-      devices(app, matter),
+      ownTurn(app, matter, own),
+      onEachDevice(matter),
     ],
     acts: [
       mayConsent && button(t("do.approve"), answer(true), "yes key"),

@@ -65,7 +65,7 @@ export async function policy(app, { wallet }) {
     lead: t("rules.lead"),
     back: app.back,
     body: [
-      waitingChanges(app, changes, wallet),
+      await waitingChanges(app, changes, wallet),
       card(ruleParts(found.sentences)),
       details(facts([
         [t("rules.version"), t("rules.version.since", { version: found.version, day: day(found.since_ms) })],

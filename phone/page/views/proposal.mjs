@@ -10,15 +10,17 @@ import { fileChooser, reviewedFiles } from "./payee-files.mjs";
 import { isToAll, payeeProposal, proposalTitle, standing } from "./payee-proposal.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
-const isOpen = (one) => one.can?.length || one.is_undelivered || one.is_announced;
+const isOpen = (one) => one.open_at?.length || one.can?.length || one.is_undelivered || one.is_announced;
 
 const undelivered = ({ kind, state, node: name }) => (kind === "policy-change" && state === "cancelled" ? t("proposal.stop-undelivered", { name }) : t("proposal.undelivered"));
 
+// The proposals to all devices that are open on any of them. A stopped node lists none.
+const toAll = async (app) => (await app.ask({ do: "payees" }).catch(() => ({}))).payees ?? [];
+
 // The payees and changes of rules that are open, but do not wait for this device.
 export async function openProposals(app, status, pending) {
-  const { payees = [] } = await app.ask({ do: "payees" }).catch(() => ({})); // a stopped node lists none
   const isListed = (one) => isOpen(one) && !pending.some(({ id }) => id === one.id);
-  return [...payees, ...status.policy_changes ?? []].filter(isListed);
+  return [...await toAll(app), ...status.policy_changes ?? []].filter(isListed);
 }
 
 function payeeBanner(app, matter) {
@@ -45,9 +47,9 @@ export function proposalBanner(app, matter) {
   return banner(isAsked ? "asks" : own ? "wait" : "warn", t(key, { name: matter.node ?? "" }), matter.is_undelivered ? undelivered(matter) : text, () => app.go("proposal", { id: matter.id }));
 }
 
-// The banners for every device's waiting change to a wallet's rules.
-export const waitingChanges = (app, changes, wallet) =>
-  changes.filter((one) => isOpen(one) && [wallet, null].includes(one.wallet)).map((one) => proposalBanner(app, one));
+// The banners for what may still change a wallet's rules on some device: `changes`, and the proposals to all.
+export const waitingChanges = async (app, changes, wallet) =>
+  [...changes, ...await toAll(app)].filter((one) => isOpen(one) && [wallet, null].includes(one.wallet)).map((one) => proposalBanner(app, one));
 
 const copy = (app, { wallet }) => ({
   title: t("backup.title", { wallet }),

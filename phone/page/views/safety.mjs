@@ -1,7 +1,7 @@
 // Freezes wallets on this device or on all devices, says who can still sign, and explains recovery.
 import { banner, button, card, command, confirmed, el, facts, folded, notice, row, rows } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { day, firstDevice, length, moment } from "../words.mjs";
+import { day, firstDevice, length, moment, names, quoted } from "../words.mjs";
 import { hasChannels } from "./channels.mjs";
 
 const DAY_MS = 24 * 3_600_000, FREEZE_MS = 3 * DAY_MS, ONCE_IN_MS = 30 * DAY_MS;
@@ -66,8 +66,10 @@ function ownFreeze({ frozen_by: holds = [], frozen_by_owner: isByOwner }) {
 
 // The banner of the home view. It must not call a wallet frozen that can still pay.
 export function frozenBanner(app, status, wallet) {
-  const { isBlocked, count } = freezeOf(status, wallet), key = isBlocked ? "home.frozen" : wallet.frozen ? "home.frozen-here" : "home.partly-frozen";
-  const text = [wallet.frozen && ownFreeze(wallet), t(`${key}.lead`)].filter(Boolean).join(" ");
+  const { isBlocked, count, devices } = freezeOf(status, wallet), key = isBlocked ? "home.frozen" : wallet.frozen ? "home.frozen-here" : "home.partly-frozen";
+  const unfrozen = devices.filter(([, isFrozen]) => !isFrozen).map(([name]) => (name === t("safety.this") ? app.state.name : name));
+  const unconfirmed = unfrozen.length > 0 && t("home.frozen.unconfirmed", { names: names(unfrozen.map(quoted)) });
+  const text = [wallet.frozen && ownFreeze(wallet), t(`${key}.lead`), unconfirmed].filter(Boolean).join(" ");
   return count > 0 && banner(isBlocked ? "frozen" : "warn", t(key, { wallet: wallet.name }), text, () => app.go("safety"));
 }
 

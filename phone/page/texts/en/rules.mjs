@@ -85,7 +85,7 @@ export default {
   "limits.why.counts": "Payments of every kind use up a part, and so do their fees.",
 
   "limits.upgrade": "Newer rules are available",
-  "limits.upgrade.text": "They allow less for fees without asking, and ask you instead of refusing when fees are very high. Your payees are kept.",
+  "limits.upgrade.text": "With them, one proposal adds a payee on all devices. The review shows all that changes. Your payees are kept.",
   "limits.upgrade.drops": "They would drop these rules of yours:",
   "limits.upgrade.review": "Review the new rules",
   "limits.upgrade.set-up": "Review them for a {kind} wallet",

@@ -30,6 +30,7 @@ export default {
   "home.asks.lead": "Approve or refuse it within {length}.",
   "home.frozen": "“{wallet}” is frozen",
   "home.frozen.lead": "Too few devices are left to sign a payment. You can still receive.",
+  "home.frozen.unconfirmed": "The freeze is not confirmed by {names}.",
   "home.frozen.until": "This device stays frozen until {time}, and nobody can end that earlier.",
   "home.frozen.until-both": "This device stays frozen until {time}, and then until you unfreeze it.",
   "home.frozen-here": "“{wallet}” is frozen on this device",
