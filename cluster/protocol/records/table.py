@@ -52,6 +52,7 @@ from cluster.protocol.records.heads import (
     QuarantineRecord,
 )
 from cluster.protocol.records.held import SessionRecord, WalletHeld
+from cluster.protocol.records.holds import HoldRestored, HoldSettled, PolicyAmended
 from cluster.protocol.records.journal import (
     AddressRecord,
     AnswerRecord,
@@ -192,6 +193,9 @@ KINDS: dict[str, type[Body]] = {
     "notice": NoticeRecord,
     "frozen": FrozenRecord,
     "thawed": ThawedRecord,
+    "hold-restored": HoldRestored,
+    "hold-settled": HoldSettled,
+    "policy-amended": PolicyAmended,
     "drill-signed": DrillSigned,
     "drill-passed": DrillPassed,
     "freeze-issued": FreezeIssued,
