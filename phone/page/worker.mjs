@@ -25,7 +25,10 @@ const greet = (challenge) => taken(phone.greet(challenge));
 const line = new Line({
   greet,
   message: (message) => phone.receive(message).catch(stop),
-  up: (up, unknown) => tell("line", { up, unknown }),
+  up: (up, unknown) => {
+    if (up) phone.connected();
+    tell("line", { up, unknown });
+  },
 });
 // The second coordinator's gateway carries only messages, and the page shows nothing of it.
 const otherLine = new Line({
@@ -67,9 +70,13 @@ function stop(error) {
   console.error(String(error?.type ?? error?.name ?? "stopped"));
   tell("locked");
 }
+// The owner may close the app on any screen, so no view starts this. Nothing waits for the gateway's answer.
+const keepCopy = () => void phone.keep_if_due().catch(stop);
+
 async function turn() {
   try {
     const ms = await phone.tick();
+    keepCopy();
     if (!stopped) setTimeout(turn, ms);
   } catch (error) {
     stop(error);
@@ -89,6 +96,7 @@ onmessage = async ({ data: { serial, act, secret, passkey, ...args } }) => {
     await loaded;
     const { reply, ...failed } = JSON.parse(await phone.act(act, JSON.stringify(args), secret, passkey));
     secret?.fill(0);
+    if (secret) keepCopy();
     if (reply?.passkey !== undefined) reply.passkey = unhex(reply.passkey);
     if (failed.error === undefined) postMessage({ serial, reply: act === "state" ? await state(reply) : reply });
     else postMessage({ ...failed, serial });

@@ -77,7 +77,7 @@ class Worker:
             "state": lambda: {**MEMBER, "passkey": self.passkey},
             "live": lambda **_: {},
             "lock": dict,
-            "keep": dict,
+            "check-kept": dict,
             "follow": dict,
             "bell": lambda: {"where": "", "ticket": ""},
             "upgrades": lambda **_: {"upgrades": []},

@@ -62,5 +62,7 @@ def test_the_seed_phrase_gives_the_app_a_new_key_and_restores_it_on_another_phon
         pastes(phone, json.loads(held.devices.run("home", "phone", "link", "phone", "--json").stdout)["code"])
         phone.type("Seed phrase", " ".join(held.words))
         phone.press("Restore this phone")
-        phone.sees("savings", STARTS_S)
+        phone.at("restored", STARTS_S)
+        phone.press("Keep these limits")
+        phone.sees("savings")
         phone.reads("Connected")

@@ -225,6 +225,7 @@ class Life:
 
     def goes_on(self, amount):
         """Pay with a restored phone, which waits ten seconds for the stopped `offline` to object."""
+        self.phone.press("Keep these limits")
         self.phone.at("home")
         self.look("restored")
         self.pays(amount)

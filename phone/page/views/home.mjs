@@ -18,8 +18,8 @@ import { memberNews } from "./members.mjs";
 import { nodeAlarmNotices, rescueNotice } from "./node-alarms.mjs";
 import { ringNotice } from "./notifications.mjs";
 import { openProposals, proposalBanner } from "./proposal.mjs";
+import { restoredBanner } from "./restored.mjs";
 import { frozenBanner } from "./safety.mjs";
-import { keepCopy } from "./shares.mjs";
 import { precedents } from "./spend.mjs";
 import { moreButton, waiting } from "./waiting.mjs";
 
@@ -62,8 +62,8 @@ const paperBanner = (app) => ["skipped", "unknown"].includes(app.state.paper) &&
   banner("warn", t(`home.paper.${app.state.paper}`), t("home.paper.lead"), () => app.go("paper"));
 
 // A phone's tasks after every start, and the warnings to show if they fail.
-function upkeep(app, members) {
-  const unkept = keepCopy(app, members);
+async function upkeep(app) {
+  const unkept = await app.phone.act("check-kept").then(() => "", (error) => error.message);
   // A gateway that refuses this phone may belong to a coordinator that joined while the phone was away.
   if (unkept) app.chores.every(60_000, "follow", () => app.phone.act("follow"));
   const unrung = app.chores.every(3_600_000, "ring", () => subscribe(app.phone));
@@ -127,6 +127,7 @@ export async function home(app, _args, isOld) {
         rescueNotice(app),
         alarms.map((one) => alarmBanner(app, one)),
         await nodeAlarmNotices(app, members),
+        restoredBanner(app, status),
         [...pending, ...changes].map((one) => waitingBanner(app, one)),
         moreButton(app, leftOut.length),
         memberNews(app, members),
@@ -136,7 +137,7 @@ export async function home(app, _args, isOld) {
         leafWarnings(held),
         deviceTroubles(app, status),
         channelBanners(app, lightning),
-        !app.state.desk && !app.state.rescuer && upkeep(app, members),
+        !app.state.desk && !app.state.rescuer && (await upkeep(app)),
         linkBanner(app, held && wallet.name),
         paperBanner(app),
         ringNotice(app),

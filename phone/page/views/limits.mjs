@@ -54,7 +54,7 @@ const wholeWallet = ({ t: needed, n, evil }, tier) => folded(t("limits.whole"),
 // A limit on fees is folded away until it is nearly used up.
 const isMinor = (limit) => limit.measure === "fees" && limit.usage.every(({ left }) => left > limit.part / 5);
 
-const tierCard = (app, found, tier) => card(
+export const tierCard = (app, found, tier) => card(
   heading(tier),
   tier.limits.filter((limit) => !isMinor(limit)).map(shown),
   outcomes(app, tier),
@@ -64,7 +64,7 @@ const tierCard = (app, found, tier) => card(
     isShared(tier) && wholeWallet(found, tier),
     tier.limits.some(isMinor) && folded(t("limits.fees"), tier.limits.filter(isMinor).map(shown))));
 
-const isSet = (tier) => tier.name || tier.limits.some((limit) => limit.limit !== null);
+export const isSet = (tier) => tier.name || tier.limits.some((limit) => limit.limit !== null);
 
 // There are several if this device's policy does not tell the set-up or the spare.
 export function upgradeCard(app, wallet, upgrades) {

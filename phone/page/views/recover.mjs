@@ -44,7 +44,7 @@ async function restore(app, given) {
   await app.known();
   await connecting(app, () => app.phone.act("live", { secret: given.secret }));
   // A backup file has no pin, and the app connects to no address without one.
-  await app.go(isApp && !given.link ? "moved" : "home", {}, { replace: true });
+  await app.go(isApp && !given.link ? "moved" : app.state.restored_policy ? "restored" : "home", {}, { replace: true });
 }
 
 // Whoever makes a link chooses the page that it opens, so such a page never asks for the seed phrase.

@@ -10,12 +10,13 @@ import { rulesAndPayees } from "./node-rules.mjs";
 import { change, policy, reviewRules } from "./policy.mjs";
 import { proposal } from "./proposal.mjs";
 import { checkRemoval, removePayee } from "./remove-payee.mjs";
+import { restored } from "./restored.mjs";
 import { frozen, safety } from "./safety.mjs";
 import { shares } from "./shares.mjs";
 import { signed } from "./signed.mjs";
 
 export const SETTINGS_VIEWS = {
-  backup, bring, carried, change, codes, devices, frozen, limits, members, membership, policy, proposal, safety, shares, signed, suspend, whither,
+  backup, bring, carried, change, codes, devices, frozen, limits, members, membership, policy, proposal, restored, safety, shares, signed, suspend, whither,
   "edit-limits": editLimits, "new-grant": newGrant, "review-grant": reviewGrant, "review-rules": reviewRules, "rules-and-payees": rulesAndPayees,
   "check-removal": checkRemoval, "remove-payee": removePayee, "review-amounts": reviewAmounts,
 };

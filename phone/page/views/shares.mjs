@@ -75,14 +75,6 @@ export function shareNews(app, shown) {
     : banner(first.failed ? "bad" : "wait", t("shares.title.open"), summary(first), go);
 }
 
-// Replace the first device's copy of this phone as soon as other shares count, and return any error.
-export function keepCopy(app, shown) {
-  if (app.state.desk) return "";
-  const counting = shown.resharings.filter((one) => ["counts", "done"].includes(one.stage));
-  const state = counting.map((one) => `${one.holders.wallet} ${one.share_epoch} ${one.stage}`);
-  return app.chores.every(60_000, `keep ${state}`, () => app.phone.act("keep"));
-}
-
 // What to do, most urgent first. The node's own advice has the commands, and the rarer cases.
 function steps(shown, one) {
   const { stage, hold } = one, isMoving = !one.failed && stage !== "done";
@@ -126,7 +118,6 @@ export async function shares(app) {
     await app.proven({ do: "deal" });
     await app.again();
   };
-  keepCopy(app, shown);
   return {
     title: t(`shares.title.${mustUnlock ? "locked" : open.length ? "open" : "done"}`),
     lead: t(mustUnlock ? "shares.lead.locked" : "shares.lead"),

@@ -74,7 +74,8 @@ ACTS: dict[str, Callable[[Phone, Call], Awaitable[dict[str, object]]]] = {
     "recover": lambda phone, call: phone.recover(
         call["link"], call["file"], call["words"], call.passkey, call.proof
     ),
-    "keep": lambda phone, call: phone.keep(),
+    "check-kept": lambda phone, call: phone.check_kept(),
+    "confirm-policy": lambda phone, call: phone.confirm_policy(call.proof),
     "sheet": lambda phone, call: phone.sheet(call["wallet"]),
     "ready": lambda phone, call: phone.ready(),
     "upgrades": lambda phone, call: phone.upgrades(call["wallet"]),

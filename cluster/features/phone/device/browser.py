@@ -121,6 +121,14 @@ class BrowserPhone:
         """Run the timers that are due, and return the milliseconds until the next call."""
         return await self.phone.tick()
 
+    async def keep_if_due(self) -> None:
+        """Upload the phone's encrypted backup if it may have changed."""
+        await self.phone.keep_if_due()
+
+    def connected(self) -> None:
+        """Make an upload due, since the gateway can be reached again."""
+        self.phone.uploads.hurry()
+
     async def act(self, name: str, text: str, secret: Any = None, passkey: Any = None) -> str:
         """Run the page's action `name` with the JSON arguments `text`. Return JSON with a `reply` or an `error`."""
         call = Call(

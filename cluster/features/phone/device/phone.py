@@ -30,7 +30,9 @@ from cluster.features.phone.device.node import PhoneNode
 from cluster.features.phone.device.pairing import JOINING, PhonePairing, is_key_unused
 from cluster.features.phone.device.paying import Paying
 from cluster.features.phone.device.person import PhonePerson
+from cluster.features.phone.device.recovering import RESTORED_POLICY, restored_policy
 from cluster.features.phone.device.setup import PhoneSetup
+from cluster.features.phone.device.uploads import Uploads
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.roster_store import RosterStore, later_roster
 from cluster.protocol.messages.codec import decode, encode
@@ -68,6 +70,7 @@ class Phone(PhoneSetup):
         self._carrying: Carrying | None = None
         self._unlocked_at = world.now()
         self._uploaded = b""
+        self.uploads = Uploads(self.journal, world, self.keep)
 
     def state(self) -> Facts:
         """Return this phone's identity and its stage: new, joining or member."""
@@ -87,6 +90,7 @@ class Phone(PhoneSetup):
             "rescuer": self._rescuer_name(),
             "may": self._may(device.role),
             "paper": self.paper.state,
+            "restored_policy": restored_policy(self.journal),
             "unused": not is_done and is_key_unused(self.journal),
             "trips": [
                 name.removeprefix(ROUND_TRIP)
@@ -199,6 +203,23 @@ class Phone(PhoneSetup):
             self._uploaded = parcel
         return {}
 
+    async def keep_if_due(self) -> None:
+        """Upload this phone's backup if it may have changed. The worker calls this, and waits for no result."""
+        if self._running is not None and not self._rescuer_name() and not self.journal.things.get(JOINING):
+            await self.uploads.run()
+
+    async def check_kept(self) -> Facts:
+        """Raise the error of the last upload, if that failed."""
+        if self.uploads.error is not None:
+            raise self.uploads.error.with_traceback(None)
+        return {}
+
+    async def confirm_policy(self, secret: bytes) -> Facts:
+        """Store that the owner has seen the policies of this restored phone, and wants them."""
+        self._unsealed(secret).wipe()
+        await self.journal.commit(things={RESTORED_POLICY: b""})
+        return {}
+
     async def sheet(self, wallet: str) -> Facts:
         """Return a wallet's backup as a page to print."""
         from cluster.devices.backup_sheet import require_share, sheet_html
@@ -268,6 +289,7 @@ class Phone(PhoneSetup):
                 things[OTHER_GATEWAY] = encode(OtherGateway(before, device.door)) if is_kept else b""
         await self.journal.commit(things=things)
         self._uploaded = b""
+        self.uploads.hurry()
         if running is not None:
             self._world.connect(where)
             if things[COORDINATOR] != running.running.coordinator:

@@ -8,7 +8,7 @@ from cluster.errors import ConfigError
 from cluster.features.pairing.restored_policies import note_records, notes_of, policy_records, restorable
 from cluster.features.phone.device.backup import Papers
 from cluster.features.phone.device.device import DEVICE_VERSION, DeviceRecord, sealed
-from cluster.features.phone.device.host import PhoneHost
+from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.copies import (
     history_of,
@@ -30,10 +30,26 @@ from cluster.protocol.wallets.backup_channels import settings_in
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.recovery.recovering import newest_settings, recovery_records, settings_records
 
-__all__ = ["GATEWAY_PORT", "again", "papers_of"]
+__all__ = ["GATEWAY_PORT", "RESTORED_POLICY", "again", "papers_of", "restored_policy", "unconfirmed_policy"]
 
 GATEWAY_PORT = 7712
 """The gateway's port if no link names one."""
+
+RESTORED_POLICY = "restored-policy"
+"""The storage key of the date of a restored policy, or 0 if that is unknown, until the owner confirms the policy."""
+
+
+def unconfirmed_policy(papers: Papers, roster: Roster, name: str) -> dict[str, bytes]:
+    """Return the storage entry for a restored phone's policy. Its own note in the backups has the date."""
+    notes = notes_of([decode_backup(file.encode()).rules for file in papers.backups], roster)
+    changed_ms = next((noted.note.changed_ms for noted in notes.values() if noted.note.name == name), 0)
+    return {RESTORED_POLICY: changed_ms.to_bytes(8)}
+
+
+def restored_policy(journal: Journal) -> dict[str, int] | None:
+    """Return the date of a restored policy that the owner has not confirmed, or None if there is none."""
+    stored = journal.things.get(RESTORED_POLICY)
+    return {"changed_ms": int.from_bytes(stored)} if stored else None
 
 
 def papers_of(file: str) -> Papers:

@@ -43,7 +43,7 @@ from cluster.features.phone.device.pairing import (
     progress_of,
 )
 from cluster.features.phone.device.paper import SKIPPED, UNKNOWN, WRITTEN, Paper, mark
-from cluster.features.phone.device.recovering import again, papers_of
+from cluster.features.phone.device.recovering import again, papers_of, unconfirmed_policy
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.roster_store import RosterStore
 
@@ -175,6 +175,8 @@ class PhoneSetup:
         roster_store = RosterStore.of(records, b"")
         coordinator = b"" if roster_store is None else roster_store.roster.coordinators[0].identity
         things = {**keep_device(device), **seed_hash, **new_anchor(), COORDINATOR: coordinator, JOINING: b""}
+        if roster_store is not None and any(record.kind in {"policy", "policy-lists"} for record in records):
+            things |= unconfirmed_policy(papers, roster_store.roster, device.name)
         await self.journal.commit(records, things | mark(WRITTEN if words else UNKNOWN))
         return {"name": device.name}
 

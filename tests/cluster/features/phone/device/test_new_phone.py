@@ -15,7 +15,7 @@ from worlds.world import Seat as WorldSeat
 
 from assent.cli.commands import run
 from cluster.admin.node_facts import backup_file_of
-from cluster.errors import ClusterError, Refused, StateError, WrongPassphrase
+from cluster.errors import ClusterError, PeerError, Refused, StateError, WrongPassphrase
 from cluster.features.pairing.protocol.admission.inviter import Inviter
 from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, Place, Vacancy
@@ -154,6 +154,43 @@ def test_a_recovered_phone_has_its_current_share_and_needs_new_words_for_another
         shown = phone.asks("members")
         assert shown["needs_new_words"] and shown["resharings"][0]["share_epoch"] == 3
         assert phone.signs_with(new.wallet, "node2") == {"node0", "new1"}
+
+
+def test_a_new_policy_is_uploaded_on_any_screen_and_a_restored_one_waits_for_its_owner(new):
+    new.compares()
+    new.waits()
+    with new.opens() as phone:
+        phone.does(phone.phone.keep_if_due())
+        assert phone.phone.state()["restored_policy"] is None
+        changed_ms = new.world.now.wall_ms
+        lower = phone.asks("set-policy", text=f"{OPEN}\nreceive_only: true\n", wallet="", proven=True)
+        phone.does(phone.phone.keep_if_due())
+    with new.opens(new.recovered()) as phone:
+        assert [policy["digest"] for policy in phone.asks("status")["policies"]] == [lower["digest"]]
+        assert phone.phone.state()["restored_policy"]["changed_ms"] >= changed_ms
+        with pytest.raises(WrongPassphrase):
+            phone.does(phone.phone.confirm_policy(bytes([1]) * 32))
+        phone.open()
+        assert phone.phone.state()["restored_policy"]
+        phone.does(phone.phone.confirm_policy(SECRET))
+        assert phone.phone.state()["restored_policy"] is None
+
+
+def test_a_failed_upload_is_shown_and_tried_again(new, monkeypatch):
+    async def unreachable(*_, **__):
+        raise PeerError("nobody answers", code="first-device-unreachable")
+
+    new.compares()
+    new.waits()
+    with new.opens() as phone:
+        with monkeypatch.context() as patch:
+            patch.setattr(new.host, "call", unreachable)
+            phone.does(phone.phone.keep_if_due())
+        with raises_code(PeerError, "first-device-unreachable"):
+            phone.does(phone.phone.check_kept())
+        new.world.settle(20_000)
+        phone.does(phone.phone.keep_if_due())
+        assert phone.does(phone.phone.check_kept()) == {} and new.host.parcel
 
 
 def test_a_phones_seed_phrase_gives_its_share_to_a_computer(new, tmp_path):
