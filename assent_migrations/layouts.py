@@ -53,6 +53,7 @@ LAYOUTS: dict[str, Layout] = {
     "PaymentRecord": Layout(14, {41: "life_ms", 43: "front_end", 111: "overdue_height", 181: "source"}),
     "PaymentsRolledUp": Layout(2, {5: "asked"}),
     "PhoneBackup": Layout(2),
+    "Request": Layout(5),
     "Seat": Layout(6, {502: "receives_for"}),
     "SignedRecord": Layout(19, {1: "asked"}),
     "Status": Layout(3, {71: "air_gap"}),

@@ -36,6 +36,7 @@ _ROUTINE = {
     "clock",
     "boot",
     "kept-reply",
+    "tags-signed",
     "device-note",
     "channel-entry",
     "channel-state",

@@ -19,6 +19,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.drafting.frozen_coins import find_frozen_coins
 from assent._client.payments.driving.broadcasting import state_version
 from assent._client.payments.driving.driver import Driver
+from assent._client.payments.tagging import Tagger
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import ServiceConfig
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
@@ -60,7 +61,8 @@ class WalletWorker:
     ) -> None:
         self._client, self._datadir, self._wallet = client, client.party.datadir, wallet
         self._signer = ServiceSigner(wallet, requests)
-        self._driver = Driver(wallet, Authority.of(client, wallet.ledger.wallet_id), self._signer)
+        authority = Authority.of(client, wallet.ledger.wallet_id)
+        self._driver = Driver(wallet, authority, self._signer, Tagger.of(client.keys))
         self._suspended = SuspendedDevices(client, wallet)
         self._hold = HoldWatch(client, wallet)
         self._queue = QueueWorker(client, wallet, settings, self._driver.batch_limit, self._hold)

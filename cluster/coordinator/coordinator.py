@@ -85,7 +85,9 @@ from cluster.protocol.wallets.scheme_table import SCHEMES
 
 _HELD_KINDS = [kind for kind in Kind if Kind.HELD_LIST <= kind <= Kind.HELD_FINAL]
 _POLICY_KINDS = (Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT)
-_SESSION_KINDS = (Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW)
+_SESSION_KINDS = (
+    Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW, Kind.EARLIER_REQUEST,
+)  # fmt: skip
 
 _SERVICE_KINDS = (Kind.SERVICE_OFFER, Kind.SERVICE_REPLY)
 """A wallet service sends these beside its client's commands, so their boot id must not count as a restart."""

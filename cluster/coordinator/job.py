@@ -107,6 +107,7 @@ class Job:
     sessions: list[Session] = field(default_factory=list)
     culprits: dict[bytes, str] = field(default_factory=dict)
     stalled: set[bytes] = field(default_factory=set)
+    has_shown: set[bytes] = field(default_factory=set)  # the nodes whose `EarlierRequest` was passed on
     debts: dict[bytes, Debt] = field(default_factory=dict)
     losses: dict[bytes, int] = field(default_factory=dict)
     doubts: set[tuple[bytes, bytes]] = field(default_factory=set)

@@ -28,6 +28,7 @@ from cluster.protocol.messages.kinds import (
     Verdict,
     Withdraw,
 )
+from cluster.protocol.messages.tags import EarlierRequest
 from cluster.protocol.records.journal import ClosingRecord, ComplaintRecord
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, read_verdict
 from cluster.protocol.requests.votes import is_owners_refusal
@@ -70,6 +71,9 @@ class NodeAnswers:
             raise BadMessage("request-stranger", "the sender is not a member of the request's wallet")
         if message.header.wallet_id != job.subject.wallet.wallet_id:
             raise BadMessage("letter-wallet", "the message's wallet id differs from that of its request")
+        if isinstance(message.body, EarlierRequest):
+            self._replies.pass_on_earlier(job, node, message.body, turn)
+            return
         if job.state != State.OPEN:
             # A late signature still counts, unless the client no longer wants it.
             if isinstance(message.body, PartialSignatures) and not job.withdrawn:

@@ -18,6 +18,7 @@ from cluster.protocol.messages.kinds import (
     Status,
 )
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.messages.tags import EarlierRequest
 from cluster.protocol.wallets.charter import Charter
 
 REPORTS_AT_ONCE, REPORT_EVERY_MS = 32, 100
@@ -80,6 +81,12 @@ class SigningReplies:
         objections = job.objections(turn.now)
         if objections is not None and self._presence.has_greeted(node):
             turn.send_about(job, Kind.ACTIVITY, node, objections)
+
+    def pass_on_earlier(self, job: Job, node: bytes, earlier: EarlierRequest, turn: Turn) -> None:
+        """Send the client the request that a node shows it, once for each node. The client verifies it."""
+        if node not in job.has_shown:
+            job.has_shown.add(node)
+            turn.send_about(job, Kind.EARLIER_REQUEST, job.client, earlier)
 
     def reject(self, header: Header, code: str, turn: Turn) -> None:
         """Send a client the rejection of its request, with `code` as the reason."""

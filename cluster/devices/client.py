@@ -23,6 +23,7 @@ from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.closing import Closing
 from cluster.devices.device import REPEAT_MS, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
+from cluster.devices.earlier_requests import read_shown
 from cluster.devices.following import Following, needs_resend
 from cluster.devices.giving_up import receive_state, settle_drill
 from cluster.devices.inquiries import InquiringDevice
@@ -56,6 +57,7 @@ from cluster.protocol.messages.offline import BundleReply
 from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.messages.swaps import SwapsRelay
+from cluster.protocol.messages.tags import EarlierRequest
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.journal import (
     CharterRecord,
@@ -80,6 +82,7 @@ REQUEST_LIFE_MS = 24 * 3_600_000
 _REPLY_KINDS = frozenset({
     Kind.STATUS, Kind.BUSY, Kind.FINAL, Kind.PARTLY_SIGNED, Kind.KEYGEN_FINAL, Kind.DRILL_FINAL, Kind.OPEN_LIST,
     Kind.WALLET_SHOWN, Kind.TRIAL_RELAY, Kind.SWAPS_RELAY, Kind.WALLET_RELAY_REPLY, Kind.SERVICE_RELAY,
+    Kind.EARLIER_REQUEST,
 })  # fmt: skip
 """The replies that name what they answer by their request id. Every process of a client receives all of them."""
 
@@ -133,11 +136,10 @@ class Client(InquiringDevice):
         turn = self._turn(now, entropy)
         nonce = turn.random()
         subject = read.as_in(self.roster).asked_with(nonce)
-        intent = None if subject.intent is None else subject.intent.signed
         outgoing = turn.send(
             Kind.REQUEST,
             self.coordinator,
-            Request(subject.psbt, subject.note, nonce, intent, subject.route.name),
+            subject.body(nonce),
             wallet_id=subject.wallet.wallet_id,
             request_id=subject.request_id,
             life_ms=life_ms,
@@ -201,11 +203,10 @@ class Client(InquiringDevice):
         turn = self._turn(now, entropy)
         nonce = turn.random()
         subject = read.as_in(self.roster).asked_with(nonce)
-        intent = None if subject.intent is None else subject.intent.signed
         turn.send(
             Kind.TRIAL,
             self.coordinator,
-            Request(subject.psbt, subject.note, nonce, intent, subject.route.name),
+            subject.body(nonce),
             wallet_id=subject.wallet.wallet_id,
             request_id=subject.request_id,
         )
@@ -249,8 +250,7 @@ class Client(InquiringDevice):
         turn = self._turn(now, entropy)
         nonce = turn.random()
         topic = Topic(read.wallet.wallet_id, read.asked_with(nonce).request_id)
-        body = Request(read.psbt, read.note, nonce, None, read.route.name)
-        return topic.request_id, turn.write(topic, Kind.REQUEST, host, body, life_ms=life_ms)
+        return topic.request_id, turn.write(topic, Kind.REQUEST, host, read.body(nonce), life_ms=life_ms)
 
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:
         """Return how far each coordinator's and online node's clock is ahead of this one, by identity key."""
@@ -376,6 +376,8 @@ class Client(InquiringDevice):
                 self._exchanges.receive(message, turn)
             case Activity(entries=[entry]) if view is not None:
                 view.votes.add(entry, view.subject, self.roster, turn.now.wall_ms)
+            case EarlierRequest(request=shown) if view is not None:
+                self._receive_earlier(view, shown, turn)
             case Activity() | CloseReceipt() | ChannelPayload():
                 self._exchanges.receive(message, turn)
             case _ if message.header.kind in _REPLY_KINDS and not self._has_asked(request_id):
@@ -418,6 +420,12 @@ class Client(InquiringDevice):
                 self._receive_busy(view)
             case _:
                 raise BadMessage("letter-kind", f"unexpected {message.header.kind.name} message at a client")
+
+    def _receive_earlier(self, view: SigningView, shown: SignedMessage, turn: Turn) -> None:
+        record = read_shown(shown, view.subject, self.book.by_id, turn.now.wall_ms)
+        if record.txid not in view.shown:
+            view.shown.add(record.txid)
+            turn.store(record, view.subject.wallet.wallet_id)
 
     def _receive_busy(self, view: SigningView | None) -> None:
         self.trouble = "the coordinator is busy; retrying the request"

@@ -77,7 +77,8 @@ class SigningView:
     `votes.replies()` has the approvers' replies. `open_at` has the coordinators that have reported the request as
     open, and `asked_at` those asked since one reported a failure. `backoff` is the pause before it is sent again.
     `is_put_off` is True if the latest reply was `Busy`. Without `may_send`, only its status is queried.
-    `other_releases` has a line for each machine that was refused at the latest status.
+    `other_releases` has a line for each machine that was refused at the latest status. `shown` has the txids of the
+    earlier requests that nodes have shown for it.
     """
 
     asked: ClientRequest
@@ -95,6 +96,7 @@ class SigningView:
     is_put_off: bool = False
     may_send: bool = True
     other_releases: tuple[str, ...] = ()
+    shown: set[bytes] = field(default_factory=set)
     _is_read_twice: bool = False
 
     @property

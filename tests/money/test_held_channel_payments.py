@@ -3,6 +3,8 @@
 
 # ruff: noqa: F811
 
+import shutil
+
 import pytest
 from money.test_one_bill_one_payment import made, purse  # noqa: F401
 
@@ -57,3 +59,12 @@ def test_an_overdue_invoice_does_not_expire_during_the_start_check(purse, monkey
             monkeypatch.setattr(wallet.ledger, "now_ms", lambda: purse.cluster.now.wall_ms + 9 * 86_400_000)
             ChannelWorker(client, wallet, line, is_checking=is_checking).step()
         assert purse("payments", "old")["payment"]["status"] == status
+
+
+def test_an_old_copy_does_not_pay_a_key_again_with_another_invoice(purse, tmp_path):
+    shutil.copytree(purse.datadir.root, tmp_path / "copy")
+    assert purse("pay", purse.cluster.peer_invoice(5_000)[0], "--key", "rent")["outcome"] == "paid"
+    shutil.rmtree(purse.datadir.root)
+    shutil.move(tmp_path / "copy", purse.datadir.root)
+    repeat = purse("pay", purse.cluster.peer_invoice(5_000)[0], "--key", "rent", fails=4)
+    assert (repeat["error"]["code"], repeat.get("outcome")) == ("perhaps-paid", None)

@@ -16,6 +16,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.driving.broadcasting import Broadcaster
 from assent._client.payments.driving.driver import Driver
 from assent._client.payments.driving.requesting import CommandSigner
+from assent._client.payments.tagging import Tagger
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from cluster.errors import ClusterError
@@ -23,6 +24,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
+from cluster.protocol.keys.seed import TransportKey
 from cluster.protocol.records.log import Record
 
 
@@ -118,7 +120,9 @@ class Computer:
             party = _Party(self._datadir, CONFIG, part, store, self._setting.world.roster)
             party.power, party.on_append = self._power, self._on_append
             self._stack.callback(party.close)
-            keys = SimpleNamespace(identity=lambda: self._identity)
+            keys = SimpleNamespace(
+                identity=lambda: self._identity, transport=lambda: TransportKey(self._identity.public)
+            )
             self.session = _Session(
                 lambda event: None, party, keys, wallets_of_client(party), self._coordinator
             )
@@ -145,7 +149,8 @@ class Computer:
         """Drive every payment once, newest first. Return the error code of each one that could not go on."""
         wallet.sync()
         authority = Authority.of(self.session, wallet.ledger.wallet_id)
-        driver = Driver(wallet, authority, CommandSigner(self.session, wallet, self._setting.clock.now_s))
+        signer = CommandSigner(self.session, wallet, self._setting.clock.now_s)
+        driver = Driver(wallet, authority, signer, Tagger.of(self.session.keys))
         broadcaster, errors = Broadcaster(wallet), {}
         for payment in reversed(list(wallet.ledger.state().holders())):
             assert wallet.locks.take(payment.id)

@@ -45,6 +45,7 @@ class Coordinator:
     seen_ms: dict[bytes, int] = field(default_factory=dict)
     requests: dict[bytes, Subject] = field(default_factory=dict)
     signed: dict[bytes, tuple[ChainTx, Signed]] = field(default_factory=dict)
+    tagged: dict[bytes, list[Subject]] = field(default_factory=dict)
 
     def sign(self, txid: bytes) -> None:
         """Have the nodes sign a request, however late: older nodes do not hear that it was closed."""
@@ -119,16 +120,33 @@ class Connection:
     def ask_for(self, read: Subject, now, entropy: bytes, *, life_ms: int) -> tuple[bytes, Step]:
         nonce, expires_ms = self._coordinator.setting.random.randbytes(32), now.wall_ms + life_ms
         subject = read.asked_with(nonce)
+        self._check_names_earlier_spends(subject)
         message = MessageSigner(self._identity, self._party.roster.cluster_id, bytes(16)).send(
             Kind.REQUEST,
             NO_ID,
-            Request(subject.psbt, subject.note, nonce, None, subject.route.name),
+            Request(subject.psbt, subject.note, nonce, None, subject.route.name, subject.tags),
             expires_at_ms=expires_ms,
             wallet_id=self._wallet_id,
             request_id=subject.request_id,
         )
         self.signing[subject.request_id] = SigningView(ClientRequest(subject, message, expires_ms))
         return subject.request_id, self._storing(RequestRecord(now.wall_ms, message))
+
+    def _check_names_earlier_spends(self, subject: Subject) -> None:
+        """Nodes may have signed any request in the log, and then refuse one with its tag that does not name it."""
+        for tag in () if subject.tags is None else subject.tags.payments:
+            earlier = self._coordinator.tagged.setdefault(tag, [])
+            for other in earlier:
+                is_named = other.spend.txid in (subject.spend.txid, *subject.tags.earlier)
+                requests = (
+                    (record.body for record in self._party.records if record.kind == "request")
+                    if not is_named
+                    else ()
+                )
+                assert not any(other.request_id in body for body in requests), (
+                    "the nodes would refuse a retry"
+                )
+            earlier.append(subject)
 
     def give_up(self, request_id: bytes, now, entropy: bytes) -> Step:
         return self._storing(ClosedRecord(now.wall_ms, request_id, self.signing[request_id].state))

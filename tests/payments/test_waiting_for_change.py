@@ -18,6 +18,7 @@ from assent._client.payments.driving.requesting import CommandSigner
 from assent._client.payments.driving.steps import Steps
 from assent._client.payments.planning.plan import commit
 from assent._client.payments.planning.starting import PaymentPlanner
+from assent._client.payments.tagging import Tagger
 from assent._client.signing.verdicts import NodeVerdict
 from assent.cli.hints import with_hint
 from cluster.devices.client_views import NodeView
@@ -70,7 +71,9 @@ class Scene:
 
     def sign(self, plan):
         signer = CommandSigner(self.session, self.other, 0)
-        Driver(self.other, self.authority, signer).seek_signature(plan.payment.id)
+        Driver(self.other, self.authority, signer, Tagger.of(self.session.keys)).seek_signature(
+            plan.payment.id
+        )
 
     def broadcast(self, plan):
         Broadcaster(self.other).broadcast(plan.payment.id)

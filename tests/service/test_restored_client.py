@@ -421,6 +421,10 @@ def test_calling_a_matched_payment_unpaid_needs_again(restored):
     assert restored.payees(mined=True) == [1]
     restored.resume("--unpaid", "w1", "--again")
     restored.work(1)
+    # The nodes know that the spend was for this very key, so the owner is asked once more.
+    assert (restored.payees(mined=True), restored.held()) == ([1], [(None, 1)])
+    restored.resume("--unpaid", "w1", "--again")
+    restored.work()
     assert restored.payees(mined=True) == [1, 1]
 
 

@@ -14,6 +14,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.driving.broadcasting import Broadcaster
 from assent._client.payments.driving.driver import Driver
 from assent._client.payments.driving.requesting import CommandSigner
+from assent._client.payments.tagging import Tagger
 from assent._client.session import ClientSession
 from assent.events import ignore
 from assent.phone.wallet_service import PhoneWalletService
@@ -58,7 +59,10 @@ class Counter:
             client = ClientSession(ignore, party, self.world.keys["client"], wallets_of_client(party))
             with client_wallet(client, "") as wallet:
                 driver = Driver(
-                    wallet, Authority.of(client, wallet.ledger.wallet_id), CommandSigner(client, wallet, 0)
+                    wallet,
+                    Authority.of(client, wallet.ledger.wallet_id),
+                    CommandSigner(client, wallet, 0),
+                    Tagger.of(client.keys),
                 )
                 for payment in wallet.ledger.state().holders():
                     with suppress(ClusterError):

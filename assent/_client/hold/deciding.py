@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from assent._client.hold.review import Doubts, UnrecordedSpend
 from assent._client.payment_state.doubts import called_paid, doubted_ids, owed_outputs
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.model import FINAL_DEPTH, Payment
+from assent._client.payment_state.tagged_spends import can_be_mined, shown_for
 from assent._client.payments.repeats.repeats import find_named
 from assent._client.payments.wording import shown_txid
 from cluster.errors import UsageError
@@ -42,7 +43,8 @@ class Decisions:
         accept_matches: a payment is paid if just one confirmed spend, of this client, pays it and no equal one,
             and was not first seen after its deadline.
         pay_unmatched: a payment is unpaid if it is no invoice, and no listed spend pays any of its payees.
-        again: `unpaid` may name a payment that an unclaimed output of a confirmed spend matches.
+        again: `unpaid` may name a payment that an unclaimed output of a confirmed spend matches, or for
+            whose key a spend was signed that is or can be mined.
     """
 
     paid: tuple[tuple[str, str], ...] = ()
@@ -79,6 +81,7 @@ class Decided:
             self._check_shares(spend, payments)
         for payment in () if decisions.again else self.unpaid:
             self._check_unmatched(payment)
+            self._check_conflicts(payment)
 
     @property
     def undecided(self) -> list[Payment]:
@@ -131,6 +134,17 @@ class Decided:
                 raise _invalid(
                     f"{shown_txid(spend.txid)} seems to have paid payment {payment.short_id}; "
                     "add --again only if it paid another bill"
+                )
+
+    def _check_conflicts(self, payment: Payment) -> None:
+        """Raise unless a payment shares a coin with each spend that was signed for it and that can be mined."""
+        book = self._ledger.book
+        coins = set(payment.attempts[-1].record.inputs) if payment.attempts else set()
+        for spend in shown_for(book, payment.id) if payment.stop is None else ():
+            if coins.isdisjoint(spend.inputs) and can_be_mined(book, spend, FINAL_DEPTH):
+                raise _invalid(
+                    f"{shown_txid(spend.txid)} was signed for payment {payment.short_id}, and is or can be mined; "
+                    "cancel that transaction first, or add --again to pay in spite of it"
                 )
 
     def _needs_no_spend(self, payment: Payment) -> bool:

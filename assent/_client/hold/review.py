@@ -13,6 +13,7 @@ from assent._client.payment_state.doubts import Outputs, doubted_ids, missed_spe
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.listed_spends import seen_and_note
 from assent._client.payment_state.model import Payment
+from assent._client.payment_state.tagged_spends import shown_for
 from assent._client.payments.results.output_info import OutputInfo
 from assent._client.payments.wording import describe, shown_txid
 from cluster.io.walletdb.states import OnChain
@@ -116,7 +117,7 @@ class UnrecordedSpend:
 
 
 class Doubts:
-    """A wallet's held payments, each with the spends that pay any of its payees. Hold the client's lock."""
+    """A wallet's held payments, each with the spends that pay its payees or have its tag. Hold the client's lock."""
 
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
@@ -130,9 +131,10 @@ class Doubts:
         self.matches: dict[Payment, list[UnrecordedSpend]] = {}
         for payment, first in oldest.items():
             near = dict.fromkeys(s for o in payment.record.outputs for s in by_script.get(o.script, ()))
-            self.matches[payment] = [
-                s for s in near if s.is_news_for(first) and pays_any(s.outputs, payment.record)
-            ]
+            alike = (s for s in near if s.is_news_for(first) and pays_any(s.outputs, payment.record))
+            shown = {spend.txid for spend in shown_for(ledger.book, payment.id)}
+            same_key = [s for s in self.spends if s.txid in shown] if shown else []
+            self.matches[payment] = list(dict.fromkeys([*alike, *same_key]))
 
     def may_be_paid(self, payment: Payment) -> bool:
         """Return True unless nothing that is listed, and no channel, can have paid any part of a payment."""

@@ -17,6 +17,7 @@ __all__ = [
     "NOT_DOUBTED",
     "Outputs",
     "called_paid",
+    "can_pay_twice",
     "doubt_open_payments",
     "doubted_ids",
     "index_missed",
@@ -62,10 +63,10 @@ def stopped_bills(book: WalletDb) -> list[PaymentRecord]:
 
 
 def _bills(bodies: Iterable[bytes]) -> list[PaymentRecord]:
-    return [record for body in bodies if _can_pay_twice(record := decode(body, PaymentRecord))]
+    return [record for body in bodies if can_pay_twice(record := decode(body, PaymentRecord))]
 
 
-def _can_pay_twice(record: PaymentRecord) -> bool:
+def can_pay_twice(record: PaymentRecord) -> bool:
     """Return False for what pays the owner: a rescue, refund, consolidation, channel's funding or part of a move."""
     is_funding = record.kind is PaymentKind.PAY and record.reference not in (b"", record.id)
     is_bill = record.kind in (PaymentKind.PAY, PaymentKind.SWEEP, PaymentKind.INVOICE)

@@ -140,6 +140,11 @@ class PaymentIndex:
         query = "SELECT id FROM payment_record WHERE key = ? AND key <> '' ORDER BY number DESC LIMIT 1"
         return next(iter(self._ids(query, key)), None)
 
+    def keys_of(self, payment_ids: Iterable[bytes]) -> list[tuple[bytes, str]]:
+        """Return the id and the idempotency key, or "", of each of these payments."""
+        query = "SELECT id, key FROM payment_record WHERE id = ?"
+        return [row for payment_id in payment_ids for row in self._book.rows(query, payment_id)]
+
     def replacement(self, payment_id: bytes) -> bytes | None:
         """Return the id of the payment that replaces this one, or None."""
         query = "SELECT id FROM payment_record WHERE replaces = ? AND replaces <> x'' ORDER BY number DESC"

@@ -17,6 +17,7 @@ from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.own import BehindSign, ClientBehind, MissedSpend
 from cluster.protocol.records.payments import AttemptRecord, PaymentRecord
 from cluster.protocol.records.table import read
+from cluster.protocol.records.tags import SpendShown
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
@@ -66,6 +67,18 @@ class MissedSpends:
             bill for bill in self._bills if bill.at_ms <= self._settled_ms and pays_any(outputs, bill)
         )
         return [MissedSpend(ledger.now_ms(), txid, outputs, tuple(bill.id for bill in released))]
+
+    def shown(self, spend: SpendShown, payment_id: bytes) -> list[Body]:
+        """Return the records for a spend that was signed for the key or id of a payment, which is held in any case."""
+        is_known = is_missed(self._ledger.book, spend.txid)
+        begun = [] if is_known else self._begin_hold(BehindSign.REQUEST)
+        alike = (bill.id for bill in self._bills if not is_known and pays_any(spend.outputs, bill))
+        held = tuple(dict.fromkeys([payment_id, *self._later_batches(payment_id), *alike]))
+        return [*begun, MissedSpend(self._ledger.now_ms(), spend.txid, spend.outputs, held)]
+
+    def _later_batches(self, payment_id: bytes) -> set[bytes]:
+        queue = self._ledger.index.queue
+        return {queue.batches(member)[-1] for member in queue.members(payment_id)}
 
     def node_quarantined(self, since_ms: int) -> list[Body]:
         """Return the records for a quarantine of the node beside this client."""

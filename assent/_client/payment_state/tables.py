@@ -7,7 +7,7 @@ from sqlite3 import Connection
 
 from msgspec.structs import replace
 
-from assent._client.payment_state import channel_tables, doubts, queue
+from assent._client.payment_state import channel_tables, doubts, queue, tagged_spends
 from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_address_key
 from assent._client.payment_state.intents import INTENT_TABLE, index_intent
 from assent._client.payment_state.links import LINK_TABLE, index_link
@@ -49,6 +49,7 @@ from cluster.protocol.records.payments import (
     SwapTakenRecord,
 )
 from cluster.protocol.records.table import read
+from cluster.protocol.records.tags import SpendShown
 from cluster.protocol.records.tokens import TOKEN_KINDS, TokenRecord, TokenRevokedRecord
 from taproot.swap_fields import may_have_swap
 
@@ -109,6 +110,7 @@ TABLES = (
     + SOURCE_TABLE
     + INTENT_TABLE
     + doubts.DOUBT_TABLES
+    + tagged_spends.TAG_TABLES
     + queue.QUEUE_TABLES
     + channel_tables.CHANNEL_TABLES
 )
@@ -117,7 +119,7 @@ TABLES = (
 _REBUILT = (
     *("channel_account", "side_record", "untold_booking", "receipt_list", "loop_out"),
     *("app_token", "app_charge", "app_transaction", "forward", "forward_list", "forward_status"),
-    *("movement", "movement_list", "channel_sum"),
+    *("movement", "movement_list", "channel_sum", "tagged_spend", "shown_spend"),
     *("payment_log", "payment_record", "payment_attempt", "payment_request", "payment_source"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key", "token_address"),
     *(
@@ -149,6 +151,7 @@ _PAYMENT_KINDS = frozenset(
 INDEXED_KINDS = _PAYMENT_KINDS | {
     *("payment-link", "payment-queued", "payment-renewed", "payment-settled", "request", "closed"),
     *("payment-texts", "address", "address-key", "label", "used", *TOKEN_KINDS, *CHANNEL_KINDS, *FACT_KINDS),
+    "spend-shown",
 }
 
 
@@ -181,6 +184,8 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
             _index_settled(db, entry, record.body)
         case RequestRecord():
             _index_request(db, entry, height)
+        case SpendShown():
+            tagged_spends.index_shown(db, entry, record.body, height)
         case FinalRecord():
             _index_signature(db, entry, is_restored=is_restored)
         case ClosedRecord():
@@ -228,6 +233,7 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored
             index_texts(db, entry)
         case MissedSpend():
             doubts.index_missed(db, entry, body)
+            tagged_spends.note_missed(db, entry.txid, entry.payments)
         case PaymentReleased():
             doubts.index_released(db, entry)
         case AnswersRecord() | AppRequestRecord() | SwapProviderRecord() | SwapTakenRecord():
@@ -322,6 +328,8 @@ def _index_request(db: Connection, entry: RequestRecord, height: int) -> None:
         (message.header.request_id, psbt_hash, height, message.header.expires_at_ms),
     )
     queue.note_requested(db, psbt_hash, entry.at_ms)
+    if message.body.tags is not None:
+        tagged_spends.index_tagged(db, message.body.tags.payments, psbt_hash, height)
     if not db.execute("SELECT 1 FROM payment_attempt WHERE psbt_hash = ?", (psbt_hash,)).fetchone():
         _queue_swaps(db, height, message.body.psbt, is_own=False)
 

@@ -8,8 +8,10 @@ from assent._client.payment_state.labels import move_output_labels
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.missed import MissedSpends
 from assent._client.payment_state.model import Attempt, InvoiceStage, Payment
 from assent._client.payment_state.reporting import record_events
+from assent._client.payment_state.tagged_spends import unrecorded_shown
 from chain.source import ChainTx
 from cluster.protocol.records.payments import PaymentKind, SettledRecord, StopReason, StopRecord
 from taproot import Network, OutPoint
@@ -25,6 +27,8 @@ def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
     if ledger.party is None:
         return ledger.state()
     with ledger.locked():
+        for payment_id, spend in unrecorded_shown(ledger.book):
+            ledger.append(MissedSpends(ledger).shown(spend, payment_id))
         if ledger.tip is not None and ledger.book.height >= ledger.tip:
             if ledger.book.wallet.network is Network.REGTEST and ledger.extent is Extent.ALL:
                 forget_other_chains(ledger)

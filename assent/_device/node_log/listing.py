@@ -42,7 +42,7 @@ PROGRESS_EVERY = 25_000
 _ABOUT_REQUESTS = frozenset(
     {
         *("request", "judged", "answer", "unlocked-answer", "person-said", "refusal", "kept-reply"),
-        *("signed", "final", "closed", "channel-booked", "channel-ended", "channel-verdict"),
+        *("signed", "final", "closed", "channel-booked", "channel-ended", "channel-verdict", "tags-signed"),
     }
 )
 _ABOUT_CHANGES = frozenset(

@@ -131,6 +131,7 @@ from cluster.protocol.messages.signing import (
 )
 from cluster.protocol.messages.status import NodeStatus, Status, StatusQuery
 from cluster.protocol.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
+from cluster.protocol.messages.tags import EarlierRequest
 from cluster.protocol.messages.types import (
     MAX_NODES,
     MAX_NOTE_CHARS,
@@ -195,6 +196,7 @@ class Kind(IntEnum):
     INTENT = 15
     PARTLY_SIGNED = 16
     COSIGNED = 17
+    EARLIER_REQUEST = 18
     KEYGEN_REQUEST = 20
     KEYGEN_PROPOSE = 21
     KEYGEN_CONSENT = 22
@@ -322,7 +324,7 @@ Body = (
     Hello | CatchUpQuery | StatusQuery | Status | ChannelPayload
     | Instruction | CloseRequest | CloseRelay | CloseReceipt | ActivityQuery | Activity
     | Request | Intent | Propose | Verdict | NonceRequest | Nonces | Order | PartialSignatures | Final
-    | Gone | Busy | Withdraw | PartlySigned | Cosigned | DeviceNotes
+    | Gone | Busy | Withdraw | PartlySigned | Cosigned | EarlierRequest | DeviceNotes
     | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
     | KeygenFault | RecoveryAck | KeygenFinal
     | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown | Rejections
@@ -369,7 +371,7 @@ KINDS: dict[Kind, KindRule] = {
     Kind.HELLO: _rule(Hello, 16 * 1024, _EVERYBODY, "nothing", "is processed again"),
     Kind.CATCH_UP: _rule(CatchUpQuery, 1024, "node", "nothing", "another answer, rate-limited"),
     Kind.MEMBERS: _rule(Members, _LARGE, _EVERYBODY, "every item", "is ignored"),
-    Kind.REQUEST: _rule(Request, 536 * 1024, "client", "nothing", "the stored state of that request"),
+    Kind.REQUEST: _rule(Request, 604 * 1024, "client", "nothing", "the stored state of that request"),
     Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is rejected: valid only inside a request"),
     Kind.INSTRUCTION: _rule(Instruction, 1024, "", "nothing", "is rejected: it is never sent"),
     Kind.CLOSE_REQUEST: _rule(CloseRequest, 1024, "client", "the closing", "another receipt"),
@@ -377,7 +379,8 @@ KINDS: dict[Kind, KindRule] = {
     Kind.CLOSE_RECEIPT: _rule(CloseReceipt, 1024, "node coordinator", "the closing", "is ignored"),
     Kind.ACTIVITY_QUERY: _rule(ActivityQuery, 1024, "client", "nothing", "another answer, rate-limited"),
     Kind.ACTIVITY: _rule(Activity, _LARGE, "coordinator", "nothing", "as the inner messages"),
-    Kind.PROPOSE: _rule(Propose, 540 * 1024, "coordinator", "the request", "the stored verdict"),
+    Kind.PROPOSE: _rule(Propose, 608 * 1024, "coordinator", "the request", "the stored verdict"),
+    Kind.EARLIER_REQUEST: _rule(EarlierRequest, 608 * 1024, "node coordinator", "its spend", "is ignored"),
     Kind.VERDICT: _rule(Verdict, 5 * 1024, "node", "the request and the verdict", "replaces the older one"),
     Kind.NONCE_REQUEST: _rule(
         NonceRequest, _SMALL, "coordinator", "nothing", "the same live nonces, or Gone"
@@ -438,7 +441,7 @@ KINDS: dict[Kind, KindRule] = {
     Kind.HELD_LIST: _rule(HeldList, _MEDIUM, "node", "nothing", "replaces the older one"),
     Kind.HELD_ASK: _rule(HeldAsk, _SMALL, "coordinator", "nothing", "the same answer, rate-limited"),
     Kind.HELD_WALLET: _rule(HeldWallet, 120 * 1024, "node", "the wallet", "is ignored"),
-    Kind.HELD_REQUEST: _rule(HeldRequest, 540 * 1024, "node", "the request", "is ignored"),
+    Kind.HELD_REQUEST: _rule(HeldRequest, 608 * 1024, "node", "the request", "is ignored"),
     Kind.HELD_WORD: _rule(HeldReply, 2 * 1024, "node", "the approver's reply", "is ignored"),
     Kind.HELD_PARTS: _rule(HeldParts, _LARGE, "node", "psigs, budget and used nonces", "is ignored"),
     Kind.HELD_FINAL: _rule(HeldFinal, 300 * 1024, "node", "the final transaction", "is ignored"),

@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.tags import Tags
 from cluster.protocol.messages.types import (
     MAX_NODES,
     Bytes32,
@@ -37,7 +38,7 @@ class Request(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's request to sign the inputs of a PSBT. `note` is unverified text from the client.
 
     Some policies require `intent`, a device's signed statement of payees and amounts. `leaf` names the recovery
-    script to spend with, or is "" for the main spending path.
+    script to spend with, or is "" for the main spending path. `tags` name its token and its payments.
     """
 
     psbt: Annotated[bytes, Meta(max_length=MAX_PSBT_BYTES)]
@@ -45,6 +46,7 @@ class Request(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     client_nonce: Bytes32
     intent: SignedMessage | None = None
     leaf: Annotated[str, Meta(max_length=31)] = ""
+    tags: Tags | None = None
 
 
 class Propose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

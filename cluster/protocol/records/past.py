@@ -25,6 +25,7 @@ from cluster.protocol.records.log import Body, Head, Record
 from cluster.protocol.records.precedents import ApprovalRecord
 from cluster.protocol.records.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.table import read
+from cluster.protocol.records.tags import TagsSigned
 from curve import tagged_hash
 from taproot import PsbtRefused
 from taproot.framing import transfer_id_in
@@ -112,6 +113,11 @@ def payment_mark(payee: bytes, sats: int) -> bytes:
     return _mark(b"a", b"", payee + sats.to_bytes(8, "big"))
 
 
+def tag_mark(client: bytes, tag: bytes) -> bytes:
+    """Return the index key of the spends that were signed for a client's payment, from any wallet."""
+    return _mark(b"g", b"", client + tag)
+
+
 def invoice_mark(payment_hash: bytes) -> bytes:
     """Return the key for looking up a Lightning invoice's swaps. It spans wallets, as one preimage claims them all."""
     return _mark(b"i", b"", payment_hash)
@@ -180,6 +186,16 @@ def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
             yield from {payment_mark(*payment) for payment in entry.payments}
         case SwapRecord():
             yield from (invoice_mark(entry.payment_hash), swaps_mark(wallet_id))
+        case TagsSigned():
+            yield from {tag_mark(entry.client, tag) for tag in entry.tags}
+        case SwapLocked():
+            yield invoice_mark(entry.payment_hash)
+        case _:
+            yield from _channel_marks(entry, wallet_id)
+
+
+def _channel_marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
+    match entry:
         case ChannelItemRecord(is_open=False):
             yield from (channel_item_mark(wallet_id, entry.shelf, key) for key in entry.keys)
         case PaymentBooked():
@@ -190,8 +206,6 @@ def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
             yield from {hash_mark(payment_hash) for _, payment_hash, _ in entry.ends}
         case PaymentsRolledUp():
             yield from {rollups_mark(wallet_id), *(paid_mark(wallet_id, row[1]) for row in entry.rows)}
-        case SwapLocked():
-            yield invoice_mark(entry.payment_hash)
         case ChannelHtlcsRecord():
             yield htlcs_mark(wallet_id, entry.channel, entry.number)
         case _:

@@ -153,6 +153,7 @@ class AttemptRecord(Body, frozen=True):
 
     `has_chosen_coins` is True if the user picked the inputs. `transaction` is empty unless the transaction was signed
     before it was recorded. `instruction` is the client key's signature of this record and its payment.
+    `is_by_token` marks a bump that a token asked for.
     """
 
     payments: Annotated[tuple[Bytes16, ...], Meta(min_length=1)]
@@ -172,6 +173,7 @@ class AttemptRecord(Body, frozen=True):
     transaction: bytes
     instruction: SignedMessage | None
     life_ms: int | None = None
+    is_by_token: bool = False
 
 
 class IntentRecord(Body, frozen=True):

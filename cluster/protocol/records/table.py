@@ -130,6 +130,7 @@ from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, Shad
 from cluster.protocol.records.snapshots import DELETION, HistoryDeleted, SnapshotRecord
 from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, RefusedSpend, UnrequestedSpend
 from cluster.protocol.records.swaps import SwapLocked, SwapRecord
+from cluster.protocol.records.tags import TAG_KINDS
 
 KINDS: dict[str, type[Body]] = {
     "roster": RosterRecord,
@@ -185,6 +186,7 @@ KINDS: dict[str, type[Body]] = {
     "person-said": ApproverReplyRecord,
     "refusal": RefusalRecord,
     "approval": ApprovalRecord,
+    **TAG_KINDS,
     "kept-reply": KeptReplyRecord,
     "kept-verdict": KeptVerdictRecord,
     "wait": WaitRecord,

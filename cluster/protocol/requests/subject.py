@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from msgspec import Struct
 
-from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.codec import BadMessage, Message, encode
 from cluster.protocol.messages.kinds import (
     MAX_INPUTS,
     MAX_NOTE_CHARS,
@@ -19,6 +19,7 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
     SignerPart,
 )
+from cluster.protocol.messages.tags import Tags
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent, read_intent
 from cluster.protocol.requests.offers import Offers, read_offers
@@ -83,6 +84,7 @@ class Subject:
     psbt: bytes = field(repr=False)
     intent: SignedIntent | None = field(default=None, repr=False)
     offers: Offers = field(default_factory=Offers, repr=False)
+    tags: Tags | None = field(default=None, repr=False)
     _tasks: dict[str, tuple[SigningTask, ...]] = field(default_factory=dict, repr=False, compare=False)
 
     @property
@@ -228,6 +230,11 @@ class Subject:
             spend_key = proof_spend_id(self.wallet.wallet_id, self.client, client_nonce, self.psbt)
         request_id = request_id_of(spend_key, self.client, client_nonce, self.intent, self)
         return replace(self, request_id=request_id, spend_id=spend_key)
+
+    def body(self, client_nonce: bytes) -> Request:
+        """Return the message body that asks for this."""
+        intent = None if self.intent is None else self.intent.signed
+        return Request(self.psbt, self.note, client_nonce, intent, self.route.name, self.tags)
 
     def finalise(self, signed: Signed) -> bytes:
         """Return the bytes of the finalised, verified transaction. Raises BadRequest if the signatures are invalid.
@@ -376,7 +383,9 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
             "request-leaf", f"leaf {body.leaf} has no node among its keys; sign it with a PSBT file instead"
         )
     spend, spend_key = read_ordered(body.psbt, wallet) if is_order(body.psbt) else _read(body, wallet, route)
-    subject = Subject(wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, intent)
+    subject = Subject(
+        wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, intent, tags=body.tags
+    )
     if route.outsiders:
         tasks = subject.tasks(frozenset())
         with _as_bad_request():
@@ -391,6 +400,8 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
 
 
 def _read_proof(wallet: Wallet, body: Request, client: bytes) -> Subject:
+    if body.tags is not None:
+        raise BadRequest("request-tags", "a proof pays nothing, so it has no tags")
     spend = read_claimed(body, wallet)
     route = wallet.routes[""]
     subject = Subject(wallet, NO_ID, NO_ID, spend, route, client, body.note, body.psbt)
@@ -406,9 +417,9 @@ def request_id_of(
     intent: SignedIntent | None,
     content: Request | Subject,
 ) -> bytes:
-    """Return the id of a request for the spend id `spend_key`, with the note and PSBT of `content`."""
+    """Return the id of a request for the spend id `spend_key`, with the note, PSBT and tags of `content`."""
     note = _note_bytes(content.note)
-    return tagged_hash(
+    untagged = tagged_hash(
         "assent/request",
         spend_key,
         client,
@@ -417,6 +428,11 @@ def request_id_of(
         len(note).to_bytes(4, "big"),
         note,
         content.psbt,  # in full, with external signers' fields, so that one id means one PSBT
+    )
+    return (
+        untagged
+        if content.tags is None
+        else tagged_hash("assent/request/tags", untagged, encode(content.tags))
     )
 
 

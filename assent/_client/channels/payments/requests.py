@@ -18,6 +18,7 @@ from assent._client.payment_state.model import Payment
 from assent._client.payments.authority import Authority
 from assent._client.payments.driving.request_notes import note_text, origin_name
 from assent._client.payments.programs.request_share import RequestShare
+from assent._client.payments.tagging import Tagger
 from cluster.errors import StateError
 from cluster.features.channels.protocol.payments import News
 from cluster.features.channels.protocol.subjects import payment_of
@@ -113,9 +114,9 @@ def request_or_stop(
     ordered = write_order(
         PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height, terms, only, sealed)
     )
-    note = _note(ledger, record, channel)
+    body = Request(ordered, _note(ledger, record, channel), NO_ID, tags=Tagger.of(keys).for_channels(payment))
     try:
-        subject = read_once(line.wallet, Request(ordered, note, NO_ID, None, ""), authority.identity.public)
+        subject = read_once(line.wallet, body, authority.identity.public)
     except BadRequest as bad:
         return stop(f"the nodes could not read its request ({bad.code})")
     # A proof names the payment as the members read it, and is recognised by these records.

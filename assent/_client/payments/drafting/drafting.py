@@ -51,6 +51,7 @@ class AttemptTerms:
     coins: frozenset[OutPoint] = frozenset()
     intent: SignedIntent | None = None
     life_ms: int | None = None
+    is_by_token: bool = False
 
     def intent_records(self, attempt: AttemptRecord) -> list[IntentRecord]:
         """Return the records to store with an attempt that was drafted on these terms."""
@@ -70,6 +71,7 @@ class AttemptTerms:
             record.offline,
             coins=attempt.inputs if record.has_chosen_coins else frozenset(),
             life_ms=attempt.life_ms,
+            is_by_token=record.is_by_token,
         )
 
 
@@ -174,6 +176,7 @@ def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: Attem
         transaction=b"",
         instruction=None,
         life_ms=terms.life_ms,
+        is_by_token=terms.is_by_token,
     )
 
 

@@ -28,19 +28,23 @@ from assent._client.payments.planning.batches import BatchLimit, batch_without_p
 from assent._client.payments.planning.plan import superseding
 from assent._client.payments.planning.replacing import draft_cancel
 from assent._client.payments.programs.queued import draft_one
+from assent._client.payments.tagging import Tagger
 from assent._client.signing.forbidden import forbidden_scripts
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused, Waiting
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.tags import TAG_SIGNED
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
-from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from cluster.protocol.requests.notes import write_note
 from cluster.protocol.requests.subject import Subject
+from policy.judging.channel_tags import INVOICE_TWICE
 from taproot.choose import Draft
 
 __all__ = ["Driver", "Signer", "note_of"]
 
 _SWEEPS_MORE = "its coins were replaced by larger ones, and sending those needs a new payment"
+_SIGNED_BEFORE = "nodes say that they have signed this payment before; see `assent service resume --list`"
 
 
 class Signer(Protocol):
@@ -64,6 +68,7 @@ class Driver:
     wallet: SyncedWallet
     authority: Authority
     signer: Signer
+    tagger: Tagger
     batch_limit: BatchLimit = field(default_factory=BatchLimit)
 
     def advance(self, payment_id: bytes, broadcaster: Broadcaster) -> None:
@@ -152,12 +157,15 @@ class Driver:
                     "the stored transaction does not pay what the payment says, so it was dropped",
                     code="replacement-overpays",
                 )
-            self.signer.request(payment, attempt, subject)
+            tags = self.tagger.for_attempt(self.wallet.ledger, payment, attempt)
+            self.signer.request(payment, attempt, replace(subject, tags=tags))
         except Refused as refusal:
             if awaits_next_key(self.wallet.ledger, payment, refusal):
                 raise Waiting(
                     "the payment waits for the client's new key (`assent member list`)", code="member-pending"
                 ) from None
+            if attempt.record.role is Role.PAY and _is_signed_before(refusal):
+                raise Waiting(_SIGNED_BEFORE, code="payment-pending") from None
             if not self._record_refusal(payment, attempt, refusal):
                 raise
 
@@ -178,6 +186,12 @@ class Driver:
         elif smaller:
             self.wallet.progress(BatchSplit(len(payment.record.outputs), self.batch_limit.outputs))
         return bool(smaller)
+
+
+def _is_signed_before(refusal: Refused) -> bool:
+    """Return True if the payment may be paid. It must not fail then, or its bill would be paid with a new key."""
+    codes = refusal.facts.get("codes")
+    return isinstance(codes, dict) and TAG_SIGNED in codes and INVOICE_TWICE not in codes
 
 
 def _sweeps_more(payment: Payment, displaced: Attempt, draft: Draft) -> bool:

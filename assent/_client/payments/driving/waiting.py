@@ -25,6 +25,7 @@ from assent._client.payments.errors import frozen_coin_advice, perhaps_paid
 from assent._client.payments.planning.plan import Plan
 from assent._client.payments.results import standing
 from assent._client.payments.results.results import PaymentResult, payment_result
+from assent._client.payments.tagging import Tagger
 from assent._client.payments.wording import cancel_advice, shown_txid
 from assent._client.session import ClientSession
 from assent._client.signing.events import ApprovalAwaited, NumberNeeded, RequestIdentified, needs_owner
@@ -124,7 +125,9 @@ class Wait:
         if self.plan.role is Role.PAY and self._is_cancelling():
             self._checked_state()  # `pay` exits by the stop, and not by another command's cancellation
         signer = CommandSigner(self.client, wallet, self.deadline)
-        driver = Driver(wallet, Authority.of(self.client, wallet.ledger.wallet_id), signer)
+        driver = Driver(
+            wallet, Authority.of(self.client, wallet.ledger.wallet_id), signer, Tagger.of(self.client.keys)
+        )
         if not wallet.locks.take(payment_id):
             driver.close_requests()
             return False

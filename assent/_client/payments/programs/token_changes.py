@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+from msgspec import structs
+
 from assent._client.payment_state.model import Status
 from assent._client.payments.authority import Authority
 from assent._client.payments.planning.plan import Plan, commit
@@ -33,6 +37,8 @@ def change_payment(planner: ReplacementPlanner, authority: Authority, token: Tok
         planned = planner(earlier)
         if planned.attempt is not None:
             RequestShare(wallet.ledger).check(token.id)
+        if planned.attempt is not None and planned.role is Role.BUMP:
+            return replace(planned, attempt=structs.replace(planned.attempt, is_by_token=True))
         return planned
 
     try:

@@ -214,6 +214,7 @@ class Payments:
         booked = replace(booked, is_by_all=self._quorums.needs_all(booked, len(order.approvals)))
         booked = replace(booked, lent=self._loans.lend(subject, turn))
         self._loop_orders.keep(subject, order.request, turn)
+        self._tickets.signed_tags.note(subject, turn)
         turn.store(booked, self._membership.wallet_id)
         return booked
 

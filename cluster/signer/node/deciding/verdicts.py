@@ -19,6 +19,7 @@ from cluster.protocol.messages.kinds import (
     Verdict,
     Withdraw,
 )
+from cluster.protocol.messages.tags import TAG_SIGNED, EarlierRequest
 from cluster.protocol.records.journal import (
     AnswerRecord,
     ClosedRecord,
@@ -114,9 +115,8 @@ class Verdicts:
             self.drop_nonces(ticket)
             return
         before = ticket.judgement
-        if self._tickets.commitments.reuses_nonces(subject):
-            digest = self._judge.digest_for(subject.wallet.wallet_id)
-            ticket.judgement = Judgement.refusal((NONCES_USED,), digest)
+        if codes := self._barred(subject, turn.now):
+            ticket.judgement = Judgement.refusal(codes, self._judge.digest_for(subject.wallet.wallet_id))
         else:
             replies = self._tickets.words(ticket, turn.now.wall_ms)
             ticket.judgement = self._judge.judge(subject, replies, turn.now)
@@ -140,6 +140,12 @@ class Verdicts:
             ),
             subject.wallet.wallet_id,
         )
+
+    def _barred(self, subject: Subject, now: Now) -> tuple[str, ...]:
+        """Return the codes with which a request is refused whatever the policy says, or none."""
+        if self._tickets.commitments.reuses_nonces(subject):
+            return (NONCES_USED,)
+        return self._tickets.signed_tags.refusal(subject, now)
 
     def _is_stopped_by_freeze(self, ticket: Ticket, replies: Replies) -> bool:
         """Return True if a freeze asks about a partly signed request, which its owner can no longer approve."""
@@ -210,10 +216,19 @@ class Verdicts:
 
     def send_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         """Send the current verdict and, if it is an approval, the nonces."""
+        if ticket.judgement.codes == (TAG_SIGNED,) and coordinator not in ticket.shown_to:
+            self._show_earlier(ticket, coordinator, turn)
         send_for_ticket(Kind.VERDICT, self.verdict(ticket, turn), ticket, coordinator, turn)
         ticket.verdict_until_ms = ticket.verdict_ends_at(turn.now.wall_ms)
         if ticket.live and ticket.judgement.approves and not ticket.subject.is_channel_payment:
             self._send_nonces(ticket, coordinator, turn)
+
+    def _show_earlier(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        """Send the request that was signed for the same payment. It goes first, since a refusal may end the wait."""
+        ticket.shown_to.add(coordinator)
+        earlier = self._tickets.signed_tags.unnamed(ticket.subject, turn.now)
+        if earlier is not None and (request := self._tickets.precedents.stored_request(earlier.request_id)):
+            turn.send_about(ticket, Kind.EARLIER_REQUEST, coordinator, EarlierRequest(request))
 
     def _send_nonces(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         nonces = self.batch(ticket, coordinator, turn.now.wall_ms + NONCE_LIFE_MS, turn)

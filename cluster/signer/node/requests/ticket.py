@@ -65,7 +65,8 @@ class Ticket:
     nonces, and `orders` counts the sessions signed for each. A restart loses those two fields, and
     `votes`, the other nodes' answers. `closed` is the code with which the request was closed, or "".
     `reopened` is True if the owner took back a rejection. `withdrawal` is the reason for which an approval no
-    longer holds, until the coordinators are sent that.
+    longer holds, until the coordinators are sent that. `shown_to` has those that were sent the earlier request
+    because of which it is refused.
     """
 
     letter: Message
@@ -87,6 +88,7 @@ class Ticket:
     closed: str = ""
     reopened: bool = False
     withdrawal: str = ""
+    shown_to: set[bytes] = field(default_factory=set)
     votes: Votes = field(default_factory=Votes)
     _subject: Subject | None = None
     _psbt_id: bytes = b""

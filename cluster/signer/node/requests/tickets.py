@@ -52,6 +52,7 @@ from cluster.protocol.records.past import (
 )
 from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
+from cluster.protocol.records.tags import TagsSigned
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.precedents import EarlierRefusal
 from cluster.protocol.requests.proof_requests import carries_proof, text_id_in
@@ -64,6 +65,7 @@ from cluster.signer.node.requests.commitments import Commitments
 from cluster.signer.node.requests.peer_refusals import PeerRefusals
 from cluster.signer.node.requests.people_replies import PeopleReplies
 from cluster.signer.node.requests.precedents import Precedents
+from cluster.signer.node.requests.signed_tags import SignedTags
 from cluster.signer.node.requests.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.signer.node.requests.waits import Waits
 from policy.judging.rescuing import is_rescue
@@ -114,6 +116,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.refusals = PeerRefusals()
         self.precedents = Precedents(judge, wallets, chain)
         self.commitments = Commitments()
+        self.signed_tags = SignedTags(judge, chain)
         self.recently_signed = RecentlySigned()
         self.booked: dict[bytes, BookedPayments] = {}  # by channel wallet
         self.answers: dict[bytes, StoredOwnerReply] = {}
@@ -300,7 +303,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 return spend_id in self._waits.spend_ids
             case PeerRefusedRecord():
                 return self.refusals.is_first(entry) or self.keeps(entry.request_id)
-            case RefusalRecord() | ApprovalRecord():
+            case RefusalRecord() | ApprovalRecord() | TagsSigned():
                 return isinstance(entry, RefusalRecord) and self._needs_refusal(entry)
             case SessionRecord() if self.commitments.needs(entry):
                 return True
@@ -335,6 +338,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the signing requests and the replies to them from a new or replayed log record."""
         self.precedents.apply(entry)
+        self.signed_tags.apply(entry)
         self._contest(entry, wallet_id)
         match entry:
             case RequestRecord():

@@ -255,6 +255,7 @@ class Orders:
 
     def _note_signed(self, subject: Subject, turn: Turn) -> None:
         store_swaps(self._judge, subject, turn, is_signed=True)
+        self._tickets.signed_tags.note(subject, turn)
         if gate := self._judge.channel_gates.get(subject.wallet.wallet_id):
             gate.note_signed(subject, turn)
 

@@ -50,6 +50,7 @@ from cluster.protocol.messages.kinds import (
     Verdict,
 )
 from cluster.protocol.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
+from cluster.protocol.messages.tags import MAX_EARLIER, MAX_TAGS, EarlierRequest, Tags
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter, CharterMember
 from taproot import REFUSALS
@@ -195,7 +196,10 @@ def test_the_largest_honest_messages_are_below_their_caps() -> None:
         return me.send(kind, BOB.public, body, expires_at_ms=2**53)  # type: ignore[arg-type]
 
     intent = SignedMessage(bytes(KINDS[Kind.INTENT].cap), bytes(64))
-    request = send(Kind.REQUEST, Request(bytes(MAX_PSBT_BYTES), "\U0001f4b0" * MAX_NOTE_CHARS, NO_ID, intent))
+    tags = Tags(bytes(16), (bytes(16),) * MAX_TAGS, (NO_ID,) * MAX_EARLIER)
+    request = send(
+        Kind.REQUEST, Request(bytes(MAX_PSBT_BYTES), "\U0001f4b0" * MAX_NOTE_CHARS, NO_ID, intent, "", tags)
+    )
     send(Kind.PROPOSE, Propose(request))
     verdict = send(
         Kind.VERDICT,
@@ -227,6 +231,7 @@ def test_the_largest_honest_messages_are_below_their_caps() -> None:
     send(
         Kind.SWAPS_RELAY, SwapsRelay(send(Kind.SWAPS_SAID, SwapsReply(NO_ID, 60_000, (bytes(7_200),) * PAGE)))
     )
+    send(Kind.EARLIER_REQUEST, EarlierRequest(request))
     send(Kind.TRIAL_RELAY, DryRunRelay(trial))
     send(Kind.TRIAL_SAID, DryRunReply(NO_ID, Decision.REFUSE, ("x" * 64,) * MAX_CODES, again=False))
     send(Kind.STATUS, Status("x" * 64, ("x" * 64,) * 64, (NodeStatus(NO_ID, "x" * 64, verdict),) * MAX_NODES))
