@@ -115,7 +115,7 @@ def test_its_own_looser_policy_says_when_to_bring_a_new_bundle(safe):
 
 def test_a_looser_policy_of_home_comes_with_a_payment_and_is_cancelled_in_the_same_trip(safe):
     devices = safe.devices
-    at_home(safe, "policy", "allow", FRIEND, "--yes", exit_code=5)
+    at_home(safe, "policy", "allow", FRIEND, "--here", "--yes", exit_code=5)
     changes = json.loads(devices.run("home", "policy", "changes", "--json").stdout)["changes"]
     [change] = [change["id"][:16] for change in changes if change["own"]]
     at_home(safe, "cancel")

@@ -295,7 +295,7 @@ def test_higher_amounts_take_one_approval_on_the_phone_after_three_days(tiers, l
     assert larger_amounts(worker)[1] == before[1]
     looked(phone, "amounts-last-approval")
     phone.press("Approve")
-    phone.reads("The new amounts are in force")
+    phone.reads("The new amounts are in force on “node0” and “node1”")
     home, own = larger_amounts(worker)
     assert home == own != before[1]
     looked(phone, "amounts-in-force")
@@ -308,7 +308,7 @@ def test_lower_amounts_are_approved_on_the_phone_at_once(tiers):
     phone.press("node0 proposes other amounts")
     phone.reads("as soon as you approve")
     phone.press("Approve")
-    phone.reads("The new amounts are in force")
+    phone.reads("The new amounts are in force on “node0” and “node1”")
     home, own = larger_amounts(worker)
     assert home == own != before[1]
 

@@ -81,7 +81,9 @@ def _use(devices: DeviceCluster, provider_port: int) -> dict[str, Any]:
         waiting = devices.told("home", "payments", "rent-03")["payment"]
         assert (waiting["note"], waiting["outputs"][0]["name"]) == ("Miete für März", "Ben"), waiting
         devices.told("home", "clock", "confirm", passphrase=True)
-        allowed = devices.run("home", "policy", "allow", FRIEND, "--yes", "--timeout", "1s", passphrase=True)
+        allowed = devices.run(
+            "home", "policy", "allow", FRIEND, "--here", "--yes", "--timeout", "1s", passphrase=True
+        )
         assert allowed.facts["change"]["state"] == "pending", allowed
         for name in ONLINE:
             until(f"{name} asks its owner", lambda name=name: devices.pending(name))

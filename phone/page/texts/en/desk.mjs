@@ -128,7 +128,7 @@ export default {
   "desk.payees.known": "Known payees",
   "desk.payees.proposed": "Proposed",
   "desk.payees.add.elsewhere": "A new payee is proposed by a treasurer, or on a device that holds a key share.",
-  "desk.payees.add.terminal": "This device's rules take no proposals of payees. A spare needs no payees. On another device with such rules, its owner adds one in a terminal.",
+  "desk.payees.add.terminal": "This device's rules take no proposals of payees, so a payee is added to them in a terminal. A spare needs none.",
   "desk.payees.add.command": "assent policy allow ADDRESS --name NAME",
   "desk.payees.add.not-now": "The proposed payees could not be read.",
   "desk.payees.pay": "Pay",

@@ -44,7 +44,7 @@ export default {
   "payee.verify": "Once added, this payee may be paid without asking anybody. Confirm the whole address with the payee, in another way than it reached the proposer.",
   "payee.tiers": "It can then be paid under {names}, like the other listed payees.",
   "proposed.devices": "On each device",
-  "proposed.asks-later": "This device asks you when the wait is over. Until then you can stop it.",
+  "proposed.asks-later": "This device asks you once, when the wait is over. Until then you can stop it.",
   "proposed.starts-wait": "The wait on this device begins when you approve. Until it is over, you can stop the proposal.",
   "proposed.starts-wait.phone": "The wait on this device begins when you approve. It asks you again when the wait is over.",
   "proposed.at-once": "This is stricter, so it holds on this device as soon as you approve.",
