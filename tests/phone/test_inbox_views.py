@@ -194,10 +194,7 @@ def test_a_lower_limit_stays_in_view_until_the_other_devices_have_it(handler, lo
     at = handler()
     phone = at.phone
     at.worker.goes_on(lambda: at.world.stop("offline"))
-    for step in ("Settings", "Limits", "Change limits"):
-        phone.press(step)
-    phone.type("Largest payment", "50000")
-    phone.press("Review the change")
+    reviews_a_lower_limit(phone)
     phone.press("Propose to all devices")
     phone.sees("phone proposes other amounts")
     phone.press("Done")
@@ -222,3 +219,53 @@ def test_a_frozen_wallets_banner_names_the_devices_that_have_not_confirmed(handl
     at.phone.reads("“savings” is frozen")
     at.phone.reads("The freeze is not confirmed by “offline”.")
     looked(at.phone, "frozen-unconfirmed")
+
+
+def reviews_a_lower_limit(phone):
+    for step in ("Settings", "Limits", "Change limits"):
+        phone.press(step)
+    phone.type("Largest payment", "50000")
+    phone.press("Review the change")
+    phone.sees("Propose these amounts?")
+
+
+def waits_on_the_phone(at):
+    """Let the phone's owner propose a payee."""
+    world, node = at.world, at.world.node("phone")
+
+    def propose(turn):
+        node.policies.payee_gate.opened().propose(Draft(Action.ADD, (ACME,), "Acme", NO_WALLET), turn)
+
+    at.worker.goes_on(lambda: world.perform("phone", node.visited(propose, world.now, world.entropy())))
+    at.worker.goes_on(lambda: world.run(ms=6_000))
+    at.phone.reads("phone proposes a payee")
+
+
+def test_a_waiting_payee_outlasts_a_lower_limit_for_all_devices(handler):
+    at = handler()
+    waits_on_the_phone(at)
+    reviews_a_lower_limit(at.phone)
+    at.phone.press("Propose to all devices")
+    at.phone.reads("are in force on “phone”")
+    at.phone.press("Done")
+    at.phone.reads("“Acme”. It still waits on “home”, “phone”")
+
+
+def test_the_review_of_a_tightening_names_the_payee_that_it_ends(handler, looked):
+    at = handler()
+    waits_on_the_phone(at)
+    reviews_a_lower_limit(at.phone)
+    at.phone.press("Change only this device")
+    at.phone.reads("The proposed payee “Acme” still waits, and this change ends that")
+    looked(at.phone, "tightening-ends-payee")
+
+
+def test_the_review_of_lower_amounts_names_the_change_that_it_ends(handler, looked):
+    at = handler()
+    higher = PolicyProposed(
+        SOLO.partition("\ntests:")[0].replace("to: 200_000sat", "to: 300_000sat"), NO_WALLET
+    )
+    at.worker.goes_on(lambda: at.world.answer("phone", higher))
+    reviews_a_lower_limit(at.phone)
+    at.phone.reads("so that change ends")
+    looked(at.phone, "lowering-ends-change")

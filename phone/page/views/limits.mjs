@@ -136,7 +136,8 @@ export async function editLimits(app, { wallet }) {
   };
 }
 
-export function reviewAmounts(app, { wallet, parts, changes, warnings, edited }) {
+export async function reviewAmounts(app, { wallet, parts, changes, warnings, edited }) {
+  const { direction, replaces } = await app.ask({ do: "review-policy", ...edited }).catch(() => ({})); // nothing may hold up a lower limit
   const propose = async () => {
     const { id } = await app.proven({ do: "propose-amounts", wallet, parts });
     draft = {};
@@ -146,7 +147,12 @@ export function reviewAmounts(app, { wallet, parts, changes, warnings, edited })
     title: t("amounts.review"),
     lead: t("amounts.review.lead"),
     back: app.back,
-    body: [warningList(warnings), card(amountList(changes)), notice("info", t("amounts.review.effect"))],
+    body: [
+      warningList(warnings),
+      card(amountList(changes)),
+      notice("info", t("amounts.review.effect")),
+      direction === "tighter" && replaces && notice("warn", t("amounts.review.ends")),
+    ],
     acts: [
       button(t("amounts.propose"), propose, "yes key"),
       button(t("amounts.only-here"), () => app.go("review-rules", { ...edited, steps: 2 }, { replace: true }), "quiet"),

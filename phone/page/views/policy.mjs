@@ -4,7 +4,7 @@ import { t } from "../text.mjs";
 import { day, length, names, short } from "../words.mjs";
 import { wholeReview } from "./destinations.mjs";
 import { consenters, differences } from "./differences.mjs";
-import { waitingChanges } from "./proposal.mjs";
+import { endedByTightening, waitingChanges } from "./proposal.mjs";
 import { partTitle } from "./rule-words.mjs";
 import { bullets, technical } from "./technical.mjs";
 
@@ -38,6 +38,7 @@ export async function reviewRules(app, { text, base, wallet, steps }) {
       ...(review.warnings ?? []).map((warning) => notice("wait", el("p", {}, warning))),
       differences(review),
       effect(review),
+      !waits(review) && (await endedByTightening(app, review, wallet)),
       review.wallets.length > 1 && notice("info", t("rules.wallets", { wallets: names(review.wallets) })),
       review.replaces && notice("info", t("rules.replaces")),
     ],

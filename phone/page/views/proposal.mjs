@@ -51,6 +51,14 @@ export function proposalBanner(app, matter) {
 export const waitingChanges = async (app, changes, wallet) =>
   [...changes, ...await toAll(app)].filter((one) => isOpen(one) && [wallet, null].includes(one.wallet)).map((one) => proposalBanner(app, one));
 
+// The warnings about the waiting payees and higher amounts that end on this device if its owner tightens these rules.
+export async function endedByTightening(app, { wallets }, wallet) {
+  const isAffected = (one) => (one.wallet === null ? !wallet : wallets.includes(one.wallet));
+  const ended = (await toAll(app)).filter((one) => one.state === "pending" && one.kind !== "payee-removal" && !one.is_lowering && isAffected(one));
+  return ended.map(({ kind, proposer, name, addresses }) =>
+    notice("warn", t(`proposed.${kind}.ends-here`, { name: visible(proposer), payee: quoted(name || addresses.join(", ")) })));
+}
+
 const copy = (app, { wallet }) => ({
   title: t("backup.title", { wallet }),
   lead: t("backup.lead"),

@@ -95,6 +95,7 @@ export default {
   "amounts.review": "Propose these amounts?",
   "amounts.review.lead": "One proposal changes them on all devices that have the same limits.",
   "amounts.review.effect": "Proposing is also your consent. Each device follows its own rules for a change, so its owner may have to approve there. Higher amounts may have to wait, and can be stopped until then.",
+  "amounts.review.ends": "Looser rules for this device still wait. They cannot be combined with these amounts, so that change ends.",
   "amounts.propose": "Propose to all devices",
   "amounts.only-here": "Change only this device",
   "limits.form.unlimited": "This device refuses anything larger. Leave it empty for no limit.",
