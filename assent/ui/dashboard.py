@@ -273,9 +273,7 @@ class Dashboard:
             ]
             matters += [opens.get("left_out"), pending.get("left_out")]
             proposals: Any = self._seat.ask({"do": "payees"}, None)["payees"]
-            matters += [
-                (one["id"], one["consents"], one["nodes"], one.get("is_undelivered")) for one in proposals
-            ]
+            matters += [(one["consents"], one["nodes"], one.get("is_undelivered")) for one in proposals]
             waiting = len(pending["pending"]) + len(pending.get("left_out", ()))
             waiting += sum(change["needs_answer"] for change in changes)
         if not wallets and self._client is not None:
