@@ -2,7 +2,7 @@
 import { address, button, card, el, facts, field, notice, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { onEachDevice, standing, warningList } from "../views/payee-proposal.mjs";
+import { onEachDevice, standing, unnamedStops, warningList } from "../views/payee-proposal.mjs";
 import { names, visible } from "../words.mjs";
 
 const toPayees = (app) => () => app.go("payees", {}, { replace: true });
@@ -51,6 +51,7 @@ export const payeeProposed = (app, proposal) => ({
   lead: standing(proposal).join(" "),
   body: [
     warningList(proposal.warnings),
+    unnamedStops(proposal),
     card(el("h2", {}, el("bdi", {}, visible(proposal.name))), proposal.addresses.map(address), facts([[t("payee.consents"), names(proposal.consents.map(visible))]])),
     proposal.nodes.some((node) => node.state !== "pending") && onEachDevice(proposal),
     proposal.state === "pending" && el("small", {}, t("desk.proposal.how")),

@@ -32,10 +32,15 @@ function about(matter, key, ...states) {
   return found.length > 0 && t(key, { names: names(found) });
 }
 
+// A lowering never expires, so its sentences have no date.
+export const withDeadline = (matter, key, undated, fields = {}) =>
+  (matter.is_lowering ? t(undated, fields) : t(key, { ...fields, time: moment(matter.expires_at_ms) }));
+
 // Who must still act on a proposal, and by when.
-function remainingSteps({ missing, nodes, expires_at_ms: expiresMs, takes_effect_at_ms: dueMs }) {
+function remainingSteps(matter) {
+  const { missing, nodes, takes_effect_at_ms: dueMs } = matter;
   return [
-    missing.length > 0 ? t("payee.missing", { names: names(missing.map(visible)), time: moment(expiresMs) }) : t("payee.agreed"),
+    missing.length > 0 ? withDeadline(matter, "payee.missing", "lowering.missing", { names: names(missing.map(visible)) }) : t("payee.agreed"),
     dueMs > Date.now() && !nodes.some((one) => one.why === "at-once") && t("payee.due", { time: moment(dueMs) }),
   ];
 }
@@ -47,17 +52,17 @@ export function standing(matter) {
   const areAll = (wanted) => nodes.every((one) => one.state === wanted), ended = t(`proposed.${kind}.ended`);
   const silent = say("proposed.silent", "unknown"), waits = say("proposed.waits", "pending");
   // An owner's refusal may bind only their own device.
-  if (["cancelled", "expired", "removed"].includes(state) && !matter.is_asked) {
+  if (["cancelled", "expired", "removed", "upgraded"].includes(state) && !matter.is_asked) {
     return [say(`proposed.${kind}.elsewhere`, "pending", "in-force") || ended, silent].filter(Boolean);
   }
-  if (areAll("unknown")) return [t("payee.unheard", { time: moment(matter.expires_at_ms) })];
-  if (areAll("in-force")) return [t(`proposed.${kind}.in-force`)];
+  if (areAll("unknown")) return [withDeadline(matter, "payee.unheard", "lowering.unheard")];
+  if (areAll("in-force") && !nodes.some((one) => one.why === "partly")) return [t(`proposed.${kind}.in-force`)];
   const partly = say(`proposed.${kind}.partly`, "in-force");
   return [
     partly || (!waits && !silent && ended),
     waits,
     ...(waits ? remainingSteps(matter) : []),
-    (partly || waits || silent) && say(`proposed.${kind}.not-on`, "cancelled", "expired", "not-taken", "removed"),
+    (partly || waits || silent) && say(`proposed.${kind}.not-on`, "cancelled", "expired", "not-taken", "removed", "upgraded"),
     silent,
   ].filter(Boolean);
 }
@@ -76,9 +81,14 @@ export const amountList = (amounts) => el("ul", { class: "list" }, amounts.map((
 
 export const warningList = (warnings = []) => warnings.map((warning) => notice("warn", el("bdi", {}, technical(visible(warning)))));
 
+// The removals and lowerings that have ended a proposal, because its proposer did not know of them.
+export const unnamedStops = ({ unnamed = [] }) => unnamed.length > 0 &&
+  notice("warn", el("p", {}, t("proposed.unnamed")), bullets(unnamed.map((line) => el("bdi", {}, technical(visible(line))))));
+
 function nodeState(kind, { state, why, missing, takes_effect_at_ms: dueMs }) {
   if (kind === "payee-removal" && why === "unchanged") return t("removal.node.unchanged");
   if (kind === "payee-removal") return t(`removal.node.${["in-force", "unknown", "pending"].includes(state) ? state : "listed"}`);
+  if (why === "partly") return t("amounts.node.partly");
   if (why === "no-list") return t("payee.node.no-list");
   if (state !== "pending") return t(`amounts.node.${["in-force", "unknown"].includes(state) ? state : "ended"}`);
   if (["starts-wait", "last-approval", "at-once"].includes(why)) return t("amounts.node.asks");
@@ -124,6 +134,7 @@ export function payeeProposal(app, matter, answer) {
       isLate && notice(refusals.length ? "bad" : "warn", t(kind === "payee" ? "payee.too-late" : "amounts.too-late", { names: names(inForce) })),
       refusals.length > 0 && notice("bad", t("answers.refused", { names: names(refusals.map(visible)) })),
       warningList(matter.warnings),
+      unnamedStops(matter),
       card(kind === "amounts" ? amountList(matter.amounts) : [addressList(matter.addresses), claim("places.claim", matter.name)],
         facts([[t("spend.wallet"), matter.wallet], [t("payee.consents"), names(matter.consents.map(visible))]])),
       mayConsent && kind === "payee" && notice("warn", t("payee.verify")),

@@ -7,7 +7,7 @@ import { wholeReview } from "./destinations.mjs";
 import { consenters, differences } from "./differences.mjs";
 import { ending } from "./ending.mjs";
 import { fileChooser, reviewedFiles } from "./payee-files.mjs";
-import { isToAll, payeeProposal, proposalTitle, standing } from "./payee-proposal.mjs";
+import { isToAll, payeeProposal, proposalTitle, standing, withDeadline } from "./payee-proposal.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
 const isOpen = (one) => one.open_at?.length || one.can?.length || one.is_undelivered || one.is_announced;
@@ -24,7 +24,7 @@ export async function openProposals(app, status, pending) {
 }
 
 function payeeBanner(app, matter) {
-  const text = matter.is_asked ? t(`proposed.${matter.kind}.asked`, { time: moment(matter.expires_at_ms) }) : standing(matter).join(" ");
+  const text = matter.is_asked ? withDeadline(matter, `proposed.${matter.kind}.asked`, "lowering.asked") : standing(matter).join(" ");
   return banner(matter.is_asked ? "asks" : "wait", proposalTitle(matter),
     matter.is_undelivered ? t("proposal.undelivered") : [matter.name && [el("bdi", {}, quoted(matter.name)), ". "], text], () => app.go("proposal", { id: matter.id }));
 }

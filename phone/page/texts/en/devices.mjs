@@ -35,6 +35,7 @@ export default {
   "node-alarm.title": "An alarm about {name}",
   "node-alarm.spent-unheard": "Money left the wallet, and {name} was never asked. Check the history now. If nobody meant that payment, freeze the wallet under Settings.",
   "node-alarm.rollback": "{name} runs from an old copy of its data, and signs nothing until its owner has looked at it.",
+  "node-alarm.stop-lifted": "{name} still obeys a removal or a lower limit that the other devices have undone. That is safe, and its status says how to follow them.",
   "node-alarm.other": "The owner of your first device should look at its status today. The alarm is called {code}.",
   "rescue.connected": "Connected to {name} for a rescue",
   "rescue.connected.text": "Approve only a payment to your own rescue address, and do so before this app locks, which ends the connection.",
