@@ -40,6 +40,8 @@ from cluster.coordinator.remote_services import RemoteServices
 from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.coordinator.signing import SigningHandler
 from cluster.coordinator.wallet_relay import WalletForwarder
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.sync import BoardSync
 from cluster.protocol.machine.complaints import Complaints
 from cluster.protocol.machine.lie_watch import LieWatch
 from cluster.protocol.machine.member_sync import MemberSync
@@ -118,6 +120,8 @@ class Coordinator:
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, coordinators, _LATE)
         self.roster_store = RosterStore(roster.first, identity.public)
         self.members = MemberSync(self.roster_store, with_statements=self.roster_store.hears)
+        self.board = Board(self.me, lambda: roster, role="coordinator")
+        self.board_sync = BoardSync(self.board, boot_id, self.members.gate.admitted.__contains__)
         self._postponed = Postponed(self.members.gate, identity.public)
         self.presence = Presence(SCHEMES, roster, self.members)
         self.keygen = KeygenHandler(roster, self.presence)
@@ -164,13 +168,17 @@ class Coordinator:
         self._known_wallets = 0
         self.parts: Parts[Coordinator] = Parts(self, features, guard)
         self.payees = self.parts.add(PayeeForwarder(roster, self.me, self.presence))
+        self.parts.add(self.board_sync)
         self.parts.add(self.refusals)
         self.parts.add(self.rejections)
         self.notes = self.parts.add(NoteSync(roster, lambda node: roster.node(node) is not None))
         self._catch_up = CatchUpHandler(self.presence, self._backlogs(), self._resend)
         self._route()
+        self._replay()
+
+    def _replay(self) -> None:
         self.parts.load_needed()
-        for record, head in records.standing():
+        for record, head in self.log.standing():
             with replaying(record, head.height - 1):
                 self._apply(read(record), record.wallet_id)
                 self.head = head
@@ -178,6 +186,7 @@ class Coordinator:
     def _backlogs(self) -> tuple[Callable[[bytes], bool], ...]:
         """Return, for each kind of cancellation, a function that says whether a node has yet to read some."""
         return (
+            self.board_sync.lacks_stops,
             self.policies.has_backlog,
             self.payees.has_backlog,
             self.people.has_backlog,
@@ -272,6 +281,7 @@ class Coordinator:
     def snapshot(self, now: Now, entropy: bytes) -> Step:
         """Checkpoint the record log, so that old finished requests leave memory and are not replayed at start-up."""
         turn, jobs = self._turn(now, entropy), self.signing.jobs
+        self.board.prune(now)
         jobs.choose(now.wall_ms)
         if not turn.stored:  # a snapshot may cover only records that are already on disk
             turn.store(
@@ -280,6 +290,7 @@ class Coordinator:
                     turn.head,
                     lambda entry, wallet_id: (
                         jobs.needs(entry)
+                        and self.board.needs(entry)
                         and self.policies.needs(entry, now.wall_ms)
                         and self.roster_store.needs(entry)
                         and self.desk.records.needs(entry, wallet_id)
@@ -295,6 +306,7 @@ class Coordinator:
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         """Pass a new or replayed log record to the handlers. Nothing else may change their durable state."""
+        self.board.apply(entry)
         self.keygen.kept.apply(entry, wallet_id)
         self._activity.apply(entry)
         self.signing.jobs.apply(entry, wallet_id)
@@ -385,6 +397,7 @@ class Coordinator:
     def _receive_verified(self, opened: Message, role: str, turn: Turn) -> None:
         sender = opened.header.sender
         self._note_heard(opened.header, turn)
+        self.board_sync.heard(opened.header, turn.now.monotonic_ms)
         was_away = self.presence.silent_ms(sender, turn.now.monotonic_ms) >= MISSED_HELLO_MS
         was_offline = not self.presence.online(sender, turn.now.monotonic_ms)
         started = self.presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)

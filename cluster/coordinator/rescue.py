@@ -37,6 +37,7 @@ _FROM_NODES = {
     Kind.HELLO, Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW,
     Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.HEARTBEAT, Kind.HEAD_ASK, Kind.HEAD_SAID, Kind.PERSON_RECEIPT,
     Kind.BUNDLE_ASK, Kind.RESERVED, Kind.CLOSE_RECEIPT, Kind.MEMBERS, Kind.REJECTIONS,
+    Kind.BOARD,
 }  # fmt: skip
 """The kinds accepted from nodes: those needed for signing, clock checks and rollback detection."""
 
@@ -45,7 +46,7 @@ _NOT_TO_NODES = {Kind.STATUS, Kind.PARTLY_SIGNED, Kind.HELD_ASK}
 queries.
 """
 
-_FROM_APPROVERS = {Kind.HELLO, Kind.STATUS_QUERY, Kind.PERSON_SAYS, Kind.MEMBERS}
+_FROM_APPROVERS = {Kind.HELLO, Kind.STATUS_QUERY, Kind.PERSON_SAYS, Kind.MEMBERS, Kind.BOARD}
 """Message kinds accepted from approvers (queries and replies), since a policy may require their approval."""
 
 

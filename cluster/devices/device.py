@@ -16,8 +16,13 @@ from cluster.devices.failover import Failover
 from cluster.devices.greetings import Greetings
 from cluster.devices.payee_exchange import PayeeExchange
 from cluster.errors import one_line
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.receipts import lacks_receipts
+from cluster.protocol.board.sync import BoardSync
+from cluster.protocol.board.table import RECEIPTED
 from cluster.protocol.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
 from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.release_gate import NotAdmitted
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Turn
@@ -33,7 +38,7 @@ from cluster.protocol.messages.codec import (
 )
 from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, StatusQuery
-from cluster.protocol.records.log import Body, Head
+from cluster.protocol.records.log import Body, Head, Record
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.scheme_table import SCHEMES
 
@@ -49,6 +54,7 @@ class Enrolled(TypedDict):
 
     `coordinators` lists the coordinators' identity keys in the order in which they are tried. `roster_store` holds the
     roster changes in the device's records. Without it, the device learns them again.
+    `records` are those that it replays at a start, in which it finds its board.
     """
 
     roster: Roster
@@ -56,6 +62,7 @@ class Enrolled(TypedDict):
     identity: Identity
     boot_id: bytes
     coordinators: Sequence[bytes]
+    records: Iterable[Record]
     roster_store: NotRequired[RosterStore]
 
 
@@ -85,6 +92,10 @@ class Device(ABC):
         self.members = MemberSync(
             self.roster_store, with_statements=lambda coordinator: is_approver, peers_only_reply=is_approver
         )
+        self.board = Board.of(enrolled["records"], me, lambda: self.roster)
+        self.board_sync = BoardSync(self.board, enrolled["boot_id"], self.members.gate.admitted.__contains__)
+        self._board_pause = Backoff()
+        self.board.watch(RECEIPTED, lambda stored, turn: self._board_pause.reset())
         self._greetings = Greetings(self.members.gate)
         self.payees = PayeeExchange(me, self._greetings)
 
@@ -148,12 +159,8 @@ class Device(ABC):
                 self._reconnected()
             self._heard_at_ms[sender] = now.monotonic_ms
             self.members.heard(opened.header, now.monotonic_ms)
-            if opened.header.kind is Kind.MEMBERS:
-                self.members.carry(opened, turn)
-            elif opened.header.kind is Kind.PAYEES:
-                self.payees.carry(opened, self.roster, turn)
-            else:
-                self._handle(opened, turn)
+            self.board_sync.heard(opened.header, now.monotonic_ms)
+            self._dispatch(opened, turn)
             self._turning.heard(sender, now.monotonic_ms)
         except NotAdmitted:
             if sender in self.members.gate.refused:
@@ -165,6 +172,16 @@ class Device(ABC):
             if bad.code in self.FAILOVER_CODES:
                 self._turning.doubt(sender)
         return self._end(turn)
+
+    def _dispatch(self, message: Message, turn: Turn) -> None:
+        if message.header.kind is Kind.BOARD:
+            self.board_sync.receive(message, turn)
+        elif message.header.kind is Kind.MEMBERS:
+            self.members.carry(message, turn)
+        elif message.header.kind is Kind.PAYEES:
+            self.payees.carry(message, self.roster, turn)
+        else:
+            self._handle(message, turn)
 
     def refresh_payees(self, now: Now, entropy: bytes) -> Step:
         """Ask the coordinators for the proposed payees. They arrive in `payees`."""
@@ -232,6 +249,7 @@ class Device(ABC):
         return Turn(now, entropy, Head(), self._message_signer, apply=self._apply_everywhere)
 
     def _apply_everywhere(self, entry: Body, wallet_id: bytes) -> None:
+        self.board.apply(entry)
         self.roster_store.apply(entry)
         if self.roster_store.history.links:
             self.roster = self.roster_store.roster
@@ -260,7 +278,21 @@ class Device(ABC):
             self._postponed_at_ms = now_ms
         if now_ms - self._postponed_at_ms <= REPEAT_MS:  # or a stream of new requests would stop all repeats
             self._said_at_ms = now_ms
-        return self._for_admitted(turn.step(turn.now.monotonic_ms + REPEAT_MS))
+        return self._for_admitted(self._step(turn, now_ms + REPEAT_MS))
+
+    def _step(self, turn: Turn, wake_at_ms: int) -> Step:
+        board_due_ms = self.board_sync.tick(turn)
+        return turn.step(wake_at_ms if board_due_ms is None else min(wake_at_ms, board_due_ms))
+
+    def _greet_for_board(self, turn: Turn) -> None:
+        """Greet again while a coordinator may lack a statement, since it says nothing of its start or restore."""
+        if not self.board.count or not self._board_pause.is_due(turn.now.monotonic_ms):
+            return
+        self._board_pause.sent(turn.now.monotonic_ms)
+        is_unconfirmed = lacks_receipts(self.board, turn.now)
+        for coordinator in self._turning.all:
+            if is_unconfirmed or not self.board_sync.is_linked(coordinator):
+                self._greet(turn, coordinator)
 
     def _for_admitted(self, step: Step) -> Step:
         """Withhold requests and approvals until a coordinator has greeted. They are then resent at once."""
@@ -279,8 +311,9 @@ class Device(ABC):
             again = tuple(self._repeat(turn))
             for coordinator in self.members.gate.refused:  # to learn of its upgrade
                 self._greet(turn, coordinator)
+            self._greet_for_board(turn)
         again += tuple(self._resend(turn))
-        step = turn.step(self._said_at_ms + REPEAT_MS)
+        step = self._step(turn, self._said_at_ms + REPEAT_MS)
         return self._for_admitted(replace(step, send=(*step.send, *again)))
 
     @staticmethod

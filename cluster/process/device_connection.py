@@ -419,6 +419,7 @@ def _enrolled(party: Party, keys: ConnectionKeys, entries: Sequence[CoordinatorE
         identity=keys.identity(),
         boot_id=os.urandom(16),
         coordinators=[entry.identity for entry in entries],
+        records=party.standing,
         roster_store=party.need_roster_store(),
     )
 

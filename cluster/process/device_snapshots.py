@@ -6,6 +6,9 @@ import time
 from collections.abc import Iterator
 
 from cluster.io.storage.store import Store
+from cluster.protocol.messages.board import Statement
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.journal import (
     AddressRecord,
     ApproverReplyRecord,
@@ -48,8 +51,14 @@ REPLY_RETENTION_MS = 8 * 86_400_000
 """How long an approver's replies are still replayed at start-up. No request stays open for more than a week."""
 
 
+def _is_unexpired(entry: StatementKept) -> bool:
+    return decode(entry.signed.data, Statement).until_ms > time.time() * 1000
+
+
 def _client_needs(entry: Body, _: bytes) -> bool:
     """Return True if a client must load this record at start-up. Requests and payments are looked up on demand."""
+    if isinstance(entry, StatementKept):
+        return _is_unexpired(entry)
     return type(entry) not in CHANNEL_KINDS.values() and not isinstance(
         entry,
         RequestRecord
@@ -80,6 +89,8 @@ def _client_needs(entry: Body, _: bytes) -> bool:
 
 
 def _person_needs(entry: Body, _: bytes) -> bool:
+    if isinstance(entry, StatementKept):
+        return _is_unexpired(entry)
     if isinstance(entry, PayeeStatement):
         return entry.at_ms > time.time() * 1000 - 2 * LIFE_MS
     if isinstance(entry, ApproverReplyRecord):

@@ -208,6 +208,7 @@ class BereftWorld(StartedWorld, NodeWorld, RescueWorld, _Bundles):
         seat.machine = person = Person(
             roster=self.roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=self.entropy()[:16],
             coordinators=(rescue.public,), book=ApproverRecords.of(seat.disk), read_texts=profile_of_texts,
+            records=seat.disk,
         )  # fmt: skip
         rescue.receive(name, person.start(self.now, self.entropy()))
         rescue.receive(name, person.says(rescue.subject.request_id, True, self.now, self.entropy()))

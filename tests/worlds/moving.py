@@ -167,6 +167,7 @@ class MovingWorld(StartedWorld, NodeWorld):
         seat = self.seats["client"]
         seat.machine = Client(
             book=book,
+            records=seat.disk,
             roster=party.need_roster_store().roster,
             roster_digest=party.roster_digest,
             identity=keys.identity(),

@@ -416,13 +416,18 @@ class World:
             seat.machine = Person(
                 book=ApproverRecords.of(seat.disk),
                 coordinators=connected,
+                records=seat.disk,
                 read_texts=profile_of_texts,
                 roster_store=roster_store,
                 **common,
             )
         else:
             seat.machine = Client(
-                book=ClientWallets.of(seat.disk), coordinators=connected, roster_store=roster_store, **common
+                book=ClientWallets.of(seat.disk),
+                records=seat.disk,
+                coordinators=connected,
+                roster_store=roster_store,
+                **common,
             )
         previous, seat.previous = seat.previous, None
         if isinstance(previous, Node):

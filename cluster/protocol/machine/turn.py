@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Outgoing, Step
+from cluster.protocol.messages.board import SignedStatement, Statement
 from cluster.protocol.messages.codec import Message, MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Body, Kind, SignedMessage
 from cluster.protocol.records.log import NO_WALLET, Head, Record
@@ -149,6 +150,10 @@ class Turn:
         self.send_about(about, kind, addressee, body, session_id=session_id, life_ms=life_ms)
         written = self._send.pop()
         return SignedMessage(written.letter, written.signature)
+
+    def sign_statement(self, statement: Statement) -> SignedStatement:
+        """Sign a statement, for `Board.sign`."""
+        return self._message_signer.sign_statement(statement)
 
     def packed(self, produce: Callable[[], object]) -> tuple[SignedMessage, ...]:
         """Return the messages that `produce()` queues instead of sending them, so they can be carried in a file."""

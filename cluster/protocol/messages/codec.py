@@ -16,6 +16,7 @@ from msgspec import Struct
 from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
+from cluster.protocol.messages.board import SignedStatement, Statement
 from cluster.protocol.messages.kinds import (
     KINDS,
     MAX_MESSAGE_BYTES,
@@ -29,6 +30,9 @@ from cluster.protocol.messages.kinds import (
 
 SIGNATURE_DOMAIN = b"assent/letter/v1\x00"
 """The prefix of the signed bytes, which keeps a message's signature from being valid for any other purpose."""
+
+STATEMENT_PURPOSE = b"statement\x00"
+"""What follows the prefix in a statement's signed bytes. No message begins so, so neither can pass for the other."""
 
 _MALFORMED = (msgspec.DecodeError, UnicodeDecodeError, RecursionError, ValueError, TypeError, OverflowError)
 
@@ -303,6 +307,11 @@ class MessageSigner:
             expires_at_ms=expires_at_ms,
         )
         return seal_message(header, body, self._identity)
+
+    def sign_statement(self, statement: Statement) -> SignedStatement:
+        """Return a signed statement for the board."""
+        data = encode(statement)
+        return SignedStatement(data, self._identity.sign(SIGNATURE_DOMAIN + STATEMENT_PURPOSE + data))
 
 
 IDEMPOTENT = frozenset({Kind.REQUEST, Kind.KEYGEN_REQUEST, Kind.PERSON_SAYS, Kind.DRILL_REQUEST})

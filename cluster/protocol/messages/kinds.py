@@ -23,6 +23,7 @@ from cluster.protocol.messages.blocks import (
     ProofsAnswer,
     ProofsQuery,
 )
+from cluster.protocol.messages.board import BoardMessage
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.clocks import ClockAsk, ClockRelay, ClockReply
 from cluster.protocol.messages.closing import CloseReceipt, CloseRelay, CloseRequest
@@ -197,6 +198,7 @@ class Kind(IntEnum):
     PARTLY_SIGNED = 16
     COSIGNED = 17
     EARLIER_REQUEST = 18
+    BOARD = 19
     KEYGEN_REQUEST = 20
     KEYGEN_PROPOSE = 21
     KEYGEN_CONSENT = 22
@@ -337,7 +339,7 @@ Body = (
     | Heartbeat | Beats | HeadAsk | HeadReply | HeadRelay
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
     | DryRunRelay | DryRunReply | WalletRelay | WalletRelayReply | ServiceOffer | ServiceRelay
-    | SwapsAsk | SwapsRelay | SwapsReply | Members
+    | SwapsAsk | SwapsRelay | SwapsReply | Members | BoardMessage
     | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool
     | OracleOffer | CoinsQuery | CoinsAnswer | AttestationsQuery | AttestationsAnswer
     | HeadersQuery | HeadersAnswer | ProofsQuery | ProofsAnswer | BlockQuery | BlockPiece | ChainUnavailable
@@ -371,6 +373,9 @@ KINDS: dict[Kind, KindRule] = {
     Kind.HELLO: _rule(Hello, 16 * 1024, _EVERYBODY, "nothing", "is processed again"),
     Kind.CATCH_UP: _rule(CatchUpQuery, 1024, "node", "nothing", "another answer, rate-limited"),
     Kind.MEMBERS: _rule(Members, _LARGE, _EVERYBODY, "every item", "is ignored"),
+    Kind.BOARD: _rule(
+        BoardMessage, _LARGE, "node coordinator client person", "the statements", "another answer"
+    ),
     Kind.REQUEST: _rule(Request, 604 * 1024, "client", "nothing", "the stored state of that request"),
     Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is rejected: valid only inside a request"),
     Kind.INSTRUCTION: _rule(Instruction, 1024, "", "nothing", "is rejected: it is never sent"),

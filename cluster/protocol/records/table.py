@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import cache
 
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.board import STATEMENT, StatementKept
 from cluster.protocol.records.changes import (
     ChangeAnnounced,
     ChangeAnswered,
@@ -258,6 +259,7 @@ KINDS: dict[str, type[Body]] = {
     "statements-wanted": StatementsWanted,
     "pool": PoolRecord,
     "pool-drawn": PoolDrawn,
+    STATEMENT: StatementKept,
     "snapshot": SnapshotRecord,
     DELETION: HistoryDeleted,
 }

@@ -6,6 +6,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.receipts import sign_receipts
+from cluster.protocol.board.sync import BoardSync
 from cluster.protocol.machine.complaints import Complaints
 from cluster.protocol.machine.courier import Courier
 from cluster.protocol.machine.lie_watch import LieWatch
@@ -123,6 +126,8 @@ class Handlers:
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=_NEVER_EXPIRE)
         self.vault, self.judge = vault, judge
+        self.board = Board(self.me, lambda: roster, judge)
+        self.board_sync = BoardSync(self.board, boot_id, lambda coordinator: coordinator in self.routers)
         self.catch_up = CatchUp(boot_id, self._serving_coordinators)
         self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
@@ -171,11 +176,12 @@ class Handlers:
         self._rest = HandlerScheduler()
         self._connect()
         self._route()
-        self.parts.load_needed()
         self._replay()
 
     def _connect(self) -> None:
         """Give handlers what they need of those that are built after them."""
+        self.parts.add(self.board_sync)
+        sign_receipts(self.board)
         self.members.check = self._check_change
         self.members.may_ripen = self.signing.tickets.may_ripen = self.catch_up.may_ripen
         self.freezes.is_caught_up = self.catch_up.may_ripen
@@ -320,11 +326,16 @@ class Handlers:
             case SignedRecord() if self.judge.needs(entry, wallet_id):
                 return True
             case _:
-                core = self.signing.tickets.needs(entry) and self.members.needs(entry)
+                core = (
+                    self.signing.tickets.needs(entry)
+                    and self.members.needs(entry)
+                    and self.board.needs(entry)
+                )
                 return core and self.parts.needs(entry, wallet_id)
 
     def _replay(self) -> None:
         """Rebuild the node's in-memory state from its stored log records."""
+        self.parts.load_needed()
         newest_ms = 0
         for record, head in self.log.standing():
             with replaying(record, head.height - 1):
@@ -341,6 +352,7 @@ class Handlers:
 
     def _apply(self, entry: Entry, wallet_id: bytes) -> None:
         """Apply one record to every handler, live or during replay."""
+        self.board.apply(entry)
         self.keygen.apply(entry, wallet_id)
         self.signing.tickets.apply(entry, wallet_id)
         if isinstance(entry, SignedRecord):

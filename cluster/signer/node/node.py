@@ -165,6 +165,7 @@ class Node(Handlers):
         turn, tickets = self._turn(now, entropy), self.signing.tickets
         if self.parts.failed:  # only the missing feature knows which records it needs
             return self._end(turn)
+        self.board.prune(now)
         tickets.choose(now.wall_ms)
         ended, deeds, booked = tickets.archived_counts(), self.heads.deeds, self.judge.choose(now)
         rollups = [] if self.judge.paid is None else self.judge.paid.rollups(now.wall_ms)
@@ -419,6 +420,7 @@ class Node(Handlers):
             return None
         self.rejections.sync.heard(opened.header, turn.now.monotonic_ms)
         self.notes.heard(opened.header, turn.now.monotonic_ms)
+        self.board_sync.heard(opened.header, turn.now.monotonic_ms)
         self.members.sync.heard(opened.header, turn.now.monotonic_ms)
         if isinstance(opened.body, Hello) and sender in self.routers:
             self.routers.remove(sender)  # `_greeted` adds it again, unless it is refused

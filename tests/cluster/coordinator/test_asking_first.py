@@ -173,7 +173,7 @@ def test_an_end_that_is_a_lie_costs_no_verdict(paid: tuple[Asked, Wallet, str]) 
         step = world.node(spare).receive(coord, message.letter, message.signature, world.now, world.entropy())
         world.perform(spare, step)
     kinds = [open_message(o.letter, o.signature, node.identity.public).header.kind for o in node.said[said:]]
-    assert kinds[:2] == [Kind.VERDICT, Kind.NONCES]
+    assert [kind for kind in kinds if kind is not Kind.BOARD][:2] == [Kind.VERDICT, Kind.NONCES]
     assert world.node(spare).signing.tickets.whole[view.subject.request_id].state is State.OPEN
 
 

@@ -39,7 +39,7 @@ def device(rescue: Rescue, name: str) -> Person:
     seat.machine = Person(
         roster=world.roster, roster_digest=world.roster_digest, identity=seat.identity,
         boot_id=world.entropy()[:16], coordinators=(rescue.public,), book=ApproverRecords.of(seat.disk),
-        read_texts=profile_of_texts,
+        read_texts=profile_of_texts, records=seat.disk,
     )  # fmt: skip
     rescue.receive(name, seat.machine.start(world.now, world.entropy()))
     return seat.machine

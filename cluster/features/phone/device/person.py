@@ -62,6 +62,7 @@ class PhonePerson:
         self.roster, self._polled_ms = roster, None
         self.person = Person(
             book=ApproverRecords.of(records),
+            records=records,
             read_texts=profile_of_texts,
             roster=roster,
             roster_digest=digest(self._roster_exact),

@@ -39,6 +39,7 @@ _NODE_RELAY_KINDS = frozenset(
         Kind.CLOSE_RELAY,
         Kind.ACTIVITY,
         Kind.MEMBERS,
+        Kind.BOARD,
         Kind.REJECTIONS,
     }
 )

@@ -1,0 +1,134 @@
+"""What a machine sends to one run of one peer: a digest, then offers and statements, until all are confirmed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from cluster.protocol.board.backlog import Backlog
+from cluster.protocol.board.statements import Kept
+from cluster.protocol.board.table import Sort
+from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff, RateLimit
+from cluster.protocol.messages.board import MAX_ROUND, Round, RoundAnswer, SignedStatement
+from curve import tagged_hash
+
+_ROUND_BYTES = 256 * 1024
+"""A round ends with the statement that passes this size."""
+
+_UNOFFERED = 8
+_UNOFFERED_BYTES = 4 * 1024
+"""A backlog of so few statements is sent without an offer, if each is this small."""
+
+
+def digest_of(statements: Iterable[Kept]) -> bytes:
+    """Return a digest of a set of statements."""
+    return tagged_hash("assent/board/digest", b"".join(sorted(kept.id for kept in statements)))
+
+
+class Link:
+    """One direction of the exchange. A round waits for the answer to the last, unless it has a new stop."""
+
+    def __init__(self, shared: list[Kept], is_current: Callable[[Kept, int], bool]) -> None:
+        """`is_current(kept, wall_ms)` returns False for a statement that has expired or was replaced."""
+        self.backlog = Backlog(shared)
+        self.digest = digest_of(shared)
+        self.pause = Backoff(longest_ms=ATTENDED_PAUSE_MS)
+        self.unanswered_since_ms: int | None = None
+        self._is_current = is_current
+        self._digested: list[Kept] | None = shared
+        """What `digest` covers, until the peer has answered it."""
+        self._offered: set[bytes] = set()
+        self._sent: set[bytes] = set()
+        self._wanted: set[bytes] = set()
+        self._number = 0
+        self._last_said_more = True
+        self._peer_awaits_stops = True
+        self._has_new_stop = False
+        self._rounds = RateLimit(64, 20)  # far below the transport's limit, which payments share
+        self._early_rounds = RateLimit(4, 1_000)
+
+    def add(self, kept: Kept) -> None:
+        """Add a statement that was just stored."""
+        self.backlog.add(kept)
+        self._has_new_stop |= kept.rule.sort is Sort.STOP
+
+    def receive(self, answer: RoundAnswer) -> None:
+        """Take the peer's answer to this round or an earlier one."""
+        if self._digested is not None and answer.same_digest == self.digest:
+            self.backlog.confirm(kept.id for kept in self._digested)
+            self._last_said_more &= self.backlog.stop_count > 0
+        self._digested = None
+        self.backlog.confirm(answer.confirmed)
+        for key in self._offered.intersection(answer.wanted):
+            self._offered.remove(key)
+            self._wanted.add(key)
+            self.backlog.queue(key)
+        if answer.number == self._number:
+            self.unanswered_since_ms = None
+            self._peer_awaits_stops = self._last_said_more
+            self.pause.reset()
+
+    def due_ms(self) -> int | None:
+        """Return when `next_round` has something to send, or None if the peer has confirmed everything."""
+        unconfirmed = self.backlog.unconfirmed
+        self._offered.intersection_update([key for key in self._offered if key in unconfirmed])
+        self._sent.intersection_update([key for key in self._sent if key in unconfirmed])
+        if self.unanswered_since_ms is not None:
+            return (
+                min(self.pause.due_ms, self._early_rounds.due_ms) if self._has_new_stop else self.pause.due_ms
+            )
+        has_queued = len(unconfirmed) > len(self._offered) + len(self._sent)
+        if has_queued or (self._peer_awaits_stops and not self.backlog.stop_count):
+            return self._rounds.due_ms
+        return self.pause.due_ms if unconfirmed else None
+
+    def next_round(self, monotonic_ms: int, wall_ms: int) -> Round | None:
+        """Return the round that is due, or None."""
+        due_ms = self.due_ms()
+        if due_ms is None or monotonic_ms < due_ms:
+            return None
+        self._rounds.take(monotonic_ms)
+        is_early = self.unanswered_since_ms is not None and not self.pause.is_due(monotonic_ms)
+        if is_early:
+            self._early_rounds.take(monotonic_ms)
+        elif self.pause.is_due(monotonic_ms):
+            self._requeue()
+        self._has_new_stop = False
+        self._number += 1
+        offered, statements, stops_sent = self._fill(wall_ms)
+        self._last_said_more = self.backlog.stop_count > stops_sent
+        if self.unanswered_since_ms is None:
+            self.unanswered_since_ms = monotonic_ms
+        self.pause.sent(monotonic_ms, sum(len(signed.data) for signed in statements))
+        digest = None if self._digested is None else self.digest
+        return Round(self._number, digest, tuple(offered), tuple(statements), self._last_said_more)
+
+    def _requeue(self) -> None:
+        for key in (*self._offered, *self._sent):
+            self.backlog.queue(key)
+        self._offered.clear()
+        self._sent.clear()
+
+    def _fill(self, wall_ms: int) -> tuple[list[bytes], list[SignedStatement], int]:
+        """Return the ids to offer, the statements to send, and how many of those are stops."""
+        offered: list[bytes] = []
+        sent: list[Kept] = []
+        is_short = len(self.backlog.unconfirmed) <= _UNOFFERED and self._digested is None
+        size = 0
+        while len(offered) + len(sent) < MAX_ROUND and size < _ROUND_BYTES and (kept := self.backlog.pop()):
+            if not self._is_current(kept, wall_ms):
+                self.backlog.confirm([kept.id])
+            elif self._may_send(kept, is_short):
+                sent.append(kept)
+                self._sent.add(kept.id)
+                self._wanted.discard(kept.id)
+                size += len(kept.signed.data)
+            else:
+                offered.append(kept.id)
+                self._offered.add(kept.id)
+        return offered, [kept.signed for kept in sent], sum(kept.rule.sort is Sort.STOP for kept in sent)
+
+    def _may_send(self, kept: Kept, is_short: bool) -> bool:
+        # The peer would drop a fact that came before its subject.
+        if kept.rule.follows_subject and kept.subject in self._offered:
+            return False
+        return kept.id in self._wanted or (is_short and len(kept.signed.data) <= _UNOFFERED_BYTES)

@@ -1,0 +1,97 @@
+"""The table of statement kinds: who signs and reads each, its size, its life and its quota."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import IntEnum
+
+from msgspec import Struct
+
+from cluster.protocol.messages.board import NoBody, StatementKind
+
+DAY_MS = 86_400_000
+
+LASTING_QUOTA = 4_096
+"""How many statements of a kind that never expires are kept of one author."""
+
+
+class Sort(IntEnum):
+    """What a statement does. Statements travel in this order."""
+
+    STOP = 0
+    """It tightens. A node has caught up once it has every stop."""
+    PERMIT = 1
+    """It loosens, or proposes to."""
+    FACT = 2
+    """It permits nothing, and replaces its author's earlier fact of this kind on the subject."""
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """The rules for one kind of statement.
+
+    Attributes:
+        authors: the roles that may sign it.
+        readers: the roles that keep it, besides coordinators and its author.
+        size: the limit of the encoded statement, in bytes.
+        life_ms: the longest life, or None if it never expires.
+        quota: how many are kept of one author.
+        follows_subject: True for a fact about the statement whose id is its subject. It is kept only beside that
+            statement and for as long, so it needs no quota. That statement's author reads it.
+    """
+
+    sort: Sort
+    body: type[Struct]
+    authors: frozenset[str]
+    readers: frozenset[str]
+    size: int
+    life_ms: int | None = None
+    quota: int = LASTING_QUOTA
+    follows_subject: bool = False
+
+
+NOBODY = frozenset[str]()
+NODES = frozenset({"node"})
+CLIENTS = frozenset({"client"})
+PEOPLE = frozenset({"person"})
+
+RULES: dict[StatementKind, Rule] = {
+    StatementKind.NOTE: Rule(Sort.FACT, NoBody, NODES, NODES, 13 * 1024, quota=1),
+    StatementKind.RECEIPT: Rule(Sort.FACT, NoBody, NODES, NOBODY, 512, follows_subject=True),
+    # Requests.
+    StatementKind.WITHDRAWAL: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512, 8 * DAY_MS, 65_536),
+    StatementKind.REFUSAL: Rule(Sort.STOP, NoBody, NODES, NODES, 1024, 90 * DAY_MS, 65_536),
+    # Changes of a policy.
+    StatementKind.POLICY_PROPOSAL: Rule(
+        Sort.PERMIT, NoBody, NODES, NODES | PEOPLE, 514 * 1024, 60 * DAY_MS, 256
+    ),
+    # Replies to proposals.
+    StatementKind.CONSENT: Rule(
+        Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 1024, 60 * DAY_MS, 16_384
+    ),
+    StatementKind.CANCELLATION: Rule(
+        Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 1024, 60 * DAY_MS, 16_384
+    ),
+    StatementKind.REPORT: Rule(Sort.FACT, NoBody, NODES, NODES | PEOPLE, 8 * 1024, follows_subject=True),
+    # Payees and amounts.
+    StatementKind.PAYEE_PROPOSAL: Rule(
+        Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 20 * 1024, 60 * DAY_MS
+    ),
+    StatementKind.AMOUNTS_PROPOSAL: Rule(
+        Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 40 * 1024, 60 * DAY_MS
+    ),
+    StatementKind.REMOVAL: Rule(Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 3 * 1024),
+    StatementKind.LOWERING: Rule(Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 2 * 1024),
+    StatementKind.LOWERING_CONSENT: Rule(Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 1024),
+    # Approvers' rejections.
+    StatementKind.REJECTION: Rule(Sort.STOP, NoBody, PEOPLE, NODES, 64 * 1024, 7 * DAY_MS),
+    # Owners' decisions.
+    StatementKind.HOLD: Rule(Sort.STOP, NoBody, NODES, NODES, 8 * 1024),
+    StatementKind.RELEASE: Rule(Sort.PERMIT, NoBody, NODES | PEOPLE, NODES, 8 * 1024),
+    # Tags.
+    StatementKind.REVOCATION: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512),
+    StatementKind.TAG_WITHDRAWAL: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512, 7 * DAY_MS, 65_536),
+}
+
+RECEIPTED = frozenset(kind for kind, rule in RULES.items() if rule.sort is not Sort.FACT)
+"""The kinds for which a node signs a receipt."""
