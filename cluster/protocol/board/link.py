@@ -42,6 +42,9 @@ class Link:
         self._number = 0
         self._last_said_more = True
         self._peer_awaits_stops = True
+        self._last_left_some = True
+        self._peer_awaits_all = True
+        """True until the peer has once been told that it has everything."""
         self._has_new_stop = False
         self._rounds = RateLimit(64, 20)  # far below the transport's limit, which payments share
         self._early_rounds = RateLimit(4, 1_000)
@@ -56,6 +59,7 @@ class Link:
         if self._digested is not None and answer.same_digest == self.digest:
             self.backlog.confirm(kept.id for kept in self._digested)
             self._last_said_more &= self.backlog.stop_count > 0
+            self._last_left_some &= bool(self.backlog.unconfirmed)
         self._digested = None
         self.backlog.confirm(answer.confirmed)
         for key in self._offered.intersection(answer.wanted):
@@ -65,6 +69,7 @@ class Link:
         if answer.number == self._number:
             self.unanswered_since_ms = None
             self._peer_awaits_stops = self._last_said_more
+            self._peer_awaits_all &= self._last_left_some
             self.pause.reset()
 
     def due_ms(self) -> int | None:
@@ -77,7 +82,8 @@ class Link:
                 min(self.pause.due_ms, self._early_rounds.due_ms) if self._has_new_stop else self.pause.due_ms
             )
         has_queued = len(unconfirmed) > len(self._offered) + len(self._sent)
-        if has_queued or (self._peer_awaits_stops and not self.backlog.stop_count):
+        owes_all_sent = self._peer_awaits_all and not unconfirmed
+        if has_queued or owes_all_sent or (self._peer_awaits_stops and not self.backlog.stop_count):
             return self._rounds.due_ms
         return self.pause.due_ms if unconfirmed else None
 
@@ -96,11 +102,19 @@ class Link:
         self._number += 1
         offered, statements, stops_sent = self._fill(wall_ms)
         self._last_said_more = self.backlog.stop_count > stops_sent
+        self._last_left_some = len(self.backlog.unconfirmed) > len(statements)
         if self.unanswered_since_ms is None:
             self.unanswered_since_ms = monotonic_ms
         self.pause.sent(monotonic_ms, sum(len(signed.data) for signed in statements))
         digest = None if self._digested is None else self.digest
-        return Round(self._number, digest, tuple(offered), tuple(statements), self._last_said_more)
+        return Round(
+            self._number,
+            digest,
+            tuple(offered),
+            tuple(statements),
+            self._last_said_more,
+            self._last_left_some,
+        )
 
     def _requeue(self) -> None:
         for key in (*self._offered, *self._sent):

@@ -38,6 +38,7 @@ class _Run:
     """None until `tick` has listed what the two share."""
     answer: RoundAnswer | None = None
     has_delivered: bool = False
+    has_sent_all: bool = False
 
 
 class BoardSync(Part):
@@ -80,6 +81,11 @@ class BoardSync(Part):
         """Return True if a peer has said, since either started or `renew` was called, that it sent all its stops."""
         run = self._newest(peer)
         return run is not None and run.has_delivered
+
+    def has_sent_all(self, peer: bytes) -> bool:
+        """Return True if a peer has said, since either started, that it sent all its statements, not only its stops."""
+        run = self._newest(peer)
+        return run is not None and run.has_sent_all
 
     def is_level(self, peer: bytes) -> bool:
         """Return True if a peer's present run has confirmed every statement, and has delivered its stops."""
@@ -149,6 +155,7 @@ class BoardSync(Part):
             run.answer = self._answer(run, body.round, turn)
             is_level = run.answer.same_digest is not None and not run.answer.wanted
             run.has_delivered |= is_current and (is_level or not body.round.has_more_stops)
+            run.has_sent_all |= is_level or not body.round.has_more
 
     def _answer(self, run: _Run, received: Round, turn: Turn) -> RoundAnswer:
         settled = self._board.take(received.statements, turn)

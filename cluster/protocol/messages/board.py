@@ -86,7 +86,8 @@ class SignedStatement(Struct, array_like=True, frozen=True, forbid_unknown_field
 class Round(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The next statements that the receiver has not confirmed: by id, whole, or at first all in one `digest`.
 
-    `has_more_stops` is False if the receiver has every stop of the sender once it has read `statements`.
+    `has_more_stops` is False if the receiver has every stop of the sender once it has read `statements`, and
+    `has_more` is False if it then has every statement.
     """
 
     number: Count
@@ -94,6 +95,7 @@ class Round(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     offered: Ids
     statements: Annotated[tuple[SignedStatement, ...], Meta(max_length=MAX_ROUND)]
     has_more_stops: bool
+    has_more: bool
 
 
 class RoundAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
