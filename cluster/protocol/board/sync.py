@@ -121,6 +121,8 @@ class BoardSync(Part):
             return
         if run.link is None or run.link.due_ms() is not None:  # it may have counted as gone
             self._due_ms = 0
+        if run.link is not None and now_ms - run.heard_ms > SILENT_AFTER_MS:
+            run.link.pause.reset()
         run.heard_ms = now_ms
 
     def _begin(self, header: Header, now_ms: int) -> None:
