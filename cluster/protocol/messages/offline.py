@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.board import SignedStatement
 from cluster.protocol.messages.device_notes import SignedNote
 from cluster.protocol.messages.freezes import MAX_PASSED
 from cluster.protocol.messages.members import MAX_INVENTORY, Held, Link, Statement
@@ -128,6 +129,7 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     wants_note: bool = False
     coin_statements: Annotated[tuple[BundledStatements, ...], Meta(max_length=MAX_ORACLES)] = ()
     others_acks: Annotated[tuple[Acks, ...], Meta(max_length=MAX_LISTED)] = ()
+    board: tuple[SignedStatement, ...] = ()
 
 
 class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -164,6 +166,7 @@ class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     note: SignedNote | None = None
     names_oracles: bool = False
     has_all_acks: bool = False
+    board: tuple[SignedStatement, ...] = ()
 
 
 class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -63,6 +63,7 @@ class OfflineHandler(Part):
             coordinator.payees,
             coordinator.rejections,
             coordinator.notes,
+            coordinator.board,
         )
         self._presence = coordinator.presence
         self._signing = coordinator.signing
@@ -210,6 +211,7 @@ class OfflineHandler(Part):
             self._packer.known.note_wish(node, answer.names_oracles, turn)
         for inner in messages:
             self._take(inner, turn)
+        self._packer.board.take(answer.board, turn)
         if answer.note is not None:
             self._packer.notes.keep(answer.note, turn)
         # The last acknowledgement drops the leaving nodes, which rebuilds every machine and wipes its nonces.

@@ -22,6 +22,7 @@ from cluster.features.airgap.coordinator.round_trip import RoundTrip
 from cluster.features.airgap.coordinator.statements import StatementPoll
 from cluster.features.airgap.protocol.bundled_members import with_members, within_limit
 from cluster.features.airgap.protocol.bundles import pool_digest, share_epoch
+from cluster.protocol.board.board import Board
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.note_sync import NoteSync
 from cluster.protocol.machine.step import Now
@@ -86,6 +87,7 @@ class Packer:
     payees: PayeeForwarder
     rejections: RejectionKeeper
     notes: NoteSync
+    board: Board
 
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
         """Build the bundle (file for an air-gapped signer). Return a reply that holds it or says why that failed."""
@@ -167,6 +169,12 @@ class Packer:
         else:
             rejections = self.rejections.covering(round_trip.job.subject, node, wall_ms)
             bundle = replace(bundle, rejections=within_limit(rejections, MAX_PASSED))
+        room, carried = 400_000 if round_trip is None else 64 * 1024, []
+        for kept in sorted(self.board.shared_with(node, wall_ms), key=lambda kept: kept.rule.sort):
+            if len(kept.signed.data) <= room:
+                room -= len(kept.signed.data)
+                carried.append(kept.signed)
+        bundle = replace(bundle, board=tuple(carried))
         return with_members(bundle, self.members.roster_store, node, with_statements=round_trip is None)
 
     def _brief(self, bundle_job: BundleJob, turn: Turn) -> None:

@@ -264,6 +264,7 @@ class OfflineRun(SignerRun):
 
     def keep_notes(self, turn: Turn) -> None:
         """Store the bundle's notes that are new."""
+        self.node.board.take(self.brought.bundle.board, turn)
         for note in self.brought.bundle.notes:
             self.node.notes.keep(note, turn)
 
@@ -293,7 +294,10 @@ class OfflineRun(SignerRun):
         note = self._own_note()
         # The online devices wait for a note of this release, so that alone is worth the way back.
         is_awaited = note is not None and self.brought.bundle.wants_note
-        if not (news or self.verdict or self.drilled or changes != Offer() or is_awaited):
+        shared = self.node.board.shared_with(self.node.me, self.now.wall_ms)
+        own = (kept.signed for kept in shared if kept.author == self.node.me)
+        board = tuple(signed for signed in own if signed not in self.brought.bundle.board)
+        if not (board or news or self.verdict or self.drilled or changes != Offer() or is_awaited):
             return None
         unique = {
             (message.header.kind, message.header.request_id, message.body): message.signed
@@ -309,6 +313,7 @@ class OfflineRun(SignerRun):
             note=note,
             names_oracles=self._names_oracles(),
             has_all_acks=self.has_all_acks,
+            board=board,
         )
         topic, life_ms = Topic(header.wallet_id, header.request_id), header.expires_at_ms - self.now.wall_ms
         kind, epoch = Kind.BUNDLE_ANSWER, header.session_id
