@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.device_notes import SignedNote
+from cluster.protocol.messages.holds import HoldBody, HoldKind
 from cluster.protocol.messages.types import Bytes32, Millis
 from cluster.protocol.records.freezes import FreezeMoved
-from cluster.protocol.records.log import Body
+from cluster.protocol.records.holds import HoldRestored, HoldSettled
+from cluster.protocol.records.log import NO_WALLET, Body
 
 
 class FreezeDelayed(Body, frozen=True):
@@ -24,7 +27,24 @@ def _freeze_moved(content: bytes) -> FreezeMoved:
     return FreezeMoved(old.at_ms, old.freeze_id, old.issuer, old.heard_ms, old.until_ms, sure=True)
 
 
+class PolicyMissed(Body, frozen=True):
+    """A restored node's proof, by a later `note` of its own, that it lacks a policy. None ended that alarm."""
+
+    note: SignedNote | None
+
+
+_MISSED_ID = bytes(32)
+
+
+def _policy_missed(content: bytes) -> HoldRestored | HoldSettled:
+    old = decode(content, PolicyMissed)
+    if old.note is None:
+        return HoldSettled(old.at_ms, _MISSED_ID)
+    return HoldRestored(old.at_ms, _MISSED_ID, NO_WALLET, HoldBody(HoldKind.POLICY), signed_ms=0)
+
+
 OLD_KINDS: dict[str, Callable[[bytes], Body]] = {
     "freeze-delayed": _freeze_moved,
+    "policy-missed": _policy_missed,
 }
 """For each such kind, the function that returns today's body for its content, or raises ValueError."""

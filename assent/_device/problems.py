@@ -43,6 +43,8 @@ class ProblemCode(StrEnum):
     COPIED_RULES_DIFFER = "copied-rules-differ"
     POLICIES_DIFFER = "policies-differ"
     POLICY_OUTDATED = "policy-outdated"
+    HOLD_RESTORED = "hold-restored"
+    HOLDS_FULL = "holds-full"
     VACANT_ROLE = "vacant-role"
     LEAF_OPENING = "leaf-opening"
     LEAF_OPEN = "leaf-open"
@@ -121,6 +123,7 @@ _REMINDERS = {
     ProblemCode.NO_RESCUE,
     ProblemCode.COPIED_RULES_DIFFER,
     ProblemCode.POLICIES_DIFFER,
+    ProblemCode.HOLD_RESTORED,
     ProblemCode.LOSSES_UNCHECKED,
     ProblemCode.NO_DRILL,
     ProblemCode.NO_DEPOSIT,

@@ -64,7 +64,8 @@ _SENTENCES = {
     "suspended": "a member was suspended",
     "resumed": "a member's suspension ended",
     "settings-kept": "the suspensions and settings were sealed for the backups",
-    "policy-missed": "the alarm about an outdated policy began or ended",
+    "hold-restored": "this restored node got back a decision of its owner",
+    "hold-settled": "the alarm about an outdated policy ended",
     "complaint": "a peer sent an invalid message",
     **dict.fromkeys(("policy", "policy-lists"), "a new policy is active"),
 }

@@ -14,13 +14,14 @@ from assent.node import Node
 from cluster.admin.status_replies import Heads, PeerShown
 from cluster.errors import StateError
 from cluster.protocol.machine.clock_skew import format_skew
+from cluster.protocol.messages.holds import HoldKind
 from cluster.protocol.records.log import NO_ANCHOR
 
 __all__ = ["head_lines", "quarantine"]
 
 _OWN_WARNING = """\
 By ending the quarantine, you accept that records are lost. Every budget counts as used up until its window has passed.
-Afterwards, check the policy (assent policy show), grants and freezes: changes in the lost records are not restored."""
+Afterwards, see `assent status`: it lists the freezes, suspensions and revoked grants that have come back."""
 
 _NOTHING_TO_END = "this node is not in quarantine, and signs already; go on with your next step"
 
@@ -116,6 +117,12 @@ def head_lines(
     elif not heads.settled:
         first, *ways_out = _unproven_lines(heads)
         rows += [warning(first), *ways_out]
+    for hold in heads.restored:
+        is_missed = hold.kind is HoldKind.POLICY
+        text = f"  {'POLICY OUTDATED' if is_missed else 'applied again'}: {hold.text}; {hold.do}"
+        rows.append(row(text, is_alarm=is_missed, is_warning=True))
+    if heads.holds_trouble:
+        rows.append(alarm(f"  a restore would LOSE your latest decisions: {heads.holds_trouble}"))
     own_clock_note = "not to be heard by this clock" if clock_off_ms else ""
     clock_notes = {name: f"its clock is {format_skew(ms)}" for name, ms in wrong_clocks.items()}
     return rows + [_peer_line(peer, clock_notes.get(peer.name, own_clock_note)) for peer in heads.peers]

@@ -9,6 +9,7 @@ from msgspec.structs import asdict, replace
 from cluster.admin.facts import grant_facts, is_drill_due
 from cluster.admin.member_replies import SPLIT_ADVICE
 from cluster.admin.replies import BackupFile, GrantLeftHere, GrantShown
+from cluster.admin.restored_holds import restored_holds
 from cluster.admin.status_replies import (
     Alarm,
     ChainShown,
@@ -27,6 +28,7 @@ from cluster.protocol.machine.parts import RESTART_NEEDED
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.copies import with_history
 from cluster.protocol.members.history import History
+from cluster.protocol.messages.holds import HoldKind
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.subject import Subject
@@ -36,9 +38,9 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.signer.judge.grants import ActiveGrant
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.judge.restored import POLICY_OUTDATED
 from cluster.signer.node.freezes.freezes import Issued
 from cluster.signer.node.node import MISSING_ADVICE, Node
-from cluster.signer.node.recovery.device_notes import POLICY_OUTDATED
 from cluster.signer.node.recovery.kept_policies import sealed_policies
 from cluster.signer.node.wallets.wallet_proposals import WalletProposal
 from cluster.signer.peers.heads import ROLLBACK
@@ -148,6 +150,8 @@ def heads_facts(node: Node, now: Now) -> Heads:
         quarantine=_quarantine(node),
         peers=tuple(_peer(node, identity, peer, now) for identity, peer in node.beats.peers.items()),
         alarms=tuple(_alarms(node, now)),
+        restored=tuple(restored_holds(node, now)),
+        holds_trouble=node.holds.trouble,
     )
 
 
@@ -203,8 +207,8 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
             yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
     if node.members.roster_store.history.split is not None:
         yield Alarm("roster-split", name_of(node.me), SPLIT_ADVICE)
-    if missed := node.notes.missed_text():
-        yield Alarm(POLICY_OUTDATED, name_of(node.me), missed)
+    if missed := next((it for it in restored_holds(node, now) if it.kind is HoldKind.POLICY), None):
+        yield Alarm(POLICY_OUTDATED, name_of(node.me), f"{missed.text}; {missed.do}")
     for code in node.chain.alarms(now.wall_ms):
         yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
     if all(entry.identity in node.members.sync.gate.refused for entry in node.roster.coordinators):

@@ -7,6 +7,7 @@ from msgspec import UNSET, Struct, UnsetType
 from cluster.admin.channel_replies import ChannelHealth, MemberOfChannels
 from cluster.admin.oracle_replies import OracleLink, OracleView, OwnOracle
 from cluster.admin.pending import ChangeShown
+from cluster.protocol.messages.holds import HoldKind
 
 
 class WalletShown(Struct, frozen=True):
@@ -123,6 +124,16 @@ class Alarm(Struct, frozen=True):
     do: str
 
 
+class RestoredHold(Struct, frozen=True):
+    """A decision that a restored node had lost. `about` names its wallet, member or grant, and `do` is advice."""
+
+    kind: HoldKind
+    about: str
+    signed_ms: int
+    text: str
+    do: str
+
+
 class Heads(Struct, frozen=True):
     """The result of checking that a node's data is not an old copy (`settled` if it passed), with peers and alarms."""
 
@@ -134,6 +145,8 @@ class Heads(Struct, frozen=True):
     quarantine: Quarantined | None
     peers: tuple[PeerShown, ...]
     alarms: tuple[Alarm, ...]
+    restored: tuple[RestoredHold, ...] = ()
+    holds_trouble: str = ""  # why the owner's further decisions would not come back after a restore
 
 
 class Complaint(Struct, frozen=True):

@@ -64,3 +64,8 @@ def test_a_lower_limit_survives_a_restore_and_an_old_sheet_is_called_old(browser
 
         phone = restores(held, f"d={held.door}", sheet)
         assert LOWER not in phone.text
+        phone.reads("These are not your latest limits")
+        looked(phone, "restored-limits-outdated")
+        phone.press("Keep these limits")
+        phone.at("home")
+        assert "latest limits" not in phone.text

@@ -3,14 +3,19 @@
 The tests use only commands, because the records behind these statements may change.
 """
 
+from collections import Counter
+
 import pytest
+from stored.stored_cluster import records_of
 from stored.stored_statements import private_chain, running
 from worlds.http_api import ApiClient
 from worlds.ports import free_port
 from worlds.waiting import eventually
 
-from assent.demo.local_cluster import CLIENT
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.errors import Refused
+from cluster.protocol.board.board import Board
+from cluster.protocol.messages.board import StatementKind
 
 pytestmark = pytest.mark.ordered
 
@@ -124,3 +129,10 @@ def test_only_the_freeze_of_another_node_ends_by_itself(company):
     assert "frozen" in refusal_of(company.sign("frozen-here"))
     company.told("home", "thaw", "--wallet", "cold", "--yes", passphrase=True)
     assert company.sign("frozen-here").need()["transaction"]
+
+
+def test_each_freeze_suspension_and_revoked_grant_has_become_a_hold(company):
+    company.close()
+    board = Board.of(records_of(company.root, COORDINATOR), b"", roster=None)
+    kinds = Counter(hold.body.kind for hold in board.of_kind(StatementKind.HOLD))
+    assert (kinds["freeze"], kinds["suspension"], kinds["revoked-grant"]) == (1, 2 * 3, 3)

@@ -112,6 +112,10 @@ class WatchedJudge:
         return self.inner.suspensions
 
     @property
+    def restored(self):
+        return self.inner.restored
+
+    @property
     def holds(self) -> Holds:
         return self.inner.holds
 

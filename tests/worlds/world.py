@@ -57,6 +57,7 @@ from cluster.signer.judge.grants import Grants
 from cluster.signer.judge.judgement import Judge, Judgement, Replies
 from cluster.signer.judge.paid import PaidByChannel
 from cluster.signer.judge.profiles import Profiles
+from cluster.signer.judge.restored import RestoredHolds
 from cluster.signer.judge.swaps import NodeSwaps
 from cluster.signer.node.node import Node
 from cluster.signer.node.owner_commands import Answer, BackupShown, OwnerCommand
@@ -145,6 +146,7 @@ class ScriptedJudge:
     channel_gates: dict = field(default_factory=dict)
     chain_report: object = None
     paid: PaidByChannel | None = None
+    restored: RestoredHolds = field(default_factory=RestoredHolds)
 
     def use_proofs(self, rules: object) -> None:
         pass

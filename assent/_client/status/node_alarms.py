@@ -19,7 +19,7 @@ _HAPPENED = {
     "chain-went-back": "has a chain backend whose tip went back",
     "chain-stands-still": "has had no new block for hours",
     "oracle-conflict": "has proof that one of its oracles lied",
-    "policy-outdated": "was restored with an older policy than it last had",
+    "policy-outdated": "was restored with an older policy than it last had, and asks its owner about every payment",
     "restart-needed": "could not load the code that a wallet needs, and must be restarted",
 }
 

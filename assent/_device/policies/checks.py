@@ -11,8 +11,9 @@ from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent._device.problems import Problem, ProblemCode
 from assent.node import Node
-from cluster.admin.status_replies import NodeStatus
+from cluster.admin.status_replies import Heads, NodeStatus
 from cluster.errors import ClusterError, one_line
+from cluster.protocol.messages.holds import HoldKind
 
 __all__ = ["policy_problems"]
 
@@ -26,11 +27,7 @@ _OTHER_FIX = "unless you meant that, correct the policy on the node that is wron
 
 def policy_problems(node: Node, status: NodeStatus) -> Iterator[Problem]:
     """Yield each payee, amount and rescue address in which a running node's default policy differs from a peer's."""
-    for alarm in status.heads.alarms:
-        if alarm.code == ProblemCode.POLICY_OUTDATED:
-            yield Problem(
-                ProblemCode.POLICY_OUTDATED, "this node was restored with an outdated policy", alarm.do
-            )
+    yield from _hold_problems(status.heads)
     notes = notes_at(node.datadir)
     if notes is None or all(policy.wallet for policy in status.policies):
         return
@@ -40,6 +37,18 @@ def policy_problems(node: Node, status: NodeStatus) -> Iterator[Problem]:
     for departure in found:
         text = _ADDRESS.sub(lambda it: _named(it[0], names), f"this node's policy {departure.text}")
         yield Problem(ProblemCode.POLICIES_DIFFER, text, _FIXES.get(departure.code, _OTHER_FIX))
+
+
+def _hold_problems(heads: Heads) -> Iterator[Problem]:
+    for hold in heads.restored:
+        code = ProblemCode.POLICY_OUTDATED if hold.kind is HoldKind.POLICY else ProblemCode.HOLD_RESTORED
+        yield Problem(code, hold.text, hold.do)
+    if heads.holds_trouble:
+        yield Problem(
+            ProblemCode.HOLDS_FULL,
+            "this node can sign no more holds, so a restore would lose your latest decisions",
+            "give it a new key with `assent member replace NAME --new-words`",
+        )
 
 
 def _payee_names(node: Node, status: NodeStatus) -> dict[str, str]:

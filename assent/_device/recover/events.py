@@ -303,7 +303,7 @@ class RestoredFromStore(Event, frozen=True):
                 "start them first, then this node",
                 "if records are missing or no peer is available, run `assent quarantine show`, then "
                 "`assent quarantine end`",
-                "missing records may include suspensions: repeat `assent member suspend NAME` before you end it",
+                "missing suspensions come back from a coordinator; see `assent status` before you end it",
             ]
         notes.append("never run the old node again: two copies conflict at the state store and stop")
         heading = "Restored keys, shares, policies, budgets, freezes and requests from the state store."

@@ -125,8 +125,8 @@ class SettingsRestored(Event, frozen=True):
             changed = local_date(self.changed_ms, with_zone=True)
             head = f"Restored this device's settings as they were on {changed}:"
         last = (
-            "Later changes are lost. Correct config.yaml before you start the node, and then repeat any later "
-            "`assent member suspend NAME` before you approve anything."
+            "Later changes are lost. Correct config.yaml before you start the node. Later suspensions come back "
+            "from a coordinator; check that in `assent status` before you approve anything."
         )
         return "\n".join((head, *(f"  - {one_line(row)}" for row in rows), last))
 

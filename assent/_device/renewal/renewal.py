@@ -53,7 +53,9 @@ __all__ = [
     "take_over",
 ]
 
-_KEPT = frozenset({"policy", "policy-lists", "suspended", "resumed", "frozen", "thawed"})
+_KEPT = frozenset(
+    {"policy", "policy-lists", "suspended", "resumed", "frozen", "thawed", "hold-restored", "hold-settled"}
+)
 """The kinds of record that the successor takes over, so that it allows nothing which the old node would refuse."""
 
 

@@ -8,6 +8,7 @@ from enum import IntEnum
 from msgspec import Struct
 
 from cluster.protocol.messages.board import NoBody, StatementKind
+from cluster.protocol.messages.holds import HoldBody
 
 DAY_MS = 86_400_000
 
@@ -86,8 +87,8 @@ RULES: dict[StatementKind, Rule] = {
     # Approvers' rejections.
     StatementKind.REJECTION: Rule(Sort.STOP, NoBody, PEOPLE, NODES, 64 * 1024, 7 * DAY_MS),
     # Owners' decisions.
-    StatementKind.HOLD: Rule(Sort.STOP, NoBody, NODES, NODES, 8 * 1024),
-    StatementKind.RELEASE: Rule(Sort.PERMIT, NoBody, NODES | PEOPLE, NODES, 8 * 1024),
+    StatementKind.HOLD: Rule(Sort.STOP, HoldBody, NODES, NODES | PEOPLE, 8 * 1024),
+    StatementKind.RELEASE: Rule(Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 8 * 1024),
     # Tags.
     StatementKind.REVOCATION: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512),
     StatementKind.TAG_WITHDRAWAL: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512, 7 * DAY_MS, 65_536),

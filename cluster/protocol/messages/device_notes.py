@@ -18,6 +18,8 @@ MAX_SENT_NOTES = 32
 MAX_FIGURES = 24
 """A policy with more amounts is no ready one, and its note has none."""
 
+MAX_AMENDED = 16
+
 LATEST_NOTE_MS = 2**43
 """The latest date of a note (the year 2248)."""
 
@@ -81,7 +83,7 @@ class DeviceNote(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
     `own_policies` has the id and policy digest of each wallet that does not use the default policy. `settings` are
     the node's sealed settings, which only its own seed opens. An air-gapped signer, which sends no greeting, states its
-    `release` here.
+    `release` here. `amended` has the ids of the node's holds whose policies proposals have turned into these.
     """
 
     changed_ms: NoteDate
@@ -91,6 +93,7 @@ class DeviceNote(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     own_policies: tuple[tuple[Bytes32, Bytes32], ...]
     settings: bytes
     release: Count = UNNUMBERED
+    amended: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_AMENDED)] = ()
 
     @classmethod
     def of(cls, name: str, policy: NotedPolicy) -> DeviceNote:

@@ -19,8 +19,7 @@ class HoldKind(StrEnum):
 
 
 class HoldBody(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Only the hold of a policy has the policy's `digest`, and in `rescue` a hash of its rescue addresses."""
+    """Only the hold of a policy has a `digest`, which is None if the wallet id has no policy of its own."""
 
     kind: HoldKind
     digest: Bytes32 | None = None
-    rescue: Bytes32 | None = None

@@ -132,12 +132,3 @@ class NoteKept(Body, frozen=True):
     """A node's verified note about its device and policy, which replaces any earlier one."""
 
     note: SignedNote
-
-
-class PolicyMissed(Body, frozen=True):
-    """This restored node got a `note` of its own from a peer, which names a later policy than its backup had.
-
-    None ends that alarm.
-    """
-
-    note: SignedNote | None

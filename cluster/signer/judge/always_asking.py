@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec.structs import replace
-
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.subject import Subject
+from cluster.signer.judge.asking import asking
 from cluster.signer.judge.judgement import Judgement, Replies
 from cluster.signer.judge.policy_judge import PolicyJudge
-from policy.judging import tags
 
 
 class AlwaysAskingJudge(PolicyJudge):
@@ -21,16 +18,3 @@ class AlwaysAskingJudge(PolicyJudge):
         if not judgement.approves or (replies.owner is not None and replies.owner.yes):
             return judgement
         return asking(judgement, "the policy allows this without approval, but this node has `always_ask`")
-
-
-def asking(judgement: Judgement, question: str) -> Judgement:
-    """Turn an approval into a question for the owner."""
-    waits = () if judgement.role_wait is None else judgement.reasons
-    return replace(
-        judgement,
-        decision=Decision.ASK,
-        codes=(tags.ASK,),
-        reasons=(question, *waits),
-        question=(question,),
-        asks_owner=True,
-    )

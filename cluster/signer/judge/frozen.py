@@ -71,6 +71,11 @@ class Holds:
         """Return why this node's owner or a rule froze the wallet, or "" if neither did."""
         return self._own[wallet_id].why if wallet_id in self._own else ""
 
+    @property
+    def own_wallets(self) -> tuple[bytes, ...]:
+        """The ids of the wallets that this node's owner or a rule has frozen."""
+        return tuple(self._own)
+
     def is_by_rule(self, wallet_id: bytes) -> bool:
         """Return True if a rule of this node's policy has frozen the wallet."""
         return wallet_id in self._own and self._own[wallet_id].by_rule

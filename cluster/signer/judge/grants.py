@@ -79,6 +79,7 @@ class Grants:
         self._owner = owner
         self._active: dict[bytes, ActiveGrant] = {}
         self._seen_ids: set[bytes] = set()
+        self.revoked: list[ActiveGrant] = []
         self.offers: dict[bytes, ActiveGrant] = {}
         """The newest grant, revoked or not, of each offer that has ever had one in any wallet."""
 
@@ -93,6 +94,10 @@ class Grants:
     def of(self, wallet_id: bytes) -> tuple[Grant, ...]:
         """Return the wallet's grants (pre-approvals) that have not been revoked, including expired ones."""
         return tuple(active.grant for active in self._active.values() if active.wallet_id == wallet_id)
+
+    def get(self, grant_id: bytes) -> ActiveGrant | None:
+        """Return the grant with this id, or None if it is unknown or revoked."""
+        return self._active.get(grant_id)
 
     def find(self, grant_id: bytes) -> ActiveGrant:
         """Return the grant with this id. Raises ValueError if it is unknown or revoked."""
@@ -126,7 +131,7 @@ class Grants:
             case GrantRevoked(grant_id=grant_id):
                 if self.find(grant_id).wallet_id != wallet_id:
                     raise ValueError("the revoked grant belongs to another wallet")
-                del self._active[grant_id]
+                self.revoked.append(self._active.pop(grant_id))
             case _:
                 pass
 

@@ -23,6 +23,7 @@ from cluster.signer.judge.chain_report import ChainReport
 from cluster.signer.judge.frozen import Holds
 from cluster.signer.judge.grants import Grants
 from cluster.signer.judge.profiles import Profiles
+from cluster.signer.judge.restored import RestoredHolds
 from cluster.signer.judge.shadow import ShadowVerdict
 from cluster.signer.judge.suspensions import Suspensions
 from cluster.signer.judge.swaps import NodeSwaps
@@ -318,6 +319,10 @@ class Judge(Protocol):
     @property
     def holds(self) -> Holds:
         """The spending freezes on this node's wallets."""
+
+    @property
+    def restored(self) -> RestoredHolds:
+        """The owner's decisions that this node had lost in a restore, and has got back."""
 
     @property
     def grants(self) -> Grants:

@@ -31,6 +31,7 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.asking import asking
 from cluster.signer.judge.books import Books
 from cluster.signer.judge.chain_report import MEMPOOL_EXPIRY_MS, ChainReport, facts_for
 from cluster.signer.judge.frozen import Holds
@@ -50,6 +51,7 @@ from cluster.signer.judge.listed import ShiftedDates
 from cluster.signer.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.signer.judge.replies import approvers_said, binding, owner_said
 from cluster.signer.judge.reporting import judgement_of
+from cluster.signer.judge.restored import RestoredHolds
 from cluster.signer.judge.shadow import Shadow
 from cluster.signer.judge.suspensions import Suspensions
 from cluster.signer.judge.swaps import NodeSwaps
@@ -105,6 +107,7 @@ class PolicyJudge(Timekeeper):
         self.grants = Grants(me)
         self.shadow = Shadow(lambda *texts: self.profiles.read_whole(Texts(*texts)))
         self.holds = Holds(roster)
+        self.restored = RestoredHolds()
         self.suspensions = Suspensions(roster)
         self.chain_report: ChainReport | None = None
         self.channel_gates: dict[bytes, ChannelGate] = {}
@@ -127,6 +130,7 @@ class PolicyJudge(Timekeeper):
         """Update the judge's state from one log record, live or during replay."""
         self.shadow.apply(entry, wallet_id)
         self.holds.apply(entry, wallet_id)
+        self.restored.apply(entry, wallet_id)
         self.suspensions.apply(entry)
         self.swaps.apply(entry, wallet_id)
         self._apply_to_clock(entry)
@@ -238,7 +242,7 @@ class PolicyJudge(Timekeeper):
             return Judgement(Decision.REFUSE, (NO_RESCUE,), profile.digest, (text,))
         facts = self.facts(subject, replies, now)
         if subject.proof is not None:
-            return self._judge_proof(profile, facts, replies, now)
+            return self._if_outdated(self._judge_proof(profile, facts, replies, now), subject, replies)
         if subject.is_channel_payment:
             from cluster.signer.judge.gated import waiting_payment
 
@@ -254,7 +258,21 @@ class PolicyJudge(Timekeeper):
             subject.request_id, subject.wallet.wallet_id, decision, facts, replies.open_until_ms
         )
         lag_ms = now.wall_ms + self._ahead_ms - self.budget_time(now)
-        return judgement_of(result, profile, facts, shadow, again_at_ms=again_at_ms, lag_ms=lag_ms)
+        judgement = judgement_of(result, profile, facts, shadow, again_at_ms=again_at_ms, lag_ms=lag_ms)
+        return self._if_outdated(judgement, subject, replies)
+
+    def _if_outdated(self, judgement: Judgement, subject: Subject, replies: Replies) -> Judgement:
+        """Ask the owner instead of approving, if this restored node lacks a policy that they have set."""
+        wallet_id = subject.wallet.wallet_id
+        missed = self.restored.missed_policies(wallet_id)
+        if not missed or not judgement.approves or (replies.owner is not None and replies.owner.yes):
+            return judgement
+        profile = self.profiles.profile_for(wallet_id)
+        if subject.proof is None and _is_urgent(profile, subject, self.book_of(wallet_id)):
+            return judgement
+        return asking(
+            judgement, "the policy allows this, but this restored node lacks a later policy that you set"
+        )
 
     def _judge_proof(self, profile: Profile, facts: Facts, replies: Replies, now: Now) -> Judgement:
         if self._proof_rules is None:

@@ -61,6 +61,7 @@ from cluster.signer.node.members.members import MemberHandler
 from cluster.signer.node.policies.policies import PolicyHandler
 from cluster.signer.node.policies.policy_queries import PolicyQueryHandler
 from cluster.signer.node.recovery.device_notes import NoteKeeper
+from cluster.signer.node.recovery.holds import HoldKeeper
 from cluster.signer.node.recovery.kept_settings import SettingsKeeper
 from cluster.signer.node.recovery.rebuilding import HoldingHandler
 from cluster.signer.node.signing.rejections import RejectionPasser
@@ -97,6 +98,8 @@ class Handlers:
 
     attester: tuple[bytes, Callable[[AttestationsQuery, Now], AttestationsAnswer | None]] | None = None
     """If this node is an oracle that attests blocks: its key, and what answers a fellow member's query."""
+
+    _told_missing = ""
 
     def __init__(
         self,
@@ -167,12 +170,14 @@ class Handlers:
         self.parts: Parts[Any] = Parts(self, features, guard)
         self.rejections = self.parts.add(RejectionPasser(roster, wallets, self.signing, self.routers))
         self.rejections.sync.is_suspended = lambda person: person in judge.suspensions.keys
+        self.holds = self.parts.add(
+            HoldKeeper(self.board, judge, self.members, self.signing.verdicts.judge_all)
+        )
         self.notes = self.parts.add(NoteKeeper(roster, identity, judge.profiles, self.settings, self.routers))
         self.complaints = Complaints(roster)
         self.head = Head()
         self._hello_at_ms: int | None = None
         self._last: Now | None = None
-        self._told_missing = ""
         self._rest = HandlerScheduler()
         self._connect()
         self._route()
@@ -183,6 +188,8 @@ class Handlers:
         self.parts.add(self.board_sync)
         sign_receipts(self.board)
         self.members.check = self._check_change
+        self.notes.amended = lambda: self.holds.policies.amended
+        self.holds.policies.noted = self.notes.amended_before
         self.members.may_ripen = self.signing.tickets.may_ripen = self.catch_up.may_ripen
         self.freezes.is_caught_up = self.catch_up.may_ripen
         self.dealing.is_frozen = self.freezes.stops_dealing

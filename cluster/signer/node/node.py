@@ -106,8 +106,8 @@ class Node(Handlers):
             elif isinstance(answer, PolicyProposed):
                 texts = Texts(answer.text, answer.base, answer.payees)
                 if self.policies.propose(texts, answer.wallet_id, turn):
+                    self.holds.policies.confirm(answer.wallet_id, turn)
                     self.signing.verdicts.judge_all(turn)
-                self.notes.dismiss_missed(turn)
             elif isinstance(answer, ClockConfirmed):
                 self._confirm_clock(turn)
             elif isinstance(answer, QuarantineEnded):

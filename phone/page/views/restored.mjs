@@ -42,7 +42,7 @@ export async function restored(app) {
     title: t("restored.title"),
     lead: changed ? t("restored.lead", { date: moment(changed) }) : t("restored.lead.undated"),
     body: [
-      missed >= 0 && notice("bad", el("b", {}, t("restored.outdated")), el("p", {}, t("restored.outdated.text", { date: moment(missed) }))),
+      missed >= 0 && notice("bad", el("b", {}, t("restored.outdated")), el("p", {}, missed > 0 && [t("restored.outdated.date", { date: moment(missed) }), " "], t("restored.outdated.text"))),
       await Promise.all(wallets.map((wallet) => walletLimits(app, wallet, wallets.length === 1))),
     ],
     acts: [button(t("restored.confirm"), confirm, "yes key"), button(t("restored.later"), app.home, "quiet")],

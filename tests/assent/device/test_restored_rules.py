@@ -19,7 +19,7 @@ from assent._client.backups.backups import _report_rules
 from assent._client.backups.copies import store_copy
 from assent._client.signing.phones import known_phones
 from assent._device.checks import doctor
-from assent._device.policies.checks import policy_problems
+from assent._device.policies.checks import _hold_problems, policy_problems
 from assent._device.policies.noted import unprintable_policies, warn_of_departures
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
@@ -28,6 +28,7 @@ from assent._device.policies.tiers import present_choices
 from assent._device.recover.policies import PolicyNotRestored, PolicyOffered
 from assent._device.recover.settings import AsksAsPhone, GatewayLeftOut
 from assent.cli.commands import run
+from assent.cli.quarantine import head_lines
 from cluster.admin.node_facts import heads_facts
 from cluster.errors import ConfigError, StateError
 from cluster.features.pairing.protocol.tiers import Tiers
@@ -44,6 +45,7 @@ from cluster.protocol.wallets.backup import write_backup
 from cluster.protocol.wallets.backup_channels import Rules, rules_in
 from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.owner_commands import Freeze
 from taproot.checksum import with_checksum
 
 LOWER = Tiers(20_000, 1_000_000, SIGNER)
@@ -180,10 +182,32 @@ def test_a_node_that_was_restored_with_an_outdated_policy_raises_an_alarm_until_
         return {alarm.code for alarm in heads_facts(world.node(HOME), world.now).alarms}
 
     world.restart(HOME)
-    assert "policy-outdated" in alarms() and "20_000sat" in world.node(HOME).notes.missed_text()
+    assert "policy-outdated" in alarms()
+    heads = heads_facts(world.node(HOME), world.now)
+    [problem] = _hold_problems(heads)
+    assert (problem.code, problem.is_reminder) == ("policy-outdated", False) and digest(newer).hex()[
+        :16
+    ] in problem.text
+    assert any("POLICY OUTDATED" in line and problem.do in line for line in head_lines(heads))
     assert world.notes(PHONE)[HOME].policy.digest == digest(world.ready(HOME, "tiers"))
     world.propose_policy(HOME, newer)
     assert "policy-outdated" not in alarms()
+
+
+def test_status_and_doctor_name_a_freeze_that_was_applied_again_and_a_full_quota(tmp_path):
+    world = NotingWorld()
+    sheet = printed(world.backup(PHONE))
+    world.answer(HOME, Freeze(NO_WALLET))
+    world.settle(6_000)
+    restore(tmp_path, HOME, sheet)
+    world.take_disk(HOME, datadir_in(tmp_path))
+    world.settle(20_000)
+    world.node(HOME).holds.trouble = "the quota is full"
+    heads = heads_facts(world.node(HOME), world.now)
+    problems = [(problem.code, problem.is_reminder) for problem in _hold_problems(heads)]
+    assert problems == [("hold-restored", True), ("holds-full", False)]
+    lines = "\n".join(head_lines(heads))
+    assert "assent thaw --wallet vault" in lines and "the quota is full" in lines
 
 
 def test_a_restored_policy_starts_with_used_up_budgets(tmp_path):
@@ -255,7 +279,7 @@ def test_the_doctor_names_the_payees_on_which_nodes_differ(tmp_path):
     datadir = datadir_in(tmp_path)
     node = SimpleNamespace(datadir=datadir, payee_names=lambda wallet: {BOLT: "bolt"})
     status = SimpleNamespace(
-        heads=SimpleNamespace(alarms=()),
+        heads=SimpleNamespace(restored=(), holds_trouble=""),
         policies=[SimpleNamespace(wallet=None)],
         wallets=[SimpleNamespace(name="vault")],
     )
@@ -313,7 +337,8 @@ def test_the_app_gets_its_policy_back_from_a_backup_file(tiers, writer):
 def test_an_outdated_policy_is_noticed_on_another_kind_of_device_and_for_one_wallet(tmp_path, change):
     world = NotingWorld()
     sheet, lower = printed(world.backup(SIGNER)), world.ready(PHONE, "tiers", tiers=LOWER)
-    world.propose_policy(PHONE, lower, NO_WALLET if change == "of a phone" else world.wallet.wallet_id)
+    wallet_id = NO_WALLET if change == "of a phone" else world.wallet.wallet_id
+    world.propose_policy(PHONE, lower, wallet_id)
     world.settle(6_000)
     restore(tmp_path, PHONE, sheet)
     world.devices[PHONE] = Device.ASKING
@@ -321,8 +346,10 @@ def test_an_outdated_policy_is_noticed_on_another_kind_of_device_and_for_one_wal
     world.settle(20_000)
     assert "policy-outdated" in {alarm.code for alarm in heads_facts(world.node(PHONE), world.now).alarms}
     assert world.notes(HOME)[PHONE].device is Device.ASKING
-    world.propose_policy(PHONE, world.ready(PHONE, "tiers"))  # its owner sets the present one again
-    assert world.node(PHONE).notes.missed is None
+    world.propose_policy(
+        PHONE, world.ready(PHONE, "tiers"), wallet_id
+    )  # its owner sets the present one again
+    assert not heads_facts(world.node(PHONE), world.now).restored
 
 
 def test_a_payee_that_is_a_descriptor_comes_back(tiers, tmp_path):

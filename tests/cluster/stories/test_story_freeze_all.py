@@ -145,6 +145,8 @@ def test_a_restored_node_gets_it_from_the_others(issuer):
     world.settle(20_000)
     assert "node2" in frozen(world, wallet)
     world.wait(2 * DAY_MS + 3 * HOUR_MS)
+    if issuer == "node2":  # its own freeze has come back too, and has no end
+        world.answer("node2", Thaw(wallet.wallet_id))
     assert "node2" not in frozen(world, wallet)
 
 

@@ -70,6 +70,8 @@ def test_a_restored_node_is_frozen_for_the_rest_of_the_time(issuer):
     assert f"{issuer} froze it" in world.watch.judges["node2"].frozen(wallet.wallet_id)
     assert 2 * DAY_MS - HOUR_MS < left_ms(world, wallet, "node2") < 2 * DAY_MS + 3 * HOUR_MS
     world.wait(2 * DAY_MS + 3 * HOUR_MS)
+    if issuer == "node2":  # its own freeze has come back too, and has no end
+        world.answer("node2", Thaw(wallet.wallet_id))
     assert not world.watch.judges["node2"].frozen(wallet.wallet_id)
 
 

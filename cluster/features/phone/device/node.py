@@ -228,6 +228,12 @@ class PhoneNode:
         """
         await self._proven(Decide(request_id, True, request_number(request_id)).to_json())
 
+    async def confirm_policies(self) -> None:
+        """Take the present policies as the owner's choice, in place of any that this restored phone lacks."""
+        await self.running.do(
+            lambda now, entropy: self.node.visited(self.node.holds.confirm_all, now, entropy)
+        )
+
     async def _proven(self, request: Mapping[str, object]) -> dict[str, object]:
         challenge = (await self.call(GetChallenge())).challenge
         return await self._answered(proof_of({**request, "challenge": challenge}, self.identity.sign))

@@ -217,6 +217,8 @@ class Phone(PhoneSetup):
     async def confirm_policy(self, secret: bytes) -> Facts:
         """Store that the owner has seen the policies of this restored phone, and wants them."""
         self._unsealed(secret).wipe()
+        if isinstance(running := self._need_running(), PhoneNode):
+            await running.confirm_policies()
         await self.journal.commit(things={RESTORED_POLICY: b""})
         return {}
 

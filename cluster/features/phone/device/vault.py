@@ -15,7 +15,7 @@ from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import with_holders
 from cluster.protocol.wallets.scheme import KeygenError, Known
 from cluster.protocol.wallets.wallet import Wallet, read_wallet
-from cluster.signer.judge.always_asking import asking
+from cluster.signer.judge.asking import asking
 from cluster.signer.judge.judgement import Judgement, Replies, WaitStart
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.vault import Vault

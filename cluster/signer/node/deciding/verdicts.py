@@ -12,6 +12,7 @@ from itertools import islice
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.holds import HoldKind
 from cluster.protocol.messages.kinds import (
     Decision,
     Kind,
@@ -168,7 +169,10 @@ class Verdicts:
             store_swaps(self._judge, subject, turn, is_signed=False)
         if judgement.shadow is not None:
             turn.store(judgement.shadow.entry(now_ms, subject.request_id), wallet_id)
-        if judgement.freezes and not self._judge.holds.own(wallet_id):
+        is_frozen = self._judge.holds.own(wallet_id) and not self._judge.restored.on(
+            HoldKind.FREEZE, wallet_id
+        )
+        if judgement.freezes and not is_frozen:
             turn.store(FrozenRecord(now_ms, "a rule of the policy froze it", by_rule=True), wallet_id)
 
     def verdict(self, ticket: Ticket, turn: Turn) -> Verdict:

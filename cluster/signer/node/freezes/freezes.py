@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, header_of
 from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRequest
+from cluster.protocol.messages.holds import HoldKind
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.records.freezes import FreezeIssued, FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
@@ -127,6 +128,8 @@ class FreezeHandler:
         if wallet_id not in self._wallets:
             raise ValueError("this node has no such wallet")
         own = self._judge.holds.own(wallet_id)
+        if isinstance(command, Freeze) and self._judge.restored.on(HoldKind.FREEZE, wallet_id):
+            own = ""  # a new record, so that a late release of the restored hold ends nothing
         if isinstance(command, Thaw) and not own:
             by_others = self._judge.frozen(wallet_id)
             text = f"{by_others}; that freeze cannot be ended early"

@@ -29,6 +29,7 @@ from cluster.protocol.members.statements import (
     link_id,
 )
 from cluster.protocol.messages.codec import Identity
+from cluster.protocol.messages.holds import HoldKind
 from cluster.protocol.messages.members import WalletProof
 from cluster.protocol.records.clocks import PeersHeardRecord
 from cluster.protocol.records.log import Body
@@ -328,13 +329,23 @@ class MemberHandler:
             raise ValueError("a node cannot suspend itself; run `assent freeze` to stop it from signing")
         if not self.roster_store.roster.role_of(key):
             raise ValueError("that party is not in the roster")
-        if key in self._judge.suspensions.keys:
-            return
-        turn.store(Suspended(turn.now.wall_ms, key))
+        # A repeat makes a restored suspension the owner's own, which no late release ends.
+        if key not in self._judge.suspensions.keys or self._judge.restored.on(HoldKind.SUSPENSION, key):
+            turn.store(Suspended(turn.now.wall_ms, key))
+            self._restart_resumptions(key, turn)
+
+    def suspend_again(self, key: bytes, turn: Turn) -> bool:
+        """Apply a suspension that this node has lost in a restore. Return True if the member was not suspended."""
+        is_new = key not in self._judge.suspensions.keys and key != self.roster_store.me
+        if is_new:
+            turn.store(Suspended(turn.now.wall_ms, key))
+        self._restart_resumptions(key, turn)
+        return is_new
+
+    def _restart_resumptions(self, key: bytes, turn: Turn) -> None:
+        """Void the delay and approval of each proposal to resume a member, as they were about another suspension."""
         for change in self.roster_store.open.values():
-            if (
-                key in change.body.edits.resumed
-            ):  # an earlier delay and approval were about another suspension
+            if key in change.body.edits.resumed:
                 self._begin(change, turn)
 
     # Timers.

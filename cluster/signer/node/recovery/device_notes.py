@@ -2,33 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from contextlib import suppress
 
 from msgspec.structs import replace
 
 from cluster.protocol.machine.note_sync import NoteSync
-from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.device_notes import LATEST_NOTE_MS, MAX_NOTE_BYTES, Device, DeviceNote
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED
 from cluster.protocol.records.clocks import BootRecord
-from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.records.members import NoteKept, PolicyMissed
+from cluster.protocol.records.members import NoteKept
 from cluster.protocol.roster.device_notes import Noted, sign_note
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.noted_policy import noted_policy
 from cluster.signer.judge.profiles import Profiles
 from cluster.signer.node.recovery.kept_settings import SettingsKeeper
-from policy.profile.wording import sats
-from taproot import Network, script_to_address
-
-POLICY_OUTDATED = "policy-outdated"
-"""The alarm code for a restored node whose peers show that it had another policy after its backup was made."""
-
-OUTDATED_ADVICE = "set the right policy, or the present one again, with `assent policy set`"
 
 
 class NoteKeeper(NoteSync):
@@ -51,8 +42,8 @@ class NoteKeeper(NoteSync):
         self._is_from_backup = False
         self.device: Device | None = None
         """What this node runs on. It signs no note until its process has said so."""
-        self.missed: PolicyMissed | None = None
-        """The proof that this node was restored with an outdated policy, until its owner sets one."""
+        self.amended: Callable[[], tuple[bytes, ...]] = tuple
+        """Returns the ids of the holds whose policies this node has in an amended form."""
 
     @property
     def own(self) -> Noted | None:
@@ -62,46 +53,15 @@ class NoteKeeper(NoteSync):
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
         super().apply(entry, wallet_id)
-        if isinstance(entry, PolicyMissed):
-            self.missed = None if entry.note is None else entry
-        elif isinstance(entry, PolicyRecord) and self.missed is not None and self.missed.note is not None:
-            if _digests_in(decode(self.missed.note.body, DeviceNote)) == self._digests():
-                self.missed = None
-        elif isinstance(entry, BootRecord):
+        if isinstance(entry, BootRecord):
             self._has_booted = True
         elif isinstance(entry, NoteKept) and entry.note.node == self._identity.public:
             self._is_from_backup = not self._has_booted
 
-    def needs(self, entry: Body, wallet_id: bytes) -> bool:
-        """Return False for a record that a later one has replaced."""
-        return entry == self.missed if isinstance(entry, PolicyMissed) else super().needs(entry, wallet_id)
-
-    def missed_text(self) -> str:
-        """Return what the later policy was and what to do, or "" if this node has missed none."""
-        if self.missed is None or self.missed.note is None:
-            return ""
-        policy = decode(self.missed.note.body, DeviceNote).policy
-        facts = []
-        if policy is not None:
-            network = Network(self._roster.network)
-            facts += [f"tiers up to {' and '.join(map(sats, policy.amounts))}"] if policy.amounts else []
-            facts += [f"rescue to {script_to_address(script, network)}" for script in policy.rescue]
-        later = f" ({', '.join(facts)})" if facts else ""
-        return f"after its backup was made, this node had other policies{later}; {OUTDATED_ADVICE}"
-
-    def dismiss_missed(self, turn: Turn) -> None:
-        """End the alarm about an outdated policy. Its owner has set one, which may be the present one."""
-        if self.missed is not None:
-            turn.store(PolicyMissed(turn.now.wall_ms, None))
-
-    def _store(self, noted: Noted, turn: Turn) -> None:
-        super()._store(noted, turn)
-        if noted.signed.node == self._identity.public and self._digests() not in (
-            {},
-            _digests_in(noted.note),
-        ):
-            turn.store(PolicyMissed(turn.now.wall_ms, noted.signed))
-            turn.notify(Notice(self._identity.public, "", self.missed_text(), POLICY_OUTDATED))
+    def amended_before(self) -> tuple[bytes, ...]:
+        """Return the amended holds in this node's last note, as from a backup, if that is about its policies."""
+        own = self.own
+        return own.note.amended if own is not None and _digests_in(own.note) == self._digests() else ()
 
     def tick(self, turn: Turn) -> int | None:
         """Sign a note if the stored one is no longer true, and pass the notes on."""
@@ -115,7 +75,7 @@ class NoteKeeper(NoteSync):
     def _renew(self, device: Device, turn: Turn) -> None:
         digests = self._digests()
         own = self.own
-        if (inputs := (device, digests, self._settings.sealed, own)) == self._checked:
+        if (inputs := (device, digests, self._settings.sealed, self.amended(), own)) == self._checked:
             return
         self._checked = inputs
         # A restored node without a policy must not displace the note from which it can get one.
@@ -141,6 +101,7 @@ class NoteKeeper(NoteSync):
             own_policies=tuple(sorted(pair for pair in digests.items() if pair[0] != NO_WALLET)),
             settings=self._settings.sealed,
             release=RELEASE if device is Device.AIR_GAPPED else UNNUMBERED,
+            amended=self.amended(),
         )
         for smaller in _ever_smaller(note):
             with suppress(ValueError):

@@ -42,8 +42,12 @@ from cluster.process.device_connection import now
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.predecessors import earlier_keys
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.holds import HoldBody, HoldKind
 from cluster.protocol.records.heads import QuarantineRecord
-from cluster.protocol.records.journal import GrantRecord
+from cluster.protocol.records.holds import HoldRestored
+from cluster.protocol.records.journal import FrozenRecord, GrantRecord
+from cluster.protocol.records.members import Suspended
 from cluster.protocol.records.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.records.tokens import Scope
@@ -131,6 +135,26 @@ def test_the_successor_knows_the_offers_whose_grants_are_over(world, tmp_path):
     assert left_of_grants(world, datadir) == left
     with opened(datadir) as party:
         assert offer in _stored_grants(party).offers
+
+
+def test_the_successor_signs_its_own_holds_and_still_lacks_a_missed_policy(world, tmp_path):
+    datadir, member = device_of(world, tmp_path), world.key("node2")
+    with opened(datadir) as party:
+        missed = HoldRestored(0, b"h" * 32, b"w" * 32, HoldBody(HoldKind.POLICY, b"d" * 32), 0)
+        party.append_records(Suspended(0, member), missed)
+        party.append_records(FrozenRecord(0, "its owner froze it"), wallet_id=world.wallet.wallet_id)
+    advance(ignore, datadir, PASSPHRASE)
+    with opened(datadir) as party, closing(Archive(party.store)) as archive:
+        judge = policy_judge(party.need_roster(), party.part.identity, archive)
+        node = node_of(party, party.keys(unseal_seed(datadir, PASSPHRASE)), judge, (), None, archive)
+        node.start(now(), bytes(32))
+    holds = node.board.of_kind(StatementKind.HOLD, node.me)
+    assert {(hold.body.kind, hold.subject) for hold in holds} == {
+        ("suspension", member),
+        ("freeze", world.wallet.wallet_id),
+        ("policy", bytes(32)),
+    }
+    assert judge.restored.missed_policies(b"w" * 32) == [missed]
 
 
 def test_the_successor_knows_when_a_member_may_have_lost_grants(world, tmp_path):
