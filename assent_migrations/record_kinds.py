@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from cluster.protocol.messages.closing import WITHDRAWN, CloseRelay
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.device_notes import SignedNote
 from cluster.protocol.messages.holds import HoldBody, HoldKind
 from cluster.protocol.messages.types import Bytes32, Millis
 from cluster.protocol.records.freezes import FreezeMoved
 from cluster.protocol.records.holds import HoldRestored, HoldSettled
+from cluster.protocol.records.journal import ClosedRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 
 
@@ -43,8 +45,21 @@ def _policy_missed(content: bytes) -> HoldRestored | HoldSettled:
     return HoldRestored(old.at_ms, _MISSED_ID, NO_WALLET, HoldBody(HoldKind.POLICY), signed_ms=0)
 
 
+class Closing(Body, frozen=True):
+    """Until release 15, a coordinator's proof that a request was withdrawn, or that refusals left no quorum."""
+
+    request_id: Bytes32
+    proof: CloseRelay
+
+
+def _closed(content: bytes) -> ClosedRecord:
+    old = decode(content, Closing)
+    return ClosedRecord(old.at_ms, old.request_id, "refused" if old.proof.close is None else WITHDRAWN)
+
+
 OLD_KINDS: dict[str, Callable[[bytes], Body]] = {
     "freeze-delayed": _freeze_moved,
     "policy-missed": _policy_missed,
+    "closing": _closed,
 }
 """For each such kind, the function that returns today's body for its content, or raises ValueError."""

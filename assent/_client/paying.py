@@ -23,6 +23,7 @@ from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.programs.accepting import Submission, accept
 from assent._client.payments.results.results import Outcome, PaymentInfo, PaymentResult
 from assent._client.payments.results.signed_elsewhere import named_elsewhere
+from assent._client.signing.closing import report_receipts
 from assent.events import Event, Level
 from cluster.errors import AlreadyPaid, ClusterError, StateError
 from cluster.protocol.records.payments import Role
@@ -160,7 +161,18 @@ def start_finish(command: PaymentCommand, name: str, *, again: bool) -> Plan:
 def settle_cancel(command: PaymentCommand, plan: Plan, *, until_confirmed: bool = True) -> PaymentResult:
     """Drive a stored cancellation, of a transaction or of a payment through channels, while the command waits."""
     if command.wallet.ledger.index.channels.load(plan.payment.id) is None:
-        return command.settle(plan, until_confirmed=until_confirmed)
+        request_ids = _paying_requests(command, plan)
+        result = command.settle(plan, until_confirmed=until_confirmed)
+        if request_ids:
+            report_receipts(command.unlock(), request_ids)
+        return result
     from assent._client.channels.payments.settling import settle
 
     return settle(command, plan)
+
+
+def _paying_requests(command: PaymentCommand, plan: Plan) -> list[bytes]:
+    """Return the ids of the open requests that a cancellation withdraws."""
+    state = command.wallet.ledger.state(plan.payment.id)
+    attempts = state.payments[plan.payment.id].attempts
+    return [attempt.request.id for attempt in attempts if attempt.pays and attempt.request is not None]

@@ -82,7 +82,7 @@ def print_withdrawn(call: Call, withdrawn: Withdrawn) -> None:
     """Print the ids of a withdrawn proof, and warn if the nodes may not know of that."""
     if not withdrawn.is_confirmed:
         call.output.talk(
-            "no coordinator has confirmed this, so the nodes may still ask until the request expires; "
+            "no node has confirmed this, so the nodes may still ask until the request expires; "
             "have their owners refuse it",
             Level.WARNING,
         )

@@ -14,6 +14,7 @@ import zmq
 from assent._client.datadir.file_watch import wake_log_watches
 from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.stamps import file_stamp
+from assent._client.signing.closing import WithdrawalUnsent
 from assent._client.signing.errors import outcome_error
 from assent._client.signing.signing import RequestToSend, record_if_ended
 from assent._client.signing.verdicts import NodeVerdict, Verdicts, last_answers
@@ -22,8 +23,7 @@ from assent.service.events import ServiceTrouble
 from assent.service.held_requests import HeldRequests
 from assent.service.tasks import TaskThread
 from cluster.devices.client_views import ENDED, SigningView
-from cluster.devices.closing import Closing
-from cluster.devices.exchanges import CLOSING_LIFE_MS
+from cluster.devices.withdrawals import Withdrawals
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
@@ -36,6 +36,9 @@ __all__ = ["OpenRequests", "RequestNews"]
 
 _LINGER_S = 30.0
 """How long the connection stays open after its last request, since another often follows."""
+
+_WITHDRAWING_S = 24 * 3600.0
+"""How long the connection stays open for a coordinator that has not confirmed a withdrawal."""
 
 _CHECK_EVERY_S = 1.0
 """How often a silent connection checks whether it is still needed, and whether config.yaml has changed."""
@@ -98,7 +101,7 @@ class OpenRequests:
         self._call(lambda: self._link_for(wallet_id).send(requests))
 
     def close(self, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:
-        """Stop following requests whose closing is stored, and ask the coordinators to close them."""
+        """Stop following requests whose closing is stored, and sign their withdrawals."""
         self._call(lambda: self._link_for(wallet_id).close(wallet_id, request_ids))
 
     def news(self, wallet_id: bytes, only: bytes = b"") -> dict[bytes, RequestNews]:
@@ -184,7 +187,7 @@ class _Link:
             self._resources = stack.pop_all()
         self._client = self._connection.client
         self._held = HeldRequests(progress, party, self._connection, wake)
-        self._closings: dict[Closing, float] = {}
+        self._closings: dict[Withdrawals, float] = {}
         self._used_at = self._reached_at = time.monotonic()
         self.is_reported_down = False
         self.other_releases: tuple[str, ...] = ()
@@ -229,7 +232,9 @@ class _Link:
         self._held.drop(request_ids)
         closing, step = self._client.send_closes(wallet_id, request_ids, now(), os.urandom(32))
         self._connection.send(step)
-        self._closings[closing] = time.monotonic() + CLOSING_LIFE_MS / 1000
+        self._closings[closing] = time.monotonic() + _WITHDRAWING_S
+        if closing.trouble:
+            self._progress(WithdrawalUnsent(closing.trouble))
 
     def news(self, wallet_id: bytes, only: bytes) -> dict[bytes, RequestNews]:
         views = self._client.signing

@@ -94,7 +94,9 @@ class Approvals(Struct, frozen=True, omit_defaults=True):
     `delayed` nodes wait for a policy's delay. The answers of those in `unknown` do not reach this device.
     `can_be_signed` is False if the nodes known to refuse leave no quorum. `still` says who must still act on an
     open request, if this device has seen the verdicts. The people in `lapsed` approved, but must do so again.
-    Those who are `suspended` at the other nodes are in no list but that of refusals.
+    Those who are `suspended` at the other nodes are in no list but that of refusals. If this node's owner has
+    refused, `refusal_confirmed` names the other nodes whose receipts for that are here, and `refusal_unconfirmed` the
+    rest.
     """
 
     approved: list[str]
@@ -108,6 +110,8 @@ class Approvals(Struct, frozen=True, omit_defaults=True):
     lapsed: list[str] = []
     suspended: list[str] = []
     ends: ApprovalEnds | None = None
+    refusal_confirmed: list[str] = []
+    refusal_unconfirmed: list[str] = []
 
 
 def is_blocked(approvals: Approvals | None) -> bool:

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from cluster.admin.app_views import payments_of
 from cluster.admin.pending import ApprovalEnds, Approvals, BalanceUsed, Payment, RequesterSays
 from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.messages.kinds import Decision, Verdict
 from cluster.protocol.messages.states import StatusState
@@ -128,13 +129,24 @@ def approvals_at_node(
     """
     approvals, own = _answers_at_node(node, ticket, wall_ms, foreseen), ticket.judgement
     if ticket.state is not State.OPEN:
-        return approvals
+        return _with_receipts(approvals, node, ticket) if ticket.said_no else approvals
     others = (code for verdict in ticket.votes.verdicts(wall_ms).values() for code in verdict.codes)
     ends_ms = _ends_ms(approvals, ticket.votes.approved_at_ms(), lasts_in((*own.reports, *others)))
     if own.owner_ends_ms is not None:
         ends_ms[node.roster.name_of(node.me)] = own.owner_ends_ms
     return _with_ends(
         approvals, ends_ms, own.owner_within_ms if own.asks_owner else None, ticket.expires_at_ms
+    )
+
+
+def _with_receipts(approvals: Approvals, node: Node, ticket: Ticket) -> Approvals:
+    refusal = node.signing.verdicts.refusals.of_request(ticket.subject).get(StatementKind.REFUSAL)
+    receipts = set() if refusal is None else node.board.receipts(refusal.id)
+    others = [entry for entry in node.roster.nodes if entry.identity != node.me]
+    return replace(
+        approvals,
+        refusal_confirmed=[entry.name for entry in others if entry.identity in receipts],
+        refusal_unconfirmed=[entry.name for entry in others if entry.identity not in receipts],
     )
 
 

@@ -20,8 +20,17 @@ from cluster.admin.proofs import Challenges
 from cluster.admin.requests import GetClientSecret, GetSessionChallenge, Lock, SignAsClient, Unlock
 from cluster.admin.verbs import Check, Proof, Result, Verb
 from cluster.errors import AuthenticationError, UsageError
+from cluster.protocol.board.table import RULES, Sort
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, BadMessage, Identity, header_of
+from cluster.protocol.messages.board import Statement
+from cluster.protocol.messages.codec import (
+    SIGNATURE_DOMAIN,
+    STATEMENT_PURPOSE,
+    BadMessage,
+    Identity,
+    decode,
+    header_of,
+)
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.offline import ROUND_TRIP_MS
 from curve import tagged_hash
@@ -29,7 +38,7 @@ from curve import tagged_hash
 __all__ = ["LONGEST_MS", "SIGNABLE_KINDS", "Sessions", "passphrase_required", "token_digest"]
 
 SIGNABLE_KINDS = frozenset({
-    Kind.HELLO, Kind.REQUEST, Kind.COSIGNED, Kind.INSTRUCTION, Kind.CLOSE_REQUEST, Kind.BUNDLE_ASK,
+    Kind.HELLO, Kind.REQUEST, Kind.COSIGNED, Kind.INSTRUCTION, Kind.BOARD, Kind.BUNDLE_ASK,
     Kind.STATUS_QUERY, Kind.TRIAL, Kind.ACTIVITY_QUERY, Kind.SWAPS_ASK,
 })  # fmt: skip
 """The message kinds that the node signs for a token's holder. Wallet proposals and payment intents are excluded."""
@@ -140,6 +149,8 @@ class Sessions:
 
 def _check_signable(message: bytes, now: Now, client: bytes) -> None:
     """Raise AuthenticationError unless a token suffices to sign `message`: check its sender, kind and expiry."""
+    if _is_stop_of(client, message):
+        return
     try:
         header = header_of(message.removeprefix(SIGNATURE_DOMAIN))
     except BadMessage:
@@ -152,6 +163,18 @@ def _check_signable(message: bytes, now: Now, client: bytes) -> None:
         or header.expires_at_ms > now.wall_ms + life_ms
     ):
         raise passphrase_required()
+
+
+def _is_stop_of(client: bytes, message: bytes) -> bool:
+    """Return True for a statement of this client that only stops something, such as a withdrawal."""
+    prefix = SIGNATURE_DOMAIN + STATEMENT_PURPOSE
+    if not message.startswith(prefix):
+        return False
+    try:
+        statement = decode(message.removeprefix(prefix), Statement)
+    except ValueError:
+        return False
+    return statement.author == client and RULES[statement.kind].sort is Sort.STOP
 
 
 def passphrase_required() -> AuthenticationError:

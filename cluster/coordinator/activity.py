@@ -13,7 +13,6 @@ from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.presence import Presence
-from cluster.coordinator.refusals import RefusalKeeper
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import MAX_ENTRIES, Activity, ActivityEntry, ActivityQuery
 from cluster.protocol.messages.codec import Message, encode
@@ -51,10 +50,7 @@ _VOTING_KINDS = frozenset({Kind.VERDICT, Kind.PERSON_SAYS, Kind.HELD_WORD})
 class ActivityHandler:
     """The part of the coordinator that sends `Activity` messages to nodes and clients."""
 
-    def __init__(
-        self, presence: Presence, jobs: Jobs, people: PeopleHandler, refusals: RefusalKeeper
-    ) -> None:
-        self._refusals = refusals
+    def __init__(self, presence: Presence, jobs: Jobs, people: PeopleHandler) -> None:
         self._presence = presence
         self._jobs = jobs
         self._people = people
@@ -133,7 +129,6 @@ class ActivityHandler:
             self._shown.pop(header.sender, None)
         elif header.kind is Kind.HEARTBEAT:  # only nodes send these, one with each greeting
             if now_ms - self._hello_at_ms.get(header.sender, -MISSED_HELLO_MS) >= MISSED_HELLO_MS:
-                self._refusals.show_to(header.sender)
                 for job in self._jobs.open():
                     self._schedule(job, (header.sender,) if header.sender in job.nodes else (), now_ms)
             self._hello_at_ms[header.sender] = now_ms

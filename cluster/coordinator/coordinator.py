@@ -12,7 +12,6 @@ from itertools import starmap
 
 from cluster.coordinator.activity import MISSED_HELLO_MS, ActivityHandler
 from cluster.coordinator.catch_up import CatchUpHandler
-from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.freeze_bridge import FreezeBridge
@@ -27,7 +26,6 @@ from cluster.coordinator.postponed import Postponed
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.queries import QueryHandler
 from cluster.coordinator.rebuilding import RebuildingHandler
-from cluster.coordinator.refusals import RefusalKeeper
 from cluster.coordinator.rejections import RejectionKeeper
 from cluster.coordinator.relays import (
     ClockForwarder,
@@ -37,6 +35,7 @@ from cluster.coordinator.relays import (
     SwapForwarder,
 )
 from cluster.coordinator.remote_services import RemoteServices
+from cluster.coordinator.request_stops import RequestStops
 from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.coordinator.signing import SigningHandler
 from cluster.coordinator.wallet_relay import WalletForwarder
@@ -156,12 +155,7 @@ class Coordinator:
         )
         self._dealers = DealerChooser(self.roster_store, identity)
         self._lies = LieWatch(self.roster_store)
-        self._closing = ClosingHandler(roster, self.presence, self.signing)
-        self.refusals = RefusalKeeper(
-            roster, self.presence, self.signing.jobs, self.keygen.wallets, self.air_gapped
-        )
-        self._activity = ActivityHandler(self.presence, self.signing.jobs, self.people, self.refusals)
-        self.desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, self.heads, records)
+        self._activity = ActivityHandler(self.presence, self.signing.jobs, self.people)
         self.complaints = Complaints(roster)
         self.head = Head()
         self._rest = HandlerScheduler()
@@ -169,9 +163,10 @@ class Coordinator:
         self.parts: Parts[Coordinator] = Parts(self, features, guard)
         self.payees = self.parts.add(PayeeForwarder(roster, self.me, self.presence))
         self.parts.add(self.board_sync)
-        self.parts.add(self.refusals)
         self.parts.add(self.rejections)
         self.notes = self.parts.add(NoteSync(roster, lambda node: roster.node(node) is not None))
+        self._stops = self.parts.add(RequestStops(self.board, self.signing))
+        self.desk = PaymentDesk(self.keygen.wallets, self.signing, self._stops, self.heads, records)
         self._catch_up = CatchUpHandler(self.presence, self._backlogs(), self._resend)
         self._route()
         self._replay()
@@ -191,8 +186,6 @@ class Coordinator:
             self.payees.has_backlog,
             self.people.has_backlog,
             self.rejections.has_backlog,
-            self.refusals.has_backlog,
-            self._closing.has_backlog,
             self.running_freezes.has_backlog,
             self.members.has_backlog,
         )
@@ -225,7 +218,6 @@ class Coordinator:
         route([Kind.SWAPS_ASK, Kind.SWAPS_SAID], SwapForwarder(roster).carry)
         route([Kind.TRIAL, Kind.TRIAL_SAID], DryRunForwarder(roster, self.signing.jobs).carry)
         route([Kind.HEARTBEAT, Kind.HEAD_ASK, Kind.HEAD_SAID], self.heads.carry)
-        route([Kind.CLOSE_REQUEST, Kind.CLOSE_RECEIPT], self._closing.carry)
         route([Kind.ACTIVITY_QUERY], self._activity.carry)
         route([Kind.MEMBERS], self.members.carry)
 
@@ -241,7 +233,6 @@ class Coordinator:
         turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
         for node in self.roster.nodes:
             self._greet(node.identity, turn, GREET_BACK)
-        self.refusals.restore()
         return self._end(turn)
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
@@ -310,7 +301,6 @@ class Coordinator:
         self.keygen.kept.apply(entry, wallet_id)
         self._activity.apply(entry)
         self.signing.jobs.apply(entry, wallet_id)
-        self._closing.apply(entry, wallet_id)
         self.people.apply(entry)
         self.policies.apply(entry)
         self.roster_store.apply(entry)
@@ -333,7 +323,6 @@ class Coordinator:
             self.signing.tick(turn),
             self.people.tick(turn),
             *self.parts.tick(Pace.EARLY, turn),
-            self._closing.tick(turn),
             self._activity.tick(turn),
             *self.parts.tick(Pace.LATE, turn),
         )
@@ -414,10 +403,8 @@ class Coordinator:
             self.keygen.reconnected(sender)
         if (started or was_away) and role == "node":
             self.policies.greeted(sender, turn)
-            self.refusals.show_to(sender)
             self.running_freezes.greeted(sender)
         self.presence.receive_clock(opened, turn.now.wall_ms)
-        self._closing.observe(opened)
         self.dispatch(opened, turn)
         if opened.header.kind is Kind.MEMBERS and self.roster.shares:
             self.signing.look_again()  # the sender may have caught up, and so complete a quorum
@@ -459,7 +446,6 @@ class Coordinator:
         kind = message.header.kind
         self.signing.calls.observe(message.header, turn.now.monotonic_ms)
         self._activity.observe(message, turn)
-        self.refusals.note(message, turn)
         if kind not in SIGNING and kind not in self.parts.quiet:
             self._rest.disturb()
         if (receive := self.parts.receivers.get(kind)) is not None:
@@ -469,7 +455,7 @@ class Coordinator:
 
     def _request_signature(self, message: Message, turn: Turn) -> None:
         self.people.send_replies(message.header.request_id, message.header.sender, turn)
-        self.signing.request(message, turn, is_withdrawn=self._closing.is_withdrawn(message))
+        self.signing.request(message, turn, is_withdrawn=self._stops.is_withdrawn(message))
 
     def _cosigned(self, message: Message, turn: Turn) -> None:
         assert isinstance(message.body, Cosigned)

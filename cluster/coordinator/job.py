@@ -1,6 +1,6 @@
 """The coordinator's state for one request: the nodes' verdicts and nonces, its sessions, and who may sign.
 
-The nodes' replies are requested again after a restart. Only `cluster.coordinator.refusals` stores some of them.
+The nodes' replies are requested again after a restart. Their refusals are also on the board.
 """
 
 from __future__ import annotations
@@ -128,7 +128,6 @@ class Job:
     possible_since_ms: int | None = None
     held: dict[bytes, dict[bytes, Answered]] = field(default_factory=dict)
     told: dict[bytes, int] = field(default_factory=dict)
-    kept_verdicts: dict[bytes, int] = field(default_factory=dict)
     holds_until_ms: int | None = None
     withdrawn: bool = False
     is_sending: bool = False

@@ -15,14 +15,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from cluster.coordinator.job import Job, State
-from cluster.protocol.messages.closing import PAYMENT_PAID
+from cluster.protocol.messages.closing import PAYMENT_PAID, WITHDRAWN
 from cluster.protocol.messages.codec import header_of, open_inner, stored_message
 from cluster.protocol.messages.kinds import Final, Kind, SignedMessage, SignerPart
 from cluster.protocol.records.channels import HostPaymentRecord
 from cluster.protocol.records.journal import (
     ApproverReplyRecord,
     ClosedRecord,
-    ClosingRecord,
     ComplaintRecord,
     CosigningRecord,
     FinalRecord,
@@ -130,7 +129,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         match entry:
             case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
-            case CosigningRecord() | FinalRecord() | ClosedRecord() | ClosingRecord():
+            case CosigningRecord() | FinalRecord() | ClosedRecord():
                 request_id = entry.request_id
             case ComplaintRecord() | SnapshotRecord():
                 return False
@@ -181,10 +180,10 @@ class Jobs(RequestStore[Job, JobTrace]):
             case ClosedRecord(request_id=request_id, code=code) if code == SENSELESS:
                 client = self.unread.pop(request_id).client
                 self._invalid_at_ms[client], self._last_invalid[client] = entry.at_ms, request_id
+            case ClosedRecord(request_id=request_id, code=code) if code == WITHDRAWN:
+                self._withdraw(request_id, entry.at_ms)
             case ClosedRecord(request_id=request_id, code=code):
                 self._fail(request_id, code, entry.at_ms)
-            case ClosingRecord(request_id=request_id, proof=proof) if proof.close is not None:
-                self._item(request_id).withdrawn = True
             case HostPaymentRecord(payload=b"", request_ids=[request_id]) if self.is_in_memory(request_id):
                 self._item(request_id).is_sending = True
             case SnapshotRecord():
@@ -205,6 +204,13 @@ class Jobs(RequestStore[Job, JobTrace]):
             next_indexes=self._wallets[wallet_id].next_indexes,
             request=request,
         )
+
+    def _withdraw(self, request_id: bytes, at_ms: int) -> None:
+        item = self._item(request_id)
+        item.withdrawn = True
+        # An HTLC that is out may still pay, so the host ends such a job.
+        if item.state in {State.OPEN, State.COSIGNING} and not item.is_sending:
+            self._fail(request_id, WITHDRAWN, at_ms)
 
     def _fail(self, request_id: bytes, code: str, at_ms: int) -> None:
         """Mark a request as failed, and count the failure once against its client's quota. If the request was

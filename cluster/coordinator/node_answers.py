@@ -14,7 +14,6 @@ from cluster.coordinator.sessions import Sessions
 from cluster.coordinator.signing_replies import SigningReplies
 from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, LONGEST_PAUSE_MS
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.closing import CloseRelay
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -25,13 +24,14 @@ from cluster.protocol.messages.kinds import (
     Kind,
     Nonces,
     PartialSignatures,
+    SignedMessage,
     Verdict,
     Withdraw,
 )
 from cluster.protocol.messages.tags import EarlierRequest
-from cluster.protocol.records.journal import ClosingRecord, ComplaintRecord
+from cluster.protocol.records.journal import ComplaintRecord
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, read_verdict
-from cluster.protocol.requests.votes import is_owners_refusal
+from cluster.protocol.requests.votes import is_owners_refusal, verdict_order
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 
@@ -82,6 +82,21 @@ class NodeAnswers:
         self._dispatch(job, message, turn)
         self._asking.go_on(job, turn)
         self._sessions.advance(job, turn)
+
+    def add_refusal(self, job: Job, signed: SignedMessage, turn: Turn) -> None:
+        """Count a stored refusal, unless its node has since sent another verdict. Raise BadMessage if it is invalid.
+
+        A closed phone or an air-gapped signer cannot be asked again.
+        """
+        message = read_verdict(signed, job.subject.wallet.charter, job.request_id, turn.now.wall_ms)
+        verdict, before = message.body, job.verdicts.get(message.header.sender)
+        assert isinstance(verdict, Verdict)
+        is_outdated = before is not None and (
+            before[0].decision is Decision.REFUSE or verdict_order(before[0]) > verdict_order(verdict)
+        )
+        if verdict.decision is Decision.REFUSE and message.header.sender in job.nodes and not is_outdated:
+            self._verdict(job, message, verdict, turn)
+            self._asking.go_on(job, turn)
 
     def _dispatch(self, job: Job, message: Message, turn: Turn) -> None:
         node = message.header.sender
@@ -147,15 +162,13 @@ class NodeAnswers:
             self._replies.report(job, turn)
 
     def _judge_refusals(self, job: Job, turn: Turn) -> None:
-        """Close the request if so many nodes refuse that no quorum remains, and keep the proof for the others."""
-        refusals = {n: signed for n, (v, signed) in job.verdicts.items() if v.decision is Decision.REFUSE}
-        gone = job.subject.wallet.charter.participants(refusals)
-        if job.state != State.OPEN or job.is_sending or job.subject.possible_without(gone):
-            return
-        if set(job.nodes) - refusals.keys():
-            proof = CloseRelay(job.client, None, tuple(refusals.values()))
-            turn.store(ClosingRecord(turn.now.wall_ms, job.request_id, proof), job.wallet_id)
-        self._sessions.close(job, "refused", turn)
+        """Close the request if so many nodes refuse that no quorum remains."""
+        refusing = (
+            node for node, (verdict, _) in job.verdicts.items() if verdict.decision is Decision.REFUSE
+        )
+        gone = job.subject.wallet.charter.participants(refusing)
+        if job.state == State.OPEN and not job.is_sending and not job.subject.possible_without(gone):
+            self._sessions.close(job, "refused", turn)
 
     def _nonces(self, job: Job, message: Message, body: Nonces, turn: Turn) -> None:
         node = message.header.sender

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator, Mapping, Sequence
 
-from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.relays import HeadForwarder
+from cluster.coordinator.request_stops import RequestStops
 from cluster.coordinator.signing import SigningHandler
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
@@ -80,11 +80,11 @@ class PaymentDesk:
         self,
         wallets: Mapping[bytes, Wallet],
         signing: SigningHandler,
-        closing: ClosingHandler,
+        stops: RequestStops,
         heads: HeadForwarder,
         chain: RecordLog,
     ) -> None:
-        self._wallets, self._signing, self._closing, self._heads = wallets, signing, closing, heads
+        self._wallets, self._signing, self._stops, self._heads = wallets, signing, stops, heads
         self.records = PaymentRecords(chain)
 
     def wallet(self, wallet_id: bytes) -> Wallet:
@@ -92,8 +92,8 @@ class PaymentDesk:
         return self._wallets[wallet_id]
 
     def is_withdrawn(self, request: Message) -> bool:
-        """Return True if the client has closed its request."""
-        return self._closing.is_withdrawn(request)
+        """Return True if the client has withdrawn its request."""
+        return self._stops.is_withdrawn(request)
 
     def freeze_heard_ms(self, node: bytes, wallet_id: bytes) -> int | None:
         """Return the monotonic time of a node's latest heartbeat if that calls a wallet frozen, or else None."""

@@ -124,7 +124,7 @@ class Presence:
     def is_behind(self, node: bytes, wallet_id: bytes) -> bool:
         """Return True unless a node is known to have the wallet's share epoch.
 
-        A node without it would take a valid order or proof of refusal for a false one.
+        A node without it would take a valid order for a false one.
         """
         epochs = (holders.id for holders in self._roster.shares if holders.wallet_id == wallet_id)
         return not all(self._members.has_link(node, epoch) for epoch in epochs)

@@ -6,14 +6,14 @@ partial signatures.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from cluster.coordinator.asking import ProposalFanout
 from cluster.coordinator.choice import QuorumSelector
 from cluster.coordinator.fitting import BEHIND, COIN_BYTES, MISPLACED_ORDER, fault_of, is_too_large
 from cluster.coordinator.held_requests import HeldRequests
 from cluster.coordinator.job import Job, State
-from cluster.coordinator.jobs import SENSELESS, Jobs
+from cluster.coordinator.jobs import SENSELESS, Jobs, JobTrace
 from cluster.coordinator.news import PaymentNotifier
 from cluster.coordinator.node_answers import NodeAnswers
 from cluster.coordinator.node_calls import NodeCalls
@@ -42,6 +42,9 @@ Each open request adds a millisecond, so the checks take the same share of the C
 
 class SigningHandler:
     """The part of the coordinator that handles signing requests."""
+
+    heed_stops: Callable[[Job, Turn], None]
+    """Applies the withdrawals and refusals that came before a request. `RequestStops` sets this."""
 
     def __init__(
         self, roster: Roster, presence: Presence, wallets: Mapping[bytes, Wallet], chain: RecordLog
@@ -156,6 +159,7 @@ class SigningHandler:
                 turn.store(record, job.subject.wallet.wallet_id)
             if started is not None:  # received since the last restart, so its client is waiting for a reply
                 self._begin(job, *started, turn)
+            self.heed_stops(job, turn)
 
     def _begin(self, job: Job, at_ms: int, was_sent: Mapping[bytes, bool], turn: Turn) -> None:
         """Note which nodes got a new request before it was parsed, and queue it for those whose window was full."""
@@ -175,6 +179,12 @@ class SigningHandler:
             self.query(message, turn)
             return
         self.sessions.cosigned(job, message, body, turn)
+
+    def withdraw(self, known: Job | JobTrace, turn: Turn) -> None:
+        """Store that a request's client has withdrawn it, and end the client's other commands that wait for it."""
+        turn.store(ClosedRecord(turn.now.wall_ms, known.request_id, WITHDRAWN), known.wallet_id)
+        if isinstance(known, Job):
+            self._replies.send_to_client(known, known.client, turn)
 
     def query(self, message: Message, turn: Turn) -> None:
         """Reply to a client's query for the status of its request."""

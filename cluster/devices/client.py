@@ -20,19 +20,19 @@ from cluster.devices.client_views import (
     check_versions,
 )
 from cluster.devices.client_wallets import ClientWallets
-from cluster.devices.closing import Closing
 from cluster.devices.device import REPEAT_MS, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
 from cluster.devices.earlier_requests import read_shown
 from cluster.devices.following import Following, needs_resend
 from cluster.devices.giving_up import receive_state, settle_drill
 from cluster.devices.inquiries import InquiringDevice
+from cluster.devices.withdrawals import Withdrawals, sign_withdrawals
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.activity import Activity
 from cluster.protocol.messages.channels import ChannelPayload
-from cluster.protocol.messages.closing import WITHDRAWN, CloseReceipt
+from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.codec import BadMessage, Message, encode, header_of
 from cluster.protocol.messages.drills import DrillFinal, DrillRequest
 from cluster.protocol.messages.kinds import (
@@ -70,6 +70,7 @@ from cluster.protocol.records.journal import (
     WalletRecord,
 )
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.own import WithdrawalsSigned
 from cluster.protocol.requests.drills import DRILL_LIFE_MS, drill_id
 from cluster.protocol.requests.subject import Subject, read_once
 from cluster.protocol.roster.roster import digest
@@ -229,19 +230,36 @@ class Client(InquiringDevice):
     def close_requests(
         self, wallet_id: bytes, request_ids: Sequence[bytes], now: Now, entropy: bytes
     ) -> Step:
-        """Record that these requests are closed, stop following them, and ask every coordinator to close them."""
+        """Record that these requests are closed, stop following them, and sign their withdrawals."""
         turn = self._turn(now, entropy)
         for request_id in request_ids:
             turn.store(ClosedRecord(now.wall_ms, request_id, WITHDRAWN), wallet_id)
-        self._begin_closing(wallet_id, request_ids, turn)
+        self._withdraw(wallet_id, request_ids, 0, turn)
         return self._said(turn)
 
     def send_closes(
-        self, wallet_id: bytes, request_ids: Sequence[bytes], now: Now, entropy: bytes
-    ) -> tuple[Closing, Step]:
-        """Ask every coordinator to close requests whose closing is already stored. `Closing` tracks the receipts."""
+        self,
+        wallet_id: bytes,
+        request_ids: Sequence[bytes],
+        now: Now,
+        entropy: bytes,
+        *,
+        expires_at_ms: int = 0,
+    ) -> tuple[Withdrawals, Step]:
+        """Sign the withdrawals of requests whose closing is already stored, to last until `expires_at_ms` at least."""
         turn = self._turn(now, entropy)
-        return self._begin_closing(wallet_id, request_ids, turn), self._said(turn)
+        trouble = self._withdraw(wallet_id, request_ids, expires_at_ms, turn)
+        return self.withdrawals(request_ids, trouble), self._said(turn)
+
+    def withdrawals(self, request_ids: Sequence[bytes], trouble: str = "") -> Withdrawals:
+        """Return a view of who has confirmed the withdrawals of these requests."""
+        return Withdrawals(self.board, self.board_sync, self._turning.all, request_ids, trouble)
+
+    def note_withdrawals_signed(self, now: Now, entropy: bytes) -> Step:
+        """Record that this key has signed every recent withdrawal in the log."""
+        turn = self._turn(now, entropy)
+        turn.store(WithdrawalsSigned(now.wall_ms, self.board.me))
+        return self._said(turn)
 
     def write_order(
         self, read: Subject, host: bytes, life_ms: int, now: Now, entropy: bytes
@@ -282,13 +300,18 @@ class Client(InquiringDevice):
             case _:
                 pass
 
-    def _begin_closing(self, wallet_id: bytes, request_ids: Sequence[bytes], turn: Turn) -> Closing:
+    def _withdraw(
+        self, wallet_id: bytes, request_ids: Sequence[bytes], expires_at_ms: int, turn: Turn
+    ) -> str:
+        """Stop following requests and sign their withdrawals. Return why some could not be signed, or ""."""
         for request_id in request_ids:
             if (view := self.signing.pop(request_id, None)) is not None and view.final is None:
                 view.state, view.codes = StatusState.CLOSED, (WITHDRAWN,)
-        closing = Closing(wallet_id, request_ids, self._turning.all)
-        self._begin(closing, turn)
-        return closing
+        try:
+            sign_withdrawals(self.board, wallet_id, request_ids, expires_at_ms, turn)
+        except ValueError as error:
+            return str(error)
+        return ""
 
     def _stalls(self) -> bool:
         """Return True if any request or drill (test signature) is open, so that a failover might help.
@@ -378,7 +401,7 @@ class Client(InquiringDevice):
                 view.votes.add(entry, view.subject, self.roster, turn.now.wall_ms)
             case EarlierRequest(request=shown) if view is not None:
                 self._receive_earlier(view, shown, turn)
-            case Activity() | CloseReceipt() | ChannelPayload():
+            case Activity() | ChannelPayload():
                 self._exchanges.receive(message, turn)
             case _ if message.header.kind in _REPLY_KINDS and not self._has_asked(request_id):
                 self.cluster.heard = True  # it answers another process of this client

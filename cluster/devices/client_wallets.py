@@ -32,6 +32,7 @@ from cluster.protocol.records.own import (
     ClientSucceeded,
     ProgramsHeld,
     ProgramsResumed,
+    WithdrawalsSigned,
 )
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster, digest
@@ -127,6 +128,8 @@ class ClientWallets:
     """By wallet id, when the owner has since let programs use the wallet all the same."""
     predecessors: frozenset[bytes] = frozenset()
     """The identity keys whose log this client has continued."""
+    withdrawals_signed_by: frozenset[bytes] = frozenset()
+    """The identity keys that have signed the withdrawals from before them."""
 
     @classmethod
     def of(cls, records: Iterable[Record]) -> ClientWallets:
@@ -256,6 +259,8 @@ class ClientWallets:
                 self.resumed.clear()
             case ClientSucceeded(predecessor=predecessor):
                 self.predecessors |= {predecessor}
+            case WithdrawalsSigned(identity=identity):
+                self.withdrawals_signed_by |= {identity}
             case ProgramsResumed():
                 self.resumed[wallet_id] = entry.at_ms
 

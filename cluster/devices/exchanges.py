@@ -1,4 +1,4 @@
-"""Runs a client's closings, activity queries and requests about channels.
+"""Runs a client's activity queries and requests about channels.
 
 Each is sent to a coordinator once that has greeted, and never to one of another release.
 """
@@ -9,15 +9,11 @@ import math
 from collections.abc import Container
 
 from cluster.devices.activity import ActivitySearch
-from cluster.devices.closing import Closing, ClosingWindows
 from cluster.devices.greetings import Greetings
 from cluster.devices.host_call import HostCall
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
-
-CLOSING_LIFE_MS = 24 * 3_600_000
-"""How long a process retries a closing at an unreachable coordinator."""
 
 SEARCH_LIFE_MS = 60_000
 """How long a process retries an activity query. This includes connecting, and every page on a slow link."""
@@ -25,7 +21,7 @@ SEARCH_LIFE_MS = 60_000
 PER_ROUND = 16
 """The most queries and calls that are repeated at once."""
 
-Exchange = Closing | ActivitySearch | HostCall
+Exchange = ActivitySearch | HostCall
 
 
 class Exchanges:
@@ -36,14 +32,12 @@ class Exchanges:
         self._until_ms: dict[Exchange, float] = {}
         self._backoffs: dict[Exchange, Backoff] = {}
         self._sent_to: dict[Exchange, set[bytes]] = {}
-        self._closing_windows = ClosingWindows()
 
     def begin(self, exchange: Exchange, turn: Turn) -> list[bytes]:
         """Start an exchange. Return the coordinators that must be greeted first."""
         self._until_ms[exchange] = turn.now.monotonic_ms + _life_ms(exchange)
-        if not isinstance(exchange, Closing):
-            self._backoffs[exchange] = Backoff(longest_ms=ATTENDED_PAUSE_MS)
-            self._sent_to[exchange] = set()
+        self._backoffs[exchange] = Backoff(longest_ms=ATTENDED_PAUSE_MS)
+        self._sent_to[exchange] = set()
         return self._send(turn)
 
     def repeat(self, turn: Turn) -> list[bytes]:
@@ -69,23 +63,18 @@ class Exchanges:
         """Pass a coordinator's greeting or reply to every exchange, and send what can be sent next."""
         for exchange in self._until_ms:
             exchange.receive(message)
-        self._closing_windows.receive(message, turn.now.monotonic_ms)
         self._send(turn)
 
     def _send(self, turn: Turn, *, again: Container[Exchange] = ()) -> list[bytes]:
         now_ms, silent = turn.now.monotonic_ms, dict[bytes, None]()
         self._until_ms = {item: ms for item, ms in self._until_ms.items() if item.awaited and ms > now_ms}
-        closings = [exchange for exchange in self._until_ms if isinstance(exchange, Closing)]
-        for coordinator in self._greetings.boot_ids():
-            self._closing_windows.send(closings, coordinator, turn)
         for exchange in self._until_ms:
             for coordinator in exchange.awaited:
-                # A withdrawal must reach that coordinator once it is upgraded.
-                if self._greetings.is_refused(coordinator) and not isinstance(exchange, Closing):
+                if self._greetings.is_refused(coordinator):
                     exchange.skip(coordinator)
                 elif not self._greetings.has_greeted(coordinator):
                     silent[coordinator] = None
-                elif not isinstance(exchange, Closing):
+                else:
                     exchange.send(coordinator, turn, again=exchange in again)
                     self._note_first(exchange, coordinator, now_ms)
         return list(silent)
@@ -101,7 +90,7 @@ class Exchanges:
 def _life_ms(exchange: Exchange) -> float:
     if isinstance(exchange, HostCall):
         return math.inf  # only its caller ends it, and may send no other until it is answered
-    return SEARCH_LIFE_MS if isinstance(exchange, ActivitySearch) else CLOSING_LIFE_MS
+    return SEARCH_LIFE_MS
 
 
 def _size(exchange: Exchange) -> int:

@@ -21,6 +21,7 @@ from cluster.io.transport import NodeEndpoint, NodeLinks, Pollable
 from cluster.io.transport.connector import LinkState
 from cluster.io.transport.profile import DIAL_S
 from cluster.process.driver import LONGEST_POLL_MS, Driver, Machine, Memory, system_clock
+from cluster.process.earlier_withdrawals import sign_earlier_withdrawals
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.machine.clock_skew import ClockSkew
@@ -314,6 +315,8 @@ class ClientConnection(_Connection):
         self.client = Client(book=book, **_enrolled(party, keys, entries))
         self._records = _SharedLog(party)
         super().__init__(self.client, self._records, keys, entries, party.config.socks)
+        if steps := sign_earlier_withdrawals(party, self.client, now()):
+            self.send(*steps)
 
     def _release_lock(self, after_s: float = 0) -> None:
         self._records.leave(after_s)

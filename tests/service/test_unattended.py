@@ -340,7 +340,9 @@ def test_cancel_ends_a_wait_for_approval(served: ServedWallet, is_command_waitin
     if paying is not None:
         eventually(lambda: "asking again" in paying._errors.read_text())
     eventually(served.asked)
-    assert served.run("cancel").need()["payment"]["status"] == "withdrawn"
+    cancelled = served.run("cancel")
+    assert cancelled.need()["payment"]["status"] == "withdrawn"
+    assert "the withdrawal is confirmed by" in cancelled.talk
     if paying is not None:
         done = served.cluster.finish(paying)
         assert (done.code, done.facts["outcome"]) == (4, "not_paid")

@@ -14,6 +14,8 @@ from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.errors import Refused
+from cluster.io.storage.datadir import DataDir
+from cluster.process.party import opened
 from cluster.protocol.board.board import Board
 from cluster.protocol.messages.board import StatementKind
 
@@ -77,6 +79,15 @@ def test_a_withdrawn_payment_is_not_signed(company):
         payment = company.told(CLIENT, "payments", "withdrawn", "--wallet", "savings")["payment"]
     assert (payment["status"], payment["attempts"][0]["signed"]) == ("withdrawn", False)
     assert {logged(company, node, "withdrawn")["outcome"] for node in NODES} == {"withdrawn"}
+
+
+def test_the_client_signs_its_earlier_withdrawal_and_the_nodes_confirm_it(company):
+    """The earlier tests have connected the client."""
+    with opened(DataDir(company.datadir(CLIENT), "regtest"), "client") as party:
+        board = Board.of(party.standing, party.part.identity, party.need_roster)
+    [withdrawal] = board.of_kind(StatementKind.WITHDRAWAL)
+    assert withdrawal.subject.hex() == company.facts["requests"]["withdrawn"]
+    assert len(board.receipts(withdrawal.id)) == len(NODES)
 
 
 def test_a_revoked_grant_pays_nothing(company):

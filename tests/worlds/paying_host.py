@@ -5,8 +5,12 @@ from worlds.channels import Cluster
 from worlds.evil import admit
 
 from cluster.features.channels.protocol.payments import MAX_BATCH, AskQuote, PayInvoices
-from cluster.protocol.messages.codec import header_of
+from cluster.protocol.board.board import Board
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.codec import MessageSigner, header_of
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.log import Head
 from cluster.signer.node.owner_commands import Answer
 from lightning.log.certificates import check_verdicts
 from lightning.log.steps import Lapsed
@@ -79,6 +83,18 @@ class Payers(Cluster):
         admit(self.coordinator, key)
         self.perform(
             HOST, self.coordinator.receive(key, signed.letter, signed.signature, self.now, self.entropy())
+        )
+
+    def withdraw(self, request_id):
+        """Put the client's withdrawal of a request on the host's board."""
+        identity = self.seats["client"].identity
+        board = Board(identity.public, lambda: self.roster)
+        signer = MessageSigner(identity, self.roster.cluster_id, b"another process.")
+        turn = Turn(self.now, self.entropy(), Head(), signer, apply=lambda entry, _: board.apply(entry))
+        kept = board.sign(turn, StatementKind.WITHDRAWAL, request_id, wallet_id=self.wallet.wallet_id)
+        host = self.coordinator
+        self.perform(
+            HOST, host.visited(lambda turn: host.board.take([kept.signed], turn), self.now, self.entropy())
         )
 
     def kinds_about(self, request_id, name=HOST):

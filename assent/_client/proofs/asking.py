@@ -13,7 +13,7 @@ from assent._client.proofs.events import AskingAnew, KeyPathNotUsed
 from assent._client.proofs.following import Parts
 from assent._client.proofs.refusals import claim_error
 from assent._client.session import ClientSession
-from assent._client.signing.closing import close_requests
+from assent._client.signing.closing import close_requests, report_receipts
 from assent._client.signing.events import SignatureReused
 from assent._client.signing.signing import (
     Followed,
@@ -80,10 +80,15 @@ class Asking:
 
 
 class Withdrawn(Struct, frozen=True):
-    """The ids of a withdrawn proof's requests in hex. `is_confirmed` is True if a coordinator has closed them."""
+    """The ids of a withdrawn proof's requests in hex, and the nodes with and without a receipt for that.
+
+    `is_confirmed` is True if there is at least one receipt.
+    """
 
     request_ids: tuple[str, ...]
     is_confirmed: bool
+    confirmed_by: tuple[str, ...] = ()
+    unconfirmed_by: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,9 +131,12 @@ def earlier_requests(client: ClientSession, wallet: Wallet, words: str) -> list[
 
 def close_open(client: ClientSession, requests: Iterable[ClientRequest]) -> bool:
     """Withdraw those of one wallet's requests that are open. Return False if no coordinator has confirmed that."""
-    subjects = [request.subject for request in requests if is_open(request)]
-    request_ids = [subject.request_id for subject in subjects]
-    return not subjects or close_requests(client, subjects[0].wallet.wallet_id, request_ids)
+    waiting = [request for request in requests if is_open(request)]
+    request_ids = [request.subject.request_id for request in waiting]
+    expires_at_ms = max((request.expires_at_ms for request in waiting), default=0)
+    return not waiting or close_requests(
+        client, waiting[0].subject.wallet.wallet_id, request_ids, expires_at_ms
+    )
 
 
 def withdraw(client: ClientSession, requests: Sequence[ClientRequest]) -> Withdrawn:
@@ -137,9 +145,10 @@ def withdraw(client: ClientSession, requests: Sequence[ClientRequest]) -> Withdr
     if not request_ids:
         signed = "; it is signed already" if requests and requests[-1].signed is not None else ""
         raise UsageError(f"no such proof is waiting on this client{signed}", code="proof-not-waiting")
-    is_confirmed = close_open(client, requests)
+    close_open(client, requests)
+    receipts = report_receipts(client, list(map(bytes.fromhex, request_ids)))
     keep(client.party)
-    return Withdrawn(request_ids, is_confirmed)
+    return Withdrawn(request_ids, bool(receipts.confirmed), receipts.confirmed, receipts.unconfirmed)
 
 
 def renewing[T](client: ClientSession, prove: Callable[[Asking], T], asking: Asking) -> T:

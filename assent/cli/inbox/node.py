@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 import click
 
 from assent._client.members.news import member_news, members_if_known
@@ -26,6 +28,7 @@ from assent.cli.request_rows import (
 )
 from assent.events import Level
 from assent.node import Node
+from cluster.admin.confirmations import confirmations_text
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.pending import (
     Approvals,
@@ -39,6 +42,8 @@ from cluster.admin.pending import (
 )
 
 __all__ = ["answer", "show"]
+
+_RECEIPTS_S = 1.0
 
 
 def show(call: Call) -> None:
@@ -157,7 +162,8 @@ def _consent(call: Call, node: Node, change: ChangeShown, reply: Reply) -> None:
 def _refuse(call: Call, node: Node, matter: Matter) -> None:
     if isinstance(matter, RequestShown):
         call.output.talk("\n".join([f"request {matter.id}", *spend_rows_of(matter)]))
-    result, approvals = node.refuse(matter.id), _approvals_now(node, matter)
+    result = node.refuse(matter.id)
+    approvals = _approvals_once_confirmed(node, matter)
     if isinstance(result.about, PayeeProposed):
         from cluster.admin.late_replies import check_refusal
 
@@ -170,6 +176,10 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
             withdrawn = payment.id if withdrawing.is_withdrawn(payment) else ""
             outcome = withdrawing.withdrawal_text(payment)
     _print_result(call.output, result, approvals, "refused", Level.REFUSAL, withdrawn=withdrawn)
+    if approvals is not None and (approvals.refusal_confirmed or approvals.refusal_unconfirmed):
+        call.output.talk(
+            confirmations_text("your refusal", approvals.refusal_confirmed, approvals.refusal_unconfirmed)
+        )
     if outcome:
         call.output.talk(outcome, Level.INFO if withdrawn else Level.WARNING)
     elif isinstance(matter, RequestShown):
@@ -194,6 +204,16 @@ def _approvals_now(node: Node, matter: Matter) -> Approvals | None:
     if not isinstance(matter, RequestShown) or matter.approvals is None:
         return None
     return next((found.approvals for found in node.find(matter.id) if isinstance(found, RequestShown)), None)
+
+
+def _approvals_once_confirmed(node: Node, matter: Matter) -> Approvals | None:
+    """Return `_approvals_now` once the other nodes have confirmed a refusal, or have had a second for that."""
+    deadline = time.monotonic() + _RECEIPTS_S
+    while True:
+        approvals = _approvals_now(node, matter)
+        if approvals is None or not approvals.refusal_unconfirmed or time.monotonic() > deadline:
+            return approvals
+        time.sleep(_RECEIPTS_S / 10)
 
 
 def _answer_rows(node: Node, approvals: Approvals | None) -> list[str]:

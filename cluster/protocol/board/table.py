@@ -8,6 +8,7 @@ from enum import IntEnum
 from msgspec import Struct
 
 from cluster.protocol.messages.board import NoBody, StatementKind
+from cluster.protocol.messages.closing import Refusal, Refused
 from cluster.protocol.messages.holds import HoldBody
 
 DAY_MS = 86_400_000
@@ -60,8 +61,10 @@ RULES: dict[StatementKind, Rule] = {
     StatementKind.NOTE: Rule(Sort.FACT, NoBody, NODES, NODES, 13 * 1024, quota=1),
     StatementKind.RECEIPT: Rule(Sort.FACT, NoBody, NODES, NOBODY, 512, follows_subject=True),
     # Requests.
-    StatementKind.WITHDRAWAL: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512, 8 * DAY_MS, 65_536),
-    StatementKind.REFUSAL: Rule(Sort.STOP, NoBody, NODES, NODES, 1024, 90 * DAY_MS, 65_536),
+    StatementKind.WITHDRAWAL: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512, 90 * DAY_MS, 65_536),
+    StatementKind.REFUSAL: Rule(Sort.STOP, Refusal, NODES, NODES, 16 * 1024, 90 * DAY_MS),
+    StatementKind.NODE_REFUSAL: Rule(Sort.STOP, Refusal, NODES, NODES, 6 * 1024, 7 * DAY_MS, 16_384),
+    StatementKind.REFUSAL_RELEASE: Rule(Sort.PERMIT, Refused, NODES, NODES, 48 * 1024, 90 * DAY_MS),
     # Changes of a policy.
     StatementKind.POLICY_PROPOSAL: Rule(
         Sort.PERMIT, NoBody, NODES, NODES | PEOPLE, 514 * 1024, 60 * DAY_MS, 256

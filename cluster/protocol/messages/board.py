@@ -31,6 +31,8 @@ class StatementKind(StrEnum):
 
     WITHDRAWAL = "withdrawal"
     REFUSAL = "refusal"
+    NODE_REFUSAL = "node-refusal"
+    REFUSAL_RELEASE = "refusal-release"
 
     POLICY_PROPOSAL = "policy-proposal"
 

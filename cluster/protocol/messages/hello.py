@@ -67,14 +67,13 @@ Prefixes = Annotated[bytes, Meta(max_length=PREFIX_BYTES * MAX_LISTED)] | None
 
 
 class CatchUpQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's query to catch up, with its pending policy changes and its open requests.
+    """A node's query to catch up, with its pending policy changes.
 
-    The lists are part of the query, so a coordinator never has to infer them from messages that can be lost.
-    A node that has neither asks by the request id of its `Hello`.
+    The list is part of the query, so a coordinator never has to infer it from messages that can be lost.
+    A node that has none asks by the request id of its `Hello`.
     """
 
     changes: Prefixes = b""
-    requests: Prefixes = b""
 
 
 def prefixes_of(ids: Collection[bytes]) -> Prefixes:

@@ -9,7 +9,6 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.protocol.messages.closing import CloseRelay
 from cluster.protocol.messages.kinds import (
     Ack,
     Bytes32,
@@ -298,13 +297,6 @@ class ClosedRecord(Body, frozen=True):
 
     request_id: Bytes32
     code: Code
-
-
-class ClosingRecord(Body, frozen=True):
-    """A coordinator's proof for the nodes that a request was withdrawn by its client or ended by refusals."""
-
-    request_id: Bytes32
-    proof: CloseRelay
 
 
 class ComplaintRecord(Body, frozen=True):

@@ -48,6 +48,12 @@ class ClientSucceeded(Body, frozen=True):
     predecessor: Bytes32
 
 
+class WithdrawalsSigned(Body, frozen=True):
+    """The key `identity` has signed a statement for each recent withdrawal of a request in the log so far."""
+
+    identity: Bytes32
+
+
 class MissedSpend(Body, frozen=True):
     """Another copy of this client has requested a transaction. `outputs` omits change, and `payments` are held."""
 
@@ -81,6 +87,7 @@ OWN_KINDS: dict[str, type[Body]] = {
     "programs-resumed": ProgramsResumed,
     "client-behind": ClientBehind,
     "client-succeeded": ClientSucceeded,
+    "withdrawals-signed": WithdrawalsSigned,
     "missed-spend": MissedSpend,
     "payment-released": PaymentReleased,
     "devices-allowed": DevicesAllowed,

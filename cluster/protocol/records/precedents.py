@@ -43,7 +43,7 @@ class ApprovalRecord(Body, frozen=True):
 
 
 class KeptVerdictRecord(Body, frozen=True):
-    """A coordinator's copy of a node's refusal, or of the verdict that took it back. A long `request` is left out."""
+    """A coordinator's copy of a node's refusal, or of the verdict that took it back. It is only read."""
 
     verdict: SignedMessage
     request: SignedMessage | None

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Literal
 
 from msgspec import Struct
 
+from cluster.protocol.messages.closing import Refused
 from policy.profile.lock_words import HEIGHT_WARNING
 from policy.profile.values import carries_only_data
 from taproot import Spend, SpendOutput
@@ -59,6 +60,12 @@ def payments_in(spend: Spend) -> Payments:
 def covered_by_refusal(subject: Subject) -> Payments:
     """Return what a refusal of a request covers: its payments. A proof's text counts as a payee of 0 sat."""
     return payments_in(subject.spend) if subject.proof is None else ((subject.rejection_id, 0),)
+
+
+def refused_by(subject: Subject) -> Refused:
+    """Return the ids and payments that a refusal of a request covers."""
+    psbt_id = subject.psbt_id if subject.proof is None else subject.spend_id
+    return Refused(subject.request_id, subject.spend_id, psbt_id, covered_by_refusal(subject))
 
 
 def payees_of(subject: Subject) -> frozenset[bytes]:

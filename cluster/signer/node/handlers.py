@@ -82,7 +82,7 @@ _NEVER_EXPIRE = Kind.BEATS, Kind.CHANNEL_FELLOW
 """Heartbeats prove their freshness by their echoes. Nobody relays a fellow's message, and duties count in blocks."""
 
 _SESSION_KINDS = (
-    Kind.NONCE_REQUEST, Kind.ORDER, Kind.FINAL, Kind.PERSON_RELAY, Kind.CLOSE_RELAY, Kind.ACTIVITY, Kind.BUSY,
+    Kind.NONCE_REQUEST, Kind.ORDER, Kind.FINAL, Kind.PERSON_RELAY, Kind.ACTIVITY, Kind.BUSY,
 )  # fmt: skip
 
 
@@ -146,7 +146,9 @@ class Handlers:
             records,
             lambda: self.members.roster_store.history,
         )
-        self.signing = SigningHandler(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
+        self.signing = SigningHandler(
+            roster, self.board, vault, judge, wallets, self.heads, self.beats, records
+        )
         self.chain = ChainHandler(judge, wallets, self.signing.tickets, roster.network)
         self._trials = DryRunHandler(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
         self._swaps = SwapHandler(roster, judge, self.signing.tickets)

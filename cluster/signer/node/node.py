@@ -376,8 +376,7 @@ class Node(Handlers):
 
     def _send_hello(self, coordinator: bytes, turn: Turn) -> None:
         changes = [pending.terms.id for pending in self.policies.own.pending.values()]
-        requests = [ticket.request_id for ticket in self.signing.tickets.live() if not ticket.closed]
-        self.catch_up.greet(coordinator, self._hello(turn), changes, requests, turn)
+        self.catch_up.greet(coordinator, self._hello(turn), changes, turn)
 
     def _hello(self, turn: Turn) -> Hello:
         return Hello(

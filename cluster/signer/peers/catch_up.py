@@ -127,19 +127,18 @@ class CatchUp:
         coordinator: bytes,
         hello: Hello,
         changes: Collection[bytes],
-        requests: Collection[bytes],
         turn: Turn,
     ) -> None:
-        """Send a `Hello`, and ask to catch up if that is due, with this node's pending changes and open requests."""
+        """Send a `Hello`, and ask to catch up if that is due, with this node's pending changes."""
         query_id = self.query_for(coordinator)
-        has_lists = query_id != NO_ID and bool(changes or requests)
+        has_lists = query_id != NO_ID and bool(changes)
         # A query without the lists would say that they are empty.
         turn.send(
             Kind.HELLO, coordinator, hello, request_id=NO_ID if has_lists else query_id, session_id=RELEASE_ID
         )
         self._unasked.discard(coordinator)
         if has_lists and coordinator in self._connections:
-            query = CatchUpQuery(prefixes_of(changes), prefixes_of(requests))
+            query = CatchUpQuery(prefixes_of(changes))
             turn.send(Kind.CATCH_UP, coordinator, query, request_id=query_id)
         elif has_lists:
             self._unasked.add(coordinator)

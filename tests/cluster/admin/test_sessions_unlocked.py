@@ -14,7 +14,8 @@ from cluster.admin.sessions import LONGEST_MS, SIGNABLE_KINDS, Sessions, token_d
 from cluster.errors import AuthenticationError, UsageError
 from cluster.protocol.keys.seed import IdentityKey
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, verify_signature
+from cluster.protocol.messages.board import Statement, StatementKind
+from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, STATEMENT_PURPOSE, encode, verify_signature
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind
 
 MINUTE = 60_000
@@ -82,6 +83,22 @@ def test_a_lock_a_restart_and_a_sleep_end_it(node):
     ask_sessions(node, {"do": "lock"}, at(1), b"")
     with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         says(node, token, exact, at(1))
+
+
+def statement(kind: StatementKind, author: bytes = CLIENT.public) -> bytes:
+    return STATEMENT_PURPOSE + encode(Statement(NO_ID, NO_ID, author, kind, NO_ID, b"", 0, 1, (), bytes(16)))
+
+
+def test_of_statements_it_signs_only_the_clients_stops(node):
+    token = unlock(node)
+    withdrawal = statement(StatementKind.WITHDRAWAL)
+    assert verify_signature(
+        CLIENT.public, withdrawal, says(node, token, SIGNATURE_DOMAIN + withdrawal, at(1))
+    )
+    others = statement(StatementKind.REFUSAL_RELEASE), statement(StatementKind.WITHDRAWAL, OWNER.public)
+    for data in (*others, STATEMENT_PURPOSE):
+        with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):
+            says(node, token, SIGNATURE_DOMAIN + data, at(1))
 
 
 def test_nothing_else_is_signed(node):

@@ -2,27 +2,37 @@
 
 from __future__ import annotations
 
+import dataclasses
+
 import pytest
 from msgspec.structs import replace
 from worlds.absences import come_back, drop
 from worlds.company import Company
 from worlds.evil import EvilCoordinator, signed_by
+from worlds.members import MemberWorld
+from worlds.nodes import OPEN
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
+from worlds.suppliers import DAY_MS
 from worlds.twins import unlike
-from worlds.wire import Envelope
 from worlds.world import World
 
+from assent_migrations.record_kinds import Closing
 from cluster.devices.client import Client
 from cluster.devices.client_views import SigningView
+from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.step import Outgoing
 from cluster.protocol.messages.activity import Activity, ActivityEntry
-from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN, CloseRelay, CloseRequest
-from cluster.protocol.messages.codec import MessageSigner, seal_message, stored_message
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN, CloseRelay, Refusal
+from cluster.protocol.messages.codec import encode, seal_message, stored_message
 from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
 from cluster.protocol.messages.offline import BundleAsk, Outcome
 from cluster.protocol.records.journal import ClosedRecord, ComplaintRecord
-from cluster.protocol.records.table import read
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.precedents import KeptVerdictRecord
+from cluster.protocol.records.table import note, read
+from cluster.protocol.requests.precedents import refused_by
 from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 
 ASKS = FRIENDS.replace("then: approve", "then: ask")
@@ -51,23 +61,19 @@ class Waiting:
     def close(self, name: str = "client") -> None:
         close(self.world, self.view, name)
 
-    def signed_close(self, name: str = "client", request_id: bytes = b"") -> SignedMessage:
-        world = self.world
-        signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, b"another process.")
-        return signer.send(
-            Kind.CLOSE_REQUEST,
-            world.seats["coord"].identity.public,
-            CloseRequest(),
-            wallet_id=self.wallet.wallet_id,
-            request_id=request_id or self.id,
-            expires_at_ms=world.now.wall_ms + 60_000,
-        )
+    def sign(self, name: str, kind: StatementKind, subject: bytes, *body) -> None:
+        """Put a statement on the board as a node or client, whatever its own state says."""
+        world, machine = self.world, self.world.seats[name].machine
+        turn = machine._turn(world.now, world.entropy())
+        machine.board.sign(turn, kind, subject, *body, wallet_id=self.wallet.wallet_id)
+        world.perform(name, machine._end(turn))
+        world.run(ms=1_000)
 
-    def relay(self, close: SignedMessage | None, refusals: tuple[SignedMessage, ...] = ()) -> None:
-        proof = CloseRelay(self.view.subject.client, close, refusals)
-        EvilCoordinator(self.world).tell(
-            "node2", Kind.CLOSE_RELAY, proof, wallet_id=self.wallet.wallet_id, request_id=self.id
-        )
+    def refuse_as(self, name: str, **changes) -> None:
+        subject = self.view.subject
+        verdict = self.view.nodes[self.world.seats[name].identity.public].signed
+        body = Refusal(replace(refused_by(subject), **changes), True, verdict)
+        self.sign(name, StatementKind.NODE_REFUSAL, subject.spend_id, body)
 
 
 def close(world: World, view: SigningView, name: str = "client") -> None:
@@ -151,19 +157,14 @@ def test_a_node_that_was_offline_learns_it_from_a_restarted_coordinator() -> Non
     assert waiting.asking() == []
 
 
-@pytest.mark.parametrize("other_requests", [0, 28])
-def test_a_restored_node_stays_behind_until_it_confirms_a_withdrawal_again(other_requests: int) -> None:
+def test_a_restored_node_stays_behind_until_it_confirms_a_withdrawal_again() -> None:
     waiting = Waiting()
     world = waiting.world
-    for number in range(other_requests):  # too many for a greeting to list
-        world.request(waiting.wallet, payment(waiting.wallet, label=f"other {number}"))
-    world.run(ms=5_000)
-    assert len(world.node("node2").questions(world.now)) == other_requests + 1
     copied = len(world.seats["node2"].disk)
     waiting.close()
     world.stop("node2")
     del world.seats["node2"].disk[copied:]
-    drop(world, lambda envelope: envelope.kind is Kind.CLOSE_RELAY)
+    drop(world, lambda envelope: envelope.kind is Kind.BOARD)
     come_back(world, "node2")
     assert not world.node("node2").catch_up.may_ripen()
     drop(world)
@@ -184,43 +185,21 @@ def test_a_restored_node_learns_again_that_the_others_refused() -> None:
     assert stored(world, "node2", ClosedRecord) == [REFUSED_BY_OTHERS]
 
 
-def test_a_node_that_only_restarts_is_sent_no_withdrawal_again() -> None:
+def test_a_withdrawal_outlasts_lost_messages_and_a_repeat_signs_no_second_one() -> None:
     waiting = Waiting()
     world = waiting.world
+    drop(world, lambda envelope: envelope.kind is Kind.BOARD)
     waiting.close()
-    world.request(waiting.wallet, payment(waiting.wallet, label="other"))
-    world.run(ms=11_000)
-    sent: list[Envelope] = []
-    drop(world, sent.append)
-    world.restart("node2")
-    world.run(ms=1_000)
-    assert world.node("node2").catch_up.may_ripen()
-    assert Kind.CLOSE_RELAY not in {envelope.kind for envelope in sent}
-
-
-def test_lost_messages_are_resent_until_they_are_confirmed_and_no_longer() -> None:
-    waiting = Waiting()
-    world, kinds, seen = waiting.world, {Kind.CLOSE_REQUEST, Kind.CLOSE_RELAY, Kind.CLOSE_RECEIPT}, []
-
-    def lose_the_first(envelope: Envelope) -> list[Envelope]:
-        if envelope.kind not in kinds:
-            return [envelope]
-        seen.append((envelope.kind, envelope.sender, envelope.addressee))
-        return [envelope] if seen.count(seen[-1]) > 1 else []
-
-    world.hook = lose_the_first
     waiting.close()
-    world.run(ms=15_000)
-    count = len(seen)
-    world.run(ms=15_000)
-    assert (waiting.asking(), len(seen)) == ([], count)
-    assert [record.kind for record in world.seats["coord"].disk].count("closing") == 1
+    drop(world)
+    assert world.run(lambda: not waiting.asking(), ms=15_000)
+    assert len(world.coordinator.board.of_kind(StatementKind.WITHDRAWAL)) == 1
 
 
 @pytest.mark.parametrize("coordinators", [("coord",), ("coord", "spare")])
 def test_a_command_that_waits_ends_when_another_one_closes(coordinators: tuple[str, ...]) -> None:
     waiting = Waiting(coordinators=coordinators)
-    send(waiting.world, waiting.signed_close())
+    waiting.sign("client", StatementKind.WITHDRAWAL, waiting.id)
     assert waiting.world.run(lambda: not waiting.view.open, ms=10_000)
     assert waiting.world.run(lambda: not waiting.asking(), ms=1_000)
 
@@ -231,11 +210,12 @@ def test_a_close_that_overtakes_its_request_still_ends_it() -> None:
     waiting.close()
     world.hook = lambda envelope: [] if envelope.kind is Kind.REQUEST else [envelope]
     late = world.request(waiting.wallet, payment(waiting.wallet, label="late"))
-    send(world, waiting.signed_close(request_id=late.subject.request_id))
-    world.run(ms=100)
+    waiting.sign("client", StatementKind.WITHDRAWAL, late.subject.request_id)
     world.hook = lambda envelope: [envelope]
     assert world.run(lambda: not late.open)
     assert (late.codes, waiting.asking()) == ((WITHDRAWN,), [])
+    (answer,) = EvilCoordinator(world).propose("node0", late.request)
+    assert (answer.body.decision, answer.body.codes, waiting.asking()) == (Decision.REFUSE, (WITHDRAWN,), [])
 
 
 def test_a_coordinator_that_never_saw_the_request_passes_the_close_on() -> None:
@@ -250,26 +230,100 @@ def test_another_client_cannot_close_it() -> None:
     waiting.close("other")
     assert len(waiting.asking()) == 3
     assert len(waiting.world.coordinator.signing.jobs.open()) == 1
-    assert complaints(waiting.world) == {"coord": ["close-stranger"]}
 
 
-@pytest.mark.parametrize(("name", "request_id"), [("other", b""), ("coord", b""), ("client", b"\x01" * 32)])
-def test_a_coordinator_cannot_close_it_with_another_message(name: str, request_id: bytes) -> None:
+def test_a_coordinator_cannot_close_it_with_another_message() -> None:
     waiting = Waiting()
-    waiting.relay(waiting.signed_close(name, request_id))
-    assert (len(waiting.asking()), complaints(waiting.world)) == (3, {"node2": ["close-stranger"]})
+    waiting.sign("client", StatementKind.WITHDRAWAL, b"\x01" * 32)
+    for name in ("coord", "node0"):
+        waiting.sign(name, StatementKind.WITHDRAWAL, waiting.id)
+    assert len(waiting.asking()) == 3
 
 
 def test_a_coordinator_cannot_close_it_with_too_few_refusals() -> None:
     waiting = Waiting()
+    waiting.world.answer("node0", Answer(waiting.id, False))
+    waiting.refuse_as("node0")
+    waiting.refuse_as("node1", request_id=b"\x01" * 32)
+    waiting.refuse_as("node1", spend_id=b"\x01" * 32)
+    assert waiting.asking() == ["node1", "node2"]
+    assert len(waiting.world.coordinator.signing.jobs.open()) == 1
+
+
+def test_a_refusal_that_was_taken_back_closes_nothing_at_a_node_that_was_off() -> None:
+    waiting = Waiting()
+    world = waiting.world
+    world.stop("node2")
+    for name, yes in (("node0", False), ("node0", True), ("node1", False)):
+        world.answer(name, Answer(waiting.id, yes))
+        world.run(ms=1_000)
+    world.restart("coord")
+    come_back(world, "node2")
+    world.answer("node2", Answer(waiting.id, True))
+    assert world.run(lambda: waiting.view.final is not None)
+
+
+def test_refusals_that_overtake_their_request_close_it() -> None:
+    waiting = Waiting()
+    world = waiting.world
+    drop(world, lambda envelope: (envelope.kind, envelope.addressee) == (Kind.PROPOSE, "node2"))
+    late = world.request(waiting.wallet, payment(waiting.wallet, label="late"))
+    world.run(ms=3_000)
+    for name in ("node0", "node1"):
+        world.answer(name, Answer(late.subject.request_id, False))
+    world.run(ms=1_000)
+    drop(world)
+    (answer,) = EvilCoordinator(world).propose("node2", late.request)
+    assert answer.body.codes == (REFUSED_BY_OTHERS,)
+
+
+@pytest.mark.parametrize("had_request", [True, False])
+def test_a_restored_node_gets_back_its_owners_refusal(had_request: bool) -> None:
+    waiting = Waiting()
+    world = waiting.world
+    copied = len(world.seats["node0"].disk)
+    view = (
+        waiting.view if had_request else world.request(waiting.wallet, payment(waiting.wallet, label="late"))
+    )
+    world.run(ms=3_000)
+    world.answer("node0", Answer(view.subject.request_id, False))
+    world.run(ms=1_000)
+    world.stop("node0")
+    del world.seats["node0"].disk[copied:]
+    come_back(world, "node0")
+    assert not world.node("node0").signing.tickets.answers[view.subject.spend_id].word.yes
+
+
+def test_a_flood_of_refused_requests_leaves_room_for_the_owners_refusal(monkeypatch) -> None:
+    for kind in (StatementKind.REFUSAL, StatementKind.NODE_REFUSAL):
+        monkeypatch.setitem(RULES, kind, dataclasses.replace(RULES[kind], quota=2))
+    waiting = Waiting()
     world = waiting.world
     world.answer("node0", Answer(waiting.id, False))
-    world.run(ms=500)
-    refusal, question = (
-        waiting.view.nodes[world.seats[n].identity.public].signed for n in ("node0", "node1")
-    )
-    waiting.relay(None, (refusal, refusal, question))
-    assert (waiting.asking(), complaints(world)) == (["node1", "node2"], {"node2": ["close-unproven"]})
+    for number in range(4):
+        world.request(waiting.wallet, waiting.psbt, f"again {number}")
+    others = [world.request(waiting.wallet, payment(waiting.wallet, label=label)) for label in "ab"]
+    world.run(ms=3_000)
+    for view in others:
+        world.answer("node0", Answer(view.subject.request_id, False))
+    world.run(ms=1_000)
+    board = world.node("node2").board
+    assert len(board.of_kind(StatementKind.NODE_REFUSAL)) == 2
+    owners = [kept.subject for kept in board.of_kind(StatementKind.REFUSAL)]
+    assert owners == [waiting.view.subject.spend_id, others[0].subject.spend_id]
+    assert [notice.code for notice in world.seats["node0"].told] == ["refusal-unsent"]
+
+
+def test_a_client_with_a_full_quota_is_told_why(monkeypatch) -> None:
+    kind = StatementKind.WITHDRAWAL
+    monkeypatch.setitem(RULES, kind, dataclasses.replace(RULES[kind], quota=1))
+    waiting = Waiting()
+    world = waiting.world
+    ids = [waiting.id, b"\x01" * 32]
+    withdrawals, step = world.client.send_closes(waiting.wallet.wallet_id, ids, world.now, world.entropy())
+    world.perform("client", step)
+    assert world.run(lambda: not waiting.asking(), ms=1_000)
+    assert withdrawals.trouble and not withdrawals.is_acknowledged
 
 
 def test_refusals_of_another_request_under_its_id_close_nothing_and_are_not_shown() -> None:
@@ -282,7 +336,6 @@ def test_refusals_of_another_request_under_its_id_close_nothing_and_are_not_show
     refusals = tuple(evil.propose(name, copy)[0].signed for name in ("node0", "node1"))
     evil.propose("node2", view.request)
     topic = {"wallet_id": wallet.wallet_id, "request_id": request_id}
-    evil.tell("node2", Kind.CLOSE_RELAY, CloseRelay(view.subject.client, None, refusals), **topic)
     entry = ActivityEntry(request_id, None, refusals, (), None)
     evil.tell("node2", Kind.ACTIVITY, Activity((entry,), more=False), **topic)
     ticket = world.node("node2").ticket(request_id)
@@ -384,16 +437,55 @@ def test_a_partial_signature_stays_charged_and_a_late_one_completes_nothing() ->
     assert second.state == "refused"
 
 
-def test_a_flood_of_closes_reaches_a_node_slowly() -> None:
+def test_a_coordinators_stored_verdict_still_counts_while_its_node_is_off() -> None:
     waiting = Waiting()
-    world, relays = waiting.world, []
-    world.hook = lambda e: (
-        [relays.append(e) or e] if (e.kind, e.addressee) == (Kind.CLOSE_RELAY, "node0") else [e]
-    )
-    ids = [bytes([1, number]) * 16 for number in range(100)]
-    closing, step = world.client.send_closes(waiting.wallet.wallet_id, ids, world.now, world.entropy())
-    world.perform("client", step)
+    world = waiting.world
+    copied = len(world.seats["coord"].disk)
+    drop(world, lambda envelope: envelope.kind is Kind.BOARD)
+    world.answer("node0", Answer(waiting.id, False))
     world.run(ms=1_000)
-    assert closing.is_acknowledged
-    assert 0 < len(relays) <= 40
-    assert "closing" not in [record.kind for record in world.seats["coord"].disk]
+    node = world.node("node0").me
+    refusal = world.coordinator.signing.jobs.whole[waiting.id].verdicts[node][1]
+    world.stop("node0")
+    world.stop("coord")
+    record = KeptVerdictRecord(world.now.wall_ms, refusal, None)
+    world.seats["coord"].disk[copied:] = [note(record, waiting.wallet.wallet_id)]
+    come_back(world, "coord")
+    assert world.coordinator.signing.jobs.whole[waiting.id].verdicts[node][1] == refusal
+
+
+@pytest.mark.parametrize("is_withdrawn", [True, False])
+def test_a_coordinators_stored_closing_still_ends_its_request(is_withdrawn: bool) -> None:
+    waiting = Waiting()
+    world = waiting.world
+    world.stop("coord")
+    proof = CloseRelay(waiting.view.subject.client, waiting.view.request if is_withdrawn else None, ())
+    content = encode(Closing(world.now.wall_ms, waiting.id, proof))
+    world.seats["coord"].disk.append(Record("closing", waiting.wallet.wallet_id, content))
+    world.restart("coord")
+    ended = world.coordinator.signing.jobs.trace(waiting.id)
+    assert (ended.withdrawn, ended.state) == (is_withdrawn, "closed" if is_withdrawn else "refused")
+
+
+def test_a_clients_next_key_can_withdraw_the_requests_of_the_earlier_one() -> None:
+    world = MemberWorld(OPEN.replace("then: approve", "then: ask"))
+    wallet = world.make_wallet()
+    view = world.request(wallet, payment(wallet), life_ms=7 * DAY_MS)
+    heir = world.newcomer("heir", "client", name="client", replaces="client")
+    world.vote(world.propose_members("node0", world.edits(heir)), "node1", "node2")
+    world.wait(DAY_MS)
+    world.admit_client("heir", heir)
+    world.settle()
+    close(world, view)
+    assert world.coordinator.signing.jobs.trace(view.subject.request_id).withdrawn
+
+
+def test_a_withdrawal_reaches_a_coordinator_that_was_off_when_its_client_started() -> None:
+    waiting = Waiting(coordinators=("coord", "spare"))
+    world = waiting.world
+    for name in ("spare", *world.node_names):
+        world.stop(name)
+    world.restart("client")
+    waiting.close()
+    world.restart("spare")
+    assert world.run(lambda: world.seats["spare"].machine.board.of_kind(StatementKind.WITHDRAWAL), ms=5_000)

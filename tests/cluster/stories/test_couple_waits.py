@@ -156,7 +156,7 @@ def test_signers_that_missed_the_rejection_are_shown_it_before_they_are_ordered_
     view = world.pays()
     world.approve(view, ANN, SPARE)
     world.coordinator._activity.tick = lambda turn: None  # the periodic copies of the verdicts are lost
-    world.coordinator.refusals.tick = lambda turn: None
+    world.hook = without(Kind.BOARD, sender=BOB)
     world.reject(view, BOB)
     assert world.judgement(view, ANN).approves
     world.later(3 * DAY_MS)
@@ -177,7 +177,7 @@ def test_a_coordinator_that_hides_the_rejection_gains_nothing_before_the_three_d
     """After them it does: that is the stated limit."""
     world = CoupleWorld()
     view = world.pays()
-    world.hook = without(Kind.VERDICT, sender=BOB)
+    world.hook = without(Kind.VERDICT, Kind.BOARD, sender=BOB)
     world.reject(view, BOB)
     world.approve(view, ANN, SPARE)
     world.later(71 * HOUR_MS)

@@ -1,5 +1,6 @@
 """A refusal on one of an owner's three devices reaches the other two, under the ready tiers."""
 
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -19,16 +20,16 @@ from cluster.admin.draft_verbs import answer_request
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.precedent_lines import refusals_of_draft
 from cluster.admin.request_shown import request_shown
-from cluster.coordinator.refusals import MAX_STORED
 from cluster.errors import Refused, StateError
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.protocol.bundles import read_bundle
 from cluster.features.airgap.protocol.refusals import others_can_sign, refusal_warnings
 from cluster.features.pairing.protocol.set_ups import with_rescue
 from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.offline import Outcome
 from cluster.protocol.requests.draft_checks import read_draft
-from cluster.protocol.requests.precedents import LABELS
+from cluster.protocol.requests.precedents import LABELS, MAX_CHANGES
 from cluster.protocol.requests.still_needed import Act
 from cluster.signer.node.owner_commands import ClockConfirmed, Suspend
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
@@ -287,14 +288,13 @@ def test_a_replayed_verdict_takes_no_refusal_back_and_a_forged_one_adds_none(wor
     assert world.refusals(view, "home") == ["you refused this payment on phone"]
 
 
-def test_an_owner_can_take_a_refusal_back_but_cannot_fill_the_disks(world):
+def test_an_owner_can_take_a_refusal_back_but_only_so_often(world):
     view = world.pays(LARGER)
     for count in range(8):
         world.reject(view, "phone")
         world.approve(view, "phone")
         assert count or world.refusals(view, "home") == []
-    for name, kind in (("coord", "kept-verdict"), ("home", "refusal")):
-        assert sum(record.kind == kind for record in world.seats[name].disk) == MAX_STORED
+    assert sum(record.kind == "refusal" for record in world.seats["home"].disk) == MAX_CHANGES + 1
 
 
 @pytest.mark.parametrize(
@@ -350,17 +350,15 @@ def test_the_import_of_a_refusal_says_how_to_free_the_coins(world):
 def test_backdated_refusals_cannot_fill_a_nodes_disk(world, monkeypatch):
     monkeypatch.setattr("cluster.protocol.requests.precedents.MAX_REFUSALS", 1)
     world.reject(world.pays(LARGER), "home")
-    world.switch_off("phone")
-    view = world.pays(LARGER, coin=2)
-    world.reject(view, "home")
-    job = world.coordinator.signing.jobs.whole[view.subject.request_id]
-    world.stop("coord")
-    world.reopen("phone")
-    for day in range(30, 0, -1):
-        dated = forged(
-            world, job.verdicts[world.key("home")][1], expires_at_ms=world.now.wall_ms - day * DAY_MS
-        )
-        world.show("phone", ActivityEntry(job.request_id, job.request, (dated,), (), None))
+    home = world.node("home")
+    for day in (30, 20, 10):
+        subject = world.pays(LARGER, coin=day).subject
+        dates = world.now.wall_ms - day * DAY_MS, world.now.wall_ms + DAY_MS
+        monkeypatch.setattr(home.board, "_dates", lambda *_, dates=dates: dates)
+        refuse = partial(home.signing.verdicts.refusals.refuse, subject, bytes(32))
+        world.perform("home", home.visited(refuse, world.now, world.entropy()))
+        world.run(ms=1_000)
+    assert len(world.node("phone").board.of_kind(StatementKind.REFUSAL)) == 4
     assert sum(record.kind == "refusal" for record in world.seats["phone"].disk) == 1
 
 

@@ -69,7 +69,7 @@ class OfflineHandler(Part):
         self._signing = coordinator.signing
         self._oracles = router_of(coordinator)
         self._oracles.on_statement = self._stated
-        self._receive, self._refusals = coordinator.dispatch, coordinator.refusals
+        self._receive = coordinator.dispatch
         self._bundle_jobs: dict[bytes, BundleJob] = {}
         self._round_trips: dict[bytes, RoundTrip] = {}
 
@@ -231,7 +231,6 @@ class OfflineHandler(Part):
         self, message: Message, ask: BundleAsk, header: Header, answer: BundleAnswer, turn: Turn
     ) -> BundleReply | BundleJob:
         assert answer.verdict is not None
-        self._refusals.note(open_inner(answer.verdict, Kind.VERDICT), turn)
         node, job = header.sender, self._signing.jobs.whole.get(header.request_id)
         if job is None or job.state != State.OPEN or header.expires_at_ms < turn.now.wall_ms:
             ended = job or self._signing.jobs.trace(header.request_id)

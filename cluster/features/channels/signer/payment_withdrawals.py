@@ -31,6 +31,7 @@ class Withdrawals:
     ) -> None:
         self._membership, self._judge, self._paid, self._ends = membership, judge, judge.with_payments(), ends
         self._tickets, self._intake = signing.tickets, signing.intake
+        self._refusals = signing.verdicts.refusals
         self.open = self._paid.open_of(membership.wallet_id)
         signing.tickets.booked[membership.wallet_id] = self
 
@@ -77,6 +78,7 @@ class Withdrawals:
         record = AnswerRecord(turn.now.wall_ms, trace.request_id, trace.spend_id, False, policy_ms, False)
         self._store(record, trace, turn)
         if (subject := self._tickets.precedents.read_ended(trace)) is not None:
+            self._refusals.refuse(subject, trace.policy_digest, turn)
             self._tickets.precedents.note_owner(subject, self._membership.me, turn, yes=False)
         return True
 

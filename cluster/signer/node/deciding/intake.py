@@ -7,15 +7,12 @@ from collections.abc import Callable, Mapping
 from cluster.protocol.machine.turn import About, Turn
 from cluster.protocol.messages.codec import Message, open_inner
 from cluster.protocol.messages.kinds import (
-    MAX_CODES,
     NO_ID,
     Busy,
     Decision,
     Kind,
     SignedMessage,
-    Verdict,
 )
-from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.bad_request import NOT_A_MEMBER, BadRequest
 from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.request_store import Purpose
@@ -23,6 +20,8 @@ from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import PROOFS_UNSUPPORTED, Judge
+from cluster.signer.node.deciding.own_refusals import bare_verdict
+from cluster.signer.node.deciding.request_stops import RequestStops
 from cluster.signer.node.deciding.rescue_gate import check_asker, may_ask
 from cluster.signer.node.deciding.verdicts import Verdicts
 from cluster.signer.node.requests.ticket import State, TicketTrace
@@ -42,6 +41,7 @@ class Intake:
         wallets: Mapping[bytes, Wallet],
         tickets: Tickets,
         verdicts: Verdicts,
+        stops: RequestStops,
     ) -> None:
         self._roster = roster
         self._me = me
@@ -49,6 +49,7 @@ class Intake:
         self._wallets = wallets
         self._tickets = tickets
         self._verdicts = verdicts
+        self._stops = stops
         self.load_proofs: Callable[[], bool] = lambda: False
         """Loads the code for proofs, and returns False if that fails."""
 
@@ -93,7 +94,7 @@ class Intake:
             self._send_unstored(inner.header, coordinator, (bad.code,), turn)
             return
         ticket = self._tickets.take(subject, inner, turn)
-        self._verdicts.judge_again(ticket, turn)
+        self._stops.judge_new(ticket, turn)
         if not silently:
             self._verdicts.speak(ticket, coordinator, turn)
 
@@ -127,20 +128,7 @@ class Intake:
         decision: Decision = Decision.REFUSE,
     ) -> None:
         """Answer a request that is invalid, unknown here or already ended, without storing anything."""
-        verdict = Verdict(
-            decision=decision,
-            codes=codes[:MAX_CODES],
-            spend_id=spend_id,
-            policy_digest=policy_digest,
-            lineage=turn.lineage,
-            chain_height=turn.head.height,
-            chain_head=turn.head.hash,
-            need_nodes=0,
-            roles=(),
-            never_only=(),
-            policies=(),
-            expires_at_ms=turn.now.wall_ms + VERDICT_LIFE_MS,
-        )
+        verdict = bare_verdict(decision, codes, spend_id, policy_digest, turn)
         turn.send_about(about, Kind.VERDICT, coordinator, verdict)
 
     def _busy(self, inner: Message, coordinator: bytes, retry_after_ms: int, turn: Turn) -> None:

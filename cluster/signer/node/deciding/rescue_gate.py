@@ -36,7 +36,6 @@ _NODE_RELAY_KINDS = frozenset(
         Kind.CLOCK_RELAY,
         Kind.BEATS,
         Kind.HEAD_RELAY,
-        Kind.CLOSE_RELAY,
         Kind.ACTIVITY,
         Kind.MEMBERS,
         Kind.BOARD,

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container
 from itertools import islice
 
+from cluster.protocol.board.board import Board
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
@@ -46,6 +47,7 @@ from cluster.protocol.requests.subject import Subject, request_number
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge, Judgement, Replies
 from cluster.signer.node.deciding.chain import store_chain_facts
+from cluster.signer.node.deciding.own_refusals import OwnRefusals
 from cluster.signer.node.deciding.swaps import store_swaps
 from cluster.signer.node.deciding.verdict_queue import ROUND_MS, VerdictQueue
 from cluster.signer.node.owner_commands import Answer
@@ -84,10 +86,11 @@ class Verdicts:
     """Judges requests and sends the verdicts."""
 
     def __init__(
-        self, roster: Roster, me: bytes, vault: Vault, judge: Judge, tickets: Tickets, heads: HeadHandler
+        self, roster: Roster, board: Board, vault: Vault, judge: Judge, tickets: Tickets, heads: HeadHandler
     ) -> None:
         self._roster = roster
-        self._me = me
+        self._me = board.me
+        self.refusals = OwnRefusals(board, tickets.precedents.refused)
         self._vault = vault
         self._judge = judge
         self._tickets = tickets
@@ -102,7 +105,7 @@ class Verdicts:
     def speak(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         """Send the first verdict on a request, and ask the owner if the policy requires it."""
         self.send_verdict(ticket, coordinator, turn)
-        if ticket.judgement.asks_owner:
+        if ticket.live and ticket.judgement.asks_owner:
             turn.ask(self.question(ticket))
 
     def judge_again(self, ticket: Ticket, turn: Turn) -> None:
@@ -222,7 +225,9 @@ class Verdicts:
         """Send the current verdict and, if it is an approval, the nonces."""
         if ticket.judgement.codes == (TAG_SIGNED,) and coordinator not in ticket.shown_to:
             self._show_earlier(ticket, coordinator, turn)
-        send_for_ticket(Kind.VERDICT, self.verdict(ticket, turn), ticket, coordinator, turn)
+        verdict = self.verdict(ticket, turn)
+        send_for_ticket(Kind.VERDICT, verdict, ticket, coordinator, turn)
+        self.refusals.sign_verdict(ticket, verdict, turn)
         ticket.verdict_until_ms = ticket.verdict_ends_at(turn.now.wall_ms)
         if ticket.live and ticket.judgement.approves and not ticket.subject.is_channel_payment:
             self._send_nonces(ticket, coordinator, turn)
@@ -303,6 +308,10 @@ class Verdicts:
         record_type = UnlockedAnswerRecord if answer.unlocked else AnswerRecord
         record = record_type(turn.now.wall_ms, request_id, subject.spend_id, yes, policy_ms, matched)
         turn.store(record, subject.wallet.wallet_id)
+        if yes:
+            self.refusals.release(subject, turn)
+        else:
+            self.refusals.refuse(subject, ticket.judgement.policy_digest, turn)
         self._tickets.precedents.note_owner(subject, self._me, turn, yes=yes)
         self.judge_again(ticket, turn)
         if not ticket.judgement.approves:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
+from cluster.protocol.messages.closing import Refused
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.precedents import RefusalRecord
 from cluster.protocol.requests.precedents import (
@@ -19,10 +20,10 @@ from cluster.protocol.requests.precedents import (
     WARNS_MS,
     EarlierRefusal,
     PayeeRefused,
-    covered_by_refusal,
     most_refusals,
     payees_of,
     payments_in,
+    refused_by,
 )
 from cluster.protocol.requests.subject import Subject
 
@@ -71,11 +72,15 @@ class RefusedPayees:
 
     def record_for(self, subject: Subject, said: Said, wall_ms: int) -> RefusalRecord | None:
         """Return the record that a reply to a request calls for, or None if it changes nothing."""
-        is_proof = subject.proof is not None
+        return self.record_of(refused_by(subject), said, wall_ms)
+
+    def record_of(self, refused: Refused, said: Said, wall_ms: int) -> RefusalRecord | None:
+        """Like `record_for`, for a request that this node need not have."""
+        spend_id = refused.spend_id
+        psbt_id = refused.psbt_id
+        payments = refused.payments
+        is_proof = psbt_id == spend_id
         kept = self._by_party.get((said.party, is_proof), {})
-        payments = covered_by_refusal(subject)
-        spend_id = subject.spend_id
-        psbt_id = spend_id if is_proof else subject.psbt_id
         old = kept.get(psbt_id)
         if not payments or not _replaces(said, old):
             return None
@@ -87,7 +92,7 @@ class RefusedPayees:
             spend_id = NO_ID if is_proof else spend_id
         return RefusalRecord(
             wall_ms,
-            subject.request_id,
+            refused.request_id,
             spend_id,
             psbt_id,
             said.party,
@@ -96,6 +101,11 @@ class RefusedPayees:
             0 if old is None else old.changes + 1,
             () if said.yes else payments,
         )
+
+    def stands(self, party: bytes, refused: Refused) -> bool:
+        """Return True if a party has refused this PSBT, and has not taken that back."""
+        kept = self._by_party.get((party, refused.psbt_id == refused.spend_id), {})
+        return refused.psbt_id in kept and bool(kept[refused.psbt_id].payments)
 
     def of_spend(self, party: bytes, spend_id: bytes) -> list[RefusalRecord]:
         """Return a party's records about the PSBTs of one transaction."""

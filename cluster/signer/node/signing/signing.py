@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from cluster.protocol.board.board import Board
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import Activity, ActivityEntry
-from cluster.protocol.messages.closing import CloseRelay
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -31,10 +31,10 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.deciding.intake import Intake
 from cluster.signer.node.deciding.peer_votes import PeerVotes
 from cluster.signer.node.deciding.people import People
+from cluster.signer.node.deciding.request_stops import RequestStops
 from cluster.signer.node.deciding.verdicts import Verdicts
 from cluster.signer.node.requests.ticket import State, Ticket
 from cluster.signer.node.requests.tickets import Tickets
-from cluster.signer.node.signing.closing import receive_close
 from cluster.signer.node.signing.orders import Orders
 from cluster.signer.node.vault import Vault
 from cluster.signer.peers.heads import ROLLBACK, HeadHandler
@@ -53,7 +53,7 @@ class SigningHandler:
     def __init__(
         self,
         roster: Roster,
-        me: bytes,
+        board: Board,
         vault: Vault,
         judge: Judge,
         wallets: Mapping[bytes, Wallet],
@@ -61,15 +61,17 @@ class SigningHandler:
         beats: BeatHandler,
         chain: RecordLog,
     ) -> None:
+        me = board.me
         self._roster = roster
         self._judge = judge
         self._heads = heads
         self.tickets = Tickets(wallets, judge, chain)
-        self.verdicts = Verdicts(roster, me, vault, judge, self.tickets, heads)
-        self.intake = Intake(roster, me, judge, wallets, self.tickets, self.verdicts)
+        self.verdicts = Verdicts(roster, board, vault, judge, self.tickets, heads)
+        self._peer_votes = PeerVotes(roster, me, judge, self.tickets, self.verdicts, heads)
+        stops = RequestStops(board, judge, wallets, self.tickets, self.verdicts, self._peer_votes)
+        self.intake = Intake(roster, me, judge, wallets, self.tickets, self.verdicts, stops)
         self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
         self._early_finals: dict[bytes, Message] = {}
-        self._peer_votes = PeerVotes(roster, me, judge, wallets, self.tickets, self.verdicts, heads)
         self.people = People(roster, judge, self.tickets, self.verdicts)
 
     def receive(self, message: Message, turn: Turn) -> None:
@@ -100,8 +102,6 @@ class SigningHandler:
                 self.orders.final(message, message.body, turn)
             case PersonRelay(word=word):
                 self.people.receive(message, word, turn)
-            case CloseRelay():
-                receive_close(message, self.tickets, self.verdicts, turn)
             case Activity():
                 self._activity(message.body, turn)
             case Busy() | Gone():
@@ -125,7 +125,7 @@ class SigningHandler:
                 ticket.votes.air_gap = activity.air_gap
 
     def receive_votes(self, entry: ActivityEntry, turn: Turn) -> None:
-        """Keep the other nodes' verdicts on a request, and store their refusals."""
+        """Keep the other nodes' verdicts on a request."""
         self._peer_votes.receive(entry, turn)
 
     def votes(self, ticket: Ticket, wall_ms: int) -> Votes:

@@ -1,20 +1,19 @@
 """A rejection covers a text with any addresses, reaches the nodes that were off, and can be taken back."""
 
 import pytest
+from worlds.absences import come_back
 from worlds.air_gapped import DAY_MS, SafeWorld
 from worlds.audited_worlds import audit_of
 from worlds.couples import ANN, BOB, SPARE, CoupleWorld
 from worlds.message_proofs import TEXT, approve_proof, request_proof
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.proof_texts import part
-from worlds.spends import payment
+from worlds.spends import STRANGER, payment
 
 from cluster.admin.answered import Answered
 from cluster.admin.precedent_lines import precedents_at_approver, precedents_at_node
 from cluster.admin.request_shown import request_shown
-from cluster.coordinator.refusals import MAX_KEPT
 from cluster.protocol.messages.offline import Outcome
-from cluster.protocol.records.table import read
 from cluster.protocol.requests import precedents
 
 PEOPLE = dict.fromkeys(("ann", "bob", "cy"), ("treasurer",))
@@ -148,14 +147,14 @@ def test_owners_refusals_of_texts_displace_none_of_payments():
     world = PolicedWorld(FRIENDS.replace("then: approve", "then: ask"))
     world.wallet = world.make_wallet()
     world.stop("node2")
-    paying = world.request(world.wallet, payment(world.wallet))
+    paying = world.request(world.wallet, payment(world.wallet, script=STRANGER))
     world.run(ms=1_000)
     approve_proof(world, paying, ["node0"], yes=False)
-    for number in range(MAX_KEPT):
+    for number in range(16):
         approve_proof(world, view := ask(world, text=f"text {number}"), ["node0", "node1"], yes=False)
         assert world.run(lambda view=view: view.state == "refused")
-    oldest = next(record for record in world.seats["coord"].disk if record.kind == "kept-verdict")
-    assert world.coordinator.refusals.needs(read(oldest), oldest.wallet_id)
+    come_back(world, "node2")
+    assert world.node("node2").signing.tickets.precedents.refused.of_request(paying.subject.request_id)
 
 
 def test_an_air_gapped_signer_is_brought_the_rejection_of_a_text():

@@ -230,7 +230,7 @@ def test_a_client_at_its_quota_is_advised_to_let_a_node_ask_for_the_rescue():
     assert "assent rescue --node --listen" in str(outcome_error(rescue, verdicts, "", heard=True))
 
 
-def test_the_newest_request_passes_a_burst_and_a_closing_never_passes_its_proposal():
+def test_the_newest_request_passes_a_burst_and_a_withdrawal_ends_a_queued_one():
     world = BacklogWorld()
     world.round_trip_ms = 2_000
     withdrawn = [world.ask() for _ in range(80)][50]
@@ -241,10 +241,7 @@ def test_the_newest_request_passes_a_burst_and_a_closing_never_passes_its_propos
     )
     assert world.run(lambda: small.final, ms=9_000)
     world.run(ms=6_000)
-    proposed, proven = (
-        world.times(kind, to="node0", about=withdrawn) for kind in (Kind.PROPOSE, Kind.CLOSE_RELAY)
-    )
-    assert proposed[0] <= proven[0]
+    assert world.node("node0").ticket(closed[0]).closed
 
 
 def test_a_reconnection_leaves_a_large_message_the_time_to_arrive():

@@ -1,4 +1,4 @@
-"""Closings and inventories keep their pace, and other repeats slow down. Time is simulated."""
+"""Inventories keep their pace, and other repeats slow down. Time is simulated."""
 
 from itertools import pairwise
 from unittest.mock import Mock
@@ -20,11 +20,6 @@ class World(Proposing, BacklogWorld, MemberWorld):
         self.loses = lambda envelope: envelope.kind in kinds
         self.log.clear()
 
-    def close(self, request_id):
-        closing, step = self.client.send_closes(self.wallet.wallet_id, [request_id], self.now, self.entropy())
-        self.perform("client", step)
-        return closing
-
     def pauses_s(self, request_id):
         """Return the pauses between the client's messages with this request id."""
         times = [
@@ -33,56 +28,6 @@ class World(Proposing, BacklogWorld, MemberWorld):
             if sent.sender == "client" and header_of(sent.letter).request_id == request_id
         ]
         return [round((later - earlier) / 1000) for earlier, later in pairwise(times)]
-
-
-def test_all_closings_share_one_window_and_ignored_ones_hold_up_no_new_one():
-    world = World()
-    ignored = [world.entropy() for _ in range(100)]
-    world.loses = lambda sent: header_of(sent.letter).request_id in ignored
-    closings = [world.close(request_id) for request_id in ignored]
-    assert world.run(lambda: world.times(Kind.CLOSE_REQUEST))
-    assert len(world.times(Kind.CLOSE_REQUEST)) == 32
-    newest = world.close(world.entropy())
-    assert world.run(lambda: newest.is_acknowledged, ms=2_100)
-    world.lose()
-    assert world.run(lambda: all(closing.is_acknowledged for closing in closings), ms=4_100)
-
-
-def test_a_closing_keeps_its_pace():
-    world = World()
-    world.lose(Kind.CLOSE_REQUEST)
-    world.close(request_id := world.entropy())
-    world.run(ms=21_000)
-    assert world.pauses_s(request_id)[:10] == [2] * 10
-
-
-def test_a_late_receipt_does_not_slow_the_next_closing():
-    world = World()
-    world.lose(Kind.CLOSE_RECEIPT)
-    closing = world.close(world.entropy())
-    assert world.run(lambda: world.times(Kind.CLOSE_RECEIPT))
-    [receipt] = [sent for _, sent in world.log if sent.kind is Kind.CLOSE_RECEIPT]
-    world.run(ms=1_500)
-    coordinator = world.client.coordinator
-    step = world.client.receive(coordinator, receipt.letter, receipt.signature, world.now, world.entropy())
-    world.perform("client", step)
-    assert closing.is_acknowledged
-    world.lose(Kind.CLOSE_REQUEST)
-    world.close(request_id := world.entropy())
-    world.run(ms=13_000)
-    assert world.pauses_s(request_id)[1:4] == [2] * 3
-
-
-def test_a_nodes_late_receipt_does_not_slow_the_next_proof():
-    world = World()
-    world.round_trip_ms = 1_900
-    world.close(world.entropy())
-    world.run(ms=6_000)
-    world.lose(Kind.CLOSE_RELAY)
-    world.close(world.entropy())
-    world.run(ms=13_000)
-    times = world.times(Kind.CLOSE_RELAY, to="node0")
-    assert max(later - earlier for earlier, later in pairwise(times)) <= 2_500
 
 
 @pytest.mark.parametrize("first", Traffic)

@@ -8,8 +8,11 @@ from worlds.twins import unlike
 
 from assent._client.books.signers import signer_names
 from cluster.devices.activity import read_activity
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.statements import statement_id
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.kinds import Final, Kind
 from cluster.protocol.requests.subject import request_number
 from cluster.protocol.wallets.scheme import Signer
@@ -141,19 +144,25 @@ def test_a_final_with_false_signatures_is_refused_whatever_signers_it_lists(star
         second.receive_final(Final(final.signatures, (7,), final.transaction))
 
 
-def test_refusals_that_ended_a_request_accuse_nobody_once_they_no_longer_suffice(start):
+def test_refusals_that_ended_a_request_accuse_nobody_once_they_no_longer_suffice(start, monkeypatch):
     world = start(2, 3, ASKS)
     view = world.ask()
-    world.lost = {("node0", Kind.CLOSE_RELAY)}
+    take, late = Board.take, world.node("node0").me
+
+    def drop_at_node0(board, statements, turn):
+        return list(map(statement_id, statements)) if board.me == late else take(board, statements, turn)
+
+    monkeypatch.setattr(Board, "take", drop_at_node0)
     answer(world, view, False, "node1", "node2")
     assert view.state == "refused"
     world.stop("node1")
     joining = world.new_node("new1", replaces="node1"), world.new_node("shop")
     world.change(world.node_edits("node0", *joining, node1=Exit.LOST))
-    world.lost = set()
+    monkeypatch.undo()
+    world.restart("node0")
     world.settle(6_000)
+    assert len(world.node("node0").board.of_kind(StatementKind.REFUSAL)) == 2
     assert world.node("node0").ticket(view.subject.request_id).state is State.OPEN
-    assert not world.coordinator._closing._is_pending
 
 
 def test_a_client_judges_refusals_by_the_new_holders(start):

@@ -53,6 +53,10 @@ from cluster.signer.node.owner_commands import Answer, Freeze, MembersAnswered, 
 MAX_CALLS = 500_000
 RARE = {
     Kind.INSTRUCTION,
+    Kind.CATCH_UP,
+    Kind.CLOSE_REQUEST,
+    Kind.CLOSE_RELAY,
+    Kind.CLOSE_RECEIPT,
     Kind.DEVICE_NOTES,
     *(kind for kind in Kind if kind >= Kind.ORACLE_OFFER),
     Kind.WALLET_RELAY,

@@ -13,7 +13,7 @@ from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskPayment
 from cluster.features.channels.protocol.payments import PayTrouble, Progress
-from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID, CloseRequest
+from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.request_store import Purpose, Quota
@@ -100,7 +100,7 @@ def test_nobody_is_asked_about_an_invoice_that_has_expired_meanwhile(world):
 
 def test_closing_its_request_withdraws_a_payment(world):
     order = waiting(world)
-    world.from_client(Kind.CLOSE_REQUEST, CloseRequest(), order[0])
+    world.withdraw(order[0])
     assert world.failure(order).tag == PayTrouble.WITHDRAWN
 
 
@@ -162,7 +162,7 @@ def test_a_job_stays_open_while_its_htlc_may_pay_also_after_a_restart(world):
     order, world.network.is_holding = waiting(world, life_ms=20_000), True
     world.owners_say(order, True)
     world.wait(lambda: world.network.held)
-    world.from_client(Kind.CLOSE_REQUEST, CloseRequest(), order[0])
+    world.withdraw(order[0])
     assert job_of(world, order).state_now(world.now) == "signing"
     world.stop(HOST)
     world.advance(21_000)
