@@ -22,7 +22,7 @@ from cluster.admin.member_replies import MembersShown
 from cluster.admin.pending import ApprovalEnds, Approvals, Payment, ProofShown, RequesterSays, RequestShown
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
-from policy.judging.tags import HOURS, awaits_chain
+from policy.judging.tags import HOURS, NODE_BEHIND, awaits_chain
 from policy.profile.wording import duration, remaining, sats, share
 
 __all__ = [
@@ -129,6 +129,8 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
     status = _ENDED.get(request.state) or _OPEN.get(request.decision, request.decision)
     if request.state == "open" and awaits_chain(request.codes):
         status = f"waiting for {lacking_view(request.codes)}; `assent status` says why"
+    if request.state == "open" and NODE_BEHIND in request.codes:
+        status = "waiting until this node has caught up; `assent status` says why"
     if request.state == "open" and HOURS in request.codes:
         status = "waiting for the days and hours in which the policy allows it"
     if request.state == "open" and UNPROVEN in request.codes:

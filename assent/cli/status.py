@@ -288,6 +288,11 @@ def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = ()) -> list[s
     rows += [f"  {name}: {one_line(str(section))}" for name, section in (facts.features or {}).items()]
     rows += [alarm(f"  RESTART NEEDED: {facts.missing_code}")] if facts.missing_code else []
     rows += head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)
+    if facts.behind:
+        names = ", ".join(facts.behind)
+        rows.append(
+            warning(f"  behind: signs only what you approve, until {names} has told it what it missed")
+        )
     if facts.clock_in_doubt and not facts.clock_off_ms:
         rows.append(warning("  the clock is in doubt: no budget is given back before `assent clock confirm`"))
     return rows + _message_lines(facts)

@@ -22,7 +22,7 @@ from cluster.protocol.records.table import read
 from cluster.protocol.requests.payee_proposals import PROPOSAL_KINDS
 from cluster.protocol.requests.policy_changes import Terms, terms_of
 from cluster.signer.node.node import Node
-from policy.judging.tags import awaits_chain
+from policy.judging.tags import awaits_news
 
 __all__ = ["news_at"]
 
@@ -144,7 +144,7 @@ def _delays(node: Node, now: Now) -> Iterator[NewsItem]:
     """Yield an item for each payment, of any client, that this node will sign once some time has passed."""
     for ticket in node.signing.tickets.listed(now.wall_ms):
         judgement, wallet = ticket.judgement, wallet_name(node, ticket.wallet_id)
-        is_delayed = judgement.decision is Decision.WAIT and not awaits_chain(judgement.codes)
+        is_delayed = judgement.decision is Decision.WAIT and not awaits_news(judgement.codes)
         awaits_role = judgement.approves and judgement.role_wait is not None and judgement.role_wait.left_ms
         if ticket.live and (is_delayed or awaits_role) and ticket.subject.proof is None:
             text = (

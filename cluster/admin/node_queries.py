@@ -184,6 +184,7 @@ class NodeQueries:
             clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
             date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
             other_releases=tuple(node.members.sync.mismatches().values()),
+            behind=tuple(map(roster.name_of, node.catch_up.awaited)) or UNSET,
             budgets_await_date=self._judge.is_undated or UNSET,
         )
         return with_sections(status, node, node.parts, now)

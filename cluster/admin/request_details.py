@@ -33,7 +33,7 @@ from cluster.protocol.wallets.channel_wallet import channel_quorum
 from cluster.signer.judge.judgement import NO_REPLIES, Judge, Judgement
 from cluster.signer.node.node import Node
 from cluster.signer.node.requests.ticket import State, Ticket
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, OWNER_NO, awaits_chain
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, OWNER_NO, awaits_news
 
 if TYPE_CHECKING:
     from cluster.devices.person import Person
@@ -292,7 +292,7 @@ def _approvals(
     nodes = {roster.name_of(members[index].identity): index for index in sorted(route.nodes)}
     # A node that waits for its oracles has not answered yet, and runs no delay.
     decisions = {
-        name: Decision.ASK if item is None or awaits_chain(item.codes) else item.decision
+        name: Decision.ASK if item is None or awaits_news(item.codes) else item.decision
         for name, item in verdicts.items()
     }
     refusing = frozenset(index for name, index in nodes.items() if decisions.get(name) is Decision.REFUSE)

@@ -18,6 +18,7 @@ from collections.abc import Callable, Container, Iterator
 from cluster.coordinator.job import Job
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
+from cluster.coordinator.stop_gate import StopGate
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.approvals import conditions_of
@@ -35,6 +36,9 @@ PREFERENCE_MS = 1_000
 class QuorumSelector:
     """Selects the quorum for a request's next signing session."""
 
+    gate: StopGate
+    """Keeps out the nodes that have yet to confirm a stop. The coordinator sets this."""
+
     is_uninformed: Callable[[Job, bytes, Now], bool]
     """Returns True for a node that may lack a rejection which covers a request. The coordinator sets this."""
 
@@ -51,6 +55,9 @@ class QuorumSelector:
             for node in job.approving(now)
             if self._may_sign(job, node) and not self.is_uninformed(job, node, now)
         ]
+        approving = self.gate.informed(
+            job, approving, lambda some: self.quorum(job, some, now) is not None, now
+        )
         responsive = [
             node for node in approving if not job.owes(node) and not _nonces_overdue(job, node, now)
         ]
@@ -100,7 +107,11 @@ class QuorumSelector:
             and self._presence.serves(node, now.monotonic_ms)
             and not self.is_uninformed(job, node, now)
         ]
-        return choose([self._candidate(job, node, set()) for node in nodes], least) or ()
+
+        def among(some: list[bytes]) -> tuple[bytes, ...]:
+            return choose([self._candidate(job, node, set()) for node in some], least) or ()
+
+        return among(self.gate.informed(job, nodes, lambda some: bool(among(some)), now))
 
     def _among(self, job: Job, nodes: list[bytes], apart: set[tuple[bytes, bytes]]) -> frozenset[int] | None:
         subject = job.subject

@@ -15,6 +15,7 @@ from cluster.coordinator.catch_up import CatchUpHandler
 from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.freeze_bridge import FreezeBridge
+from cluster.coordinator.gathering import Gathering
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.mailbox import Mailbox
@@ -38,6 +39,7 @@ from cluster.coordinator.remote_services import RemoteServices
 from cluster.coordinator.request_stops import RequestStops
 from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.coordinator.signing import SigningHandler
+from cluster.coordinator.stop_gate import StopGate
 from cluster.coordinator.wallet_relay import WalletForwarder
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.sync import BoardSync
@@ -61,6 +63,7 @@ from cluster.protocol.messages.codec import (
     MessageVerifier,
     open_message,
 )
+from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID, CatchUpQuery
 from cluster.protocol.messages.kinds import (
     DRILL_KINDS,
@@ -92,6 +95,8 @@ _SESSION_KINDS = (
 
 _SERVICE_KINDS = (Kind.SERVICE_OFFER, Kind.SERVICE_REPLY)
 """A wallet service sends these beside its client's commands, so their boot id must not count as a restart."""
+
+_USUALLY_OFF = (Device.PHONE, Device.AIR_GAPPED)
 
 _LATE = (Kind.HELLO, Kind.CATCH_UP, Kind.HEARTBEAT)
 """Message kinds accepted even when expired, so that a peer with a slow clock learns our time and can be reported."""
@@ -167,7 +172,7 @@ class Coordinator:
         self.notes = self.parts.add(NoteSync(roster, lambda node: roster.node(node) is not None))
         self._stops = self.parts.add(RequestStops(self.board, self.signing))
         self.desk = PaymentDesk(self.keygen.wallets, self.signing, self._stops, self.heads, records)
-        self._catch_up = CatchUpHandler(self.presence, self._backlogs(), self._resend)
+        self._catch_up = self._catching_up()
         self._route()
         self._replay()
 
@@ -178,10 +183,16 @@ class Coordinator:
                 self._apply(read(record), record.wallet_id)
                 self.head = head
 
+    def _catching_up(self) -> CatchUpHandler:
+        """Make the nodes' queries and their orders wait for the stops."""
+        presence, sync = self.presence, self.board_sync
+        gathering = Gathering(self.roster, presence, sync, self.members, self._is_usually_off)
+        self.signing.choice.gate = StopGate(presence, sync, gathering)
+        return CatchUpHandler(presence, gathering, sync, self._backlogs(), self._resend)
+
     def _backlogs(self) -> tuple[Callable[[bytes], bool], ...]:
         """Return, for each kind of cancellation, a function that says whether a node has yet to read some."""
         return (
-            self.board_sync.lacks_stops,
             self.policies.has_backlog,
             self.payees.has_backlog,
             self.people.has_backlog,
@@ -189,6 +200,10 @@ class Coordinator:
             self.running_freezes.has_backlog,
             self.members.has_backlog,
         )
+
+    def _is_usually_off(self, node: bytes) -> bool:
+        noted = self.notes.by_node.get(node)
+        return node in self.air_gapped or (noted is not None and noted.note.device in _USUALLY_OFF)
 
     def _resend(self, node: bytes, turn: Turn) -> None:
         self.policies.remind(node, turn)
@@ -336,9 +351,12 @@ class Coordinator:
         self._lies.tick(turn)
         self.running_freezes.tick(turn)
         self.members.send(turn, self._other_releases(), self._unnoted_signers())
-        for node, query_id in self._catch_up.answers(turn.now.monotonic_ms):
+        for node, query_id in self._catch_up.answers(turn):
             self._greet(node, turn, query_id)
+        if self.signing.choice.gate.take_holding():
+            self.signing.look_again()
         return (
+            self._catch_up.due_ms(turn.now.monotonic_ms),
             dealers_due,
             self.keygen.tick(turn),
             self._rebuilding.tick(turn),

@@ -76,6 +76,8 @@ class Session:
     ends_at_ms: int
     psigs: dict[bytes, Answered] = field(default_factory=dict)
     open: bool = True
+    stop_marks: dict[bytes, int] = field(default_factory=dict)
+    """For each node whose order is held back, the stops that it must confirm first (`StopGate`)."""
 
     @property
     def is_complete(self) -> bool:
@@ -126,6 +128,9 @@ class Job:
     final: Final | None = None
     parts: tuple[SignerPart, ...] = ()
     possible_since_ms: int | None = None
+    stop_mark: int | None = None
+    """The stops that a node must have confirmed to be chosen (`StopGate`). It is renewed after `passed_ms`."""
+    passed_ms: int | None = None
     held: dict[bytes, dict[bytes, Answered]] = field(default_factory=dict)
     told: dict[bytes, int] = field(default_factory=dict)
     holds_until_ms: int | None = None

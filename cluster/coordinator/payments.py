@@ -6,7 +6,7 @@ are opaque here, so that a coordinator without a channel wallet loads no channel
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.relays import HeadForwarder
@@ -124,6 +124,14 @@ class PaymentDesk:
             return ()
         quorum = self._signing.choice.approvers(job, least, without, now)
         return tuple(job.verdicts[node][1] for node in quorum)
+
+    def stop_mark(self) -> int:
+        """Return a value for `awaits_stops` that stands for the stops which are waiting now."""
+        return self._signing.choice.gate.mark()
+
+    def awaits_stops(self, members: Iterable[bytes], least: int, mark: int, now: Now) -> bool:
+        """Return True while `least` members are online, but fewer have confirmed the stops before `mark`."""
+        return self._signing.choice.gate.holds_payment(members, least, mark, now)
 
     def is_sending(self, request_id: bytes) -> bool:
         """Return True if a payment has an open job that `mark_sending` was called for."""

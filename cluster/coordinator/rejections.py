@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from cluster.coordinator.catch_up import GATHER_MS
+from cluster.coordinator.gathering import GATHER_MS
 from cluster.coordinator.job import Job
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.rejection_store import KeptReply, Rejection, RejectionStore, read_answered

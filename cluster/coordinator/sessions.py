@@ -116,6 +116,7 @@ class Sessions:
     def order(self, job: Job, session: Session, node: bytes, turn: Turn) -> None:
         """Send or repeat an order if it is due. Refusals go first each time, since they can be lost or new."""
         is_due = job.backoff(Kind.ORDER, node, session.session_id).is_due(turn.now.monotonic_ms)
+        is_due = is_due and not self._choice.gate.holds_order(job, session, node, turn.now)
         if is_due and not self._choice.is_uninformed(job, node, turn.now):
             self.send_rejections(job, node, turn)
             self._replies.send_objections(job, node, turn)

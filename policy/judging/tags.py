@@ -33,9 +33,17 @@ CHAIN_FRESH = "policy-chain-fresh"
 CHAIN_BEHIND = "policy-chain-behind"
 CHAIN_SLOW = "policy-chain-slow"
 
+NODE_BEHIND = "node-behind"
+"""A node would approve, but may have missed a freeze or a rejection. The node adds this code, not its policy."""
+
 CHAIN_TAGS = frozenset({CHAIN_QUORUM, CHAIN_FRESH, CHAIN_BEHIND, CHAIN_SLOW})
 
 
 def awaits_chain(codes: Collection[str]) -> bool:
     """Return True if a verdict with these codes waits only for a fresh view of the chain, and not for a delay."""
     return bool(codes) and CHAIN_TAGS.issuperset(codes)
+
+
+def awaits_news(codes: Collection[str]) -> bool:
+    """Return True if a verdict waits only for the chain or for its node to catch up, which usually takes seconds."""
+    return awaits_chain(codes) or NODE_BEHIND in codes

@@ -9,7 +9,7 @@ from worlds.paper_money import Pocket, a_home
 from worlds.suppliers import ACME, OTHER, Proposing
 
 from cluster.admin.sessions import Sessions
-from cluster.coordinator.catch_up import GATHER_MS
+from cluster.coordinator.gathering import GATHER_MS
 
 GROWING = OPEN.replace("48h}", "1s, payees: known}") + "lists: {known: [own]}\n"
 

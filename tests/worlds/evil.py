@@ -29,6 +29,7 @@ from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.scheme_table import SCHEMES
+from cluster.signer.node.node import Node
 from cluster.signer.node.owner_commands import Answer
 from policy.judging.tags import WAIT
 
@@ -136,7 +137,13 @@ class EvilCoordinator:
 
 
 def admit(machine: object, peer: bytes) -> None:
-    """Let a machine take a peer's messages as if it had greeted, which any attacker can do."""
+    """Let a machine take a peer's messages as if it had greeted, which any attacker can do.
+
+    A node's only coordinator can also tell it that it has caught up, so the node then signs unasked. Its waits still
+    end only after `claim_caught_up`.
+    """
+    if isinstance(machine, Node):
+        machine.signing.tickets.is_behind = lambda: False
     getattr(machine.members, "sync", machine.members).gate.admitted.add(peer)
 
 

@@ -20,7 +20,7 @@ from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.still_needed import BudgetsUsed
 from cluster.protocol.requests.subject import request_number
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, awaits_chain
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, NODE_BEHIND, awaits_chain
 
 ABSENCES = {
     "unreachable": "cannot be reached",
@@ -261,6 +261,10 @@ class NodeDelays(Event, frozen=True):
 
     def describe(self) -> str:
         """Return the node's name and where the delay is explained."""
+        if NODE_BEHIND in self.codes:
+            return (
+                f"{self.node} waits until its coordinators have told it what it missed; that needs no action"
+            )
         command = "doctor" if awaits_chain(self.codes) else f"explain {_short(self.request_id)}"
         look = "open the app" if self.is_phone else f"run `assent {command}`"
         if awaits_chain(self.codes):

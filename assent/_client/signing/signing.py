@@ -24,7 +24,7 @@ from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.machine.step import Step
 from cluster.protocol.messages.kinds import Decision, SignerPart
 from cluster.protocol.requests.subject import Signed, Subject
-from policy.judging.tags import awaits_chain
+from policy.judging.tags import awaits_news
 from taproot import SignedTransaction
 
 __all__ = [
@@ -239,7 +239,7 @@ def _round_trip_error(view: SigningView, verdicts: Verdicts) -> Waiting:
 def _needs_a_round_trip(view: SigningView, verdicts: Verdicts) -> bool:
     """Return True if all reachable nodes have answered, and too few approve or they demand an air-gapped signer."""
     reachable = [node.verdict for node in view.nodes.values() if node.reach != "unreachable"]
-    if any(verdict is not None and awaits_chain(verdict.codes) for verdict in reachable):
+    if any(verdict is not None and awaits_news(verdict.codes) for verdict in reachable):
         return False
     approving = sum(verdict is not None and verdict.decision is Decision.APPROVE for verdict in reachable)
     still = verdicts.still_needed(view)

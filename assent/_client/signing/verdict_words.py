@@ -20,7 +20,7 @@ from cluster.protocol.requests.report_codes import (
     wait_in,
 )
 from cluster.protocol.requests.still_needed import StillNeeded, sentence
-from policy.judging.tags import awaits_chain
+from policy.judging.tags import NODE_BEHIND, awaits_chain
 from policy.profile.wording import remaining
 
 __all__ = ["clock_problem", "decided", "owners_advice", "status_of", "wait_left", "waits_for"]
@@ -37,6 +37,8 @@ def decided(decision: Decision, codes: Collection[str]) -> str:
     """Describe a node's decision in words, such as `approves` or `asks its owner`."""
     if decision is Decision.WAIT and awaits_chain(codes):
         return f"waits for {lacking_view(codes)}"
+    if decision is Decision.WAIT and NODE_BEHIND in codes:
+        return "waits until it has caught up"
     if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
         return _DECISIONS[Decision(decision)]
     is_theirs = not needs_owner(codes)
@@ -82,7 +84,9 @@ def waits_for(
         waits.append(("carry", carry_advice(request_id.hex())))
     if still.acts and still.acts[-1] in acts:  # the reasons follow the last act
         waits += [(still.acts[-1].kind, budget_text(used)) for used in still.budgets]
-    if CATCHING_UP in codes:
+    if NODE_BEHIND in codes:
+        waits.append(("catch_up", f"{name} must first learn what it missed while it was off or disconnected"))
+    elif CATCHING_UP in codes:
         text = f"the delay is over, but {name} must first learn whether anybody has cancelled the payment"
         waits.append(("catch_up", text))
     if still.delay_ends_ms and (delay_end_in(codes) or wait_in(codes)):

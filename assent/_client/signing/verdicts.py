@@ -51,7 +51,7 @@ from cluster.protocol.requests.report_codes import (
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
-from policy.judging.tags import ASK, ASK_NUMBER, awaits_chain
+from policy.judging.tags import ASK, ASK_NUMBER, awaits_news
 
 __all__ = [
     "LAPSED",
@@ -146,7 +146,7 @@ class Verdicts:
         # Any owner who is asked may approve, also one whom the fewest acts leave out.
         if {ASK, ASK_NUMBER, NEEDS_OWNER} & codes:
             after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
-        is_held = not all(awaits_chain(each) for _, each in self._deciding(_HOLDING))
+        is_held = not all(awaits_news(each) for _, each in self._deciding(_HOLDING))
         if view.open and (is_held or (self._still is not None and self._still.is_blocked)):
             after[:0] = self.approvals_missing(view)
         if view.open and self.have_answered() and (awaited := self.signers_awaited()):
@@ -264,7 +264,7 @@ class Verdicts:
         gap limit. With `is_early`, leave out a wait for oracles, which usually ends within seconds.
         Without it, advice on oracles that `events` has already given is cut short.
         """
-        given = [item for item in self._deciding(tuple(Decision)) if not (is_early and awaits_chain(item[1]))]
+        given = [item for item in self._deciding(tuple(Decision)) if not (is_early and awaits_news(item[1]))]
         remedies = REMEDIES | ({UNPROVEN: CLOCK_REMEDY} if self.wrong_clocks() else {})
         advice = []
         for code in (*remedies, *VIEW_REMEDIES):
@@ -366,7 +366,7 @@ class Verdicts:
             return ApprovalGiven(name) if name in self._held_up else NodeApproved(name)
         if decision is Decision.REFUSE:
             return NodeRefused(name, codes)
-        if not awaits_chain(codes):
+        if not awaits_news(codes):
             self._held_up.add(name)
         if self._still is not None and name not in self._still.names("owner") and has_judged(codes):
             return NodeHolds(name, status_of(node))
@@ -411,7 +411,7 @@ def _kinds_by_text(verdicts: Iterable[NodeVerdict]) -> dict[str, str]:
 
 def has_judged(codes: Collection[str]) -> bool:
     """Return False if a verdict with these codes only says that the node cannot judge the request yet."""
-    return UNPROVEN not in codes and not awaits_chain(codes)
+    return UNPROVEN not in codes and not awaits_news(codes)
 
 
 def last_answers(roster: Roster, view: SigningView) -> tuple[NodeVerdict, ...]:
@@ -441,7 +441,7 @@ def _may_sign_at_once(view: SigningView) -> bool:
         or (
             node.verdict is not None
             and node.verdict.decision is not Decision.APPROVE
-            and not awaits_chain(node.verdict.codes)
+            and not awaits_news(node.verdict.codes)
         )
         for node in view.nodes.values()
     )

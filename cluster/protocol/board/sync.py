@@ -62,6 +62,11 @@ class BoardSync(Part):
 
     # What a peer has.
 
+    @property
+    def peers(self) -> list[bytes]:
+        """The peers that have taken part in the exchange since this machine started."""
+        return list(self._runs)
+
     def mark(self) -> int:
         """Return a value for `lacks_stops` that stands for the stops which this machine has now."""
         return self._board.count

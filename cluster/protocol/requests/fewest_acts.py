@@ -38,7 +38,14 @@ from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
 from policy.budget.used_up import UsedUp
-from policy.judging.tags import ASK, ASK_DISTINCT, ASK_NUMBER, ASK_PEOPLE, OWNER_NO, awaits_chain
+from policy.judging.tags import (
+    ASK,
+    ASK_DISTINCT,
+    ASK_NUMBER,
+    ASK_PEOPLE,
+    OWNER_NO,
+    awaits_news,
+)
 from policy.quorum import NO_DEMANDS, Conditions, Seat
 from policy.verdict import Tally
 
@@ -179,7 +186,7 @@ def uncounted(roster: Roster, stances: Mapping[str, Stance]) -> frozenset[str]:
 
 
 def _has_judged(stance: Stance) -> bool:
-    is_ready = not awaits_chain(stance.codes) and UNPROVEN not in stance.codes
+    is_ready = not awaits_news(stance.codes) and UNPROVEN not in stance.codes
     return is_ready and stance.decision is not Decision.REFUSE
 
 

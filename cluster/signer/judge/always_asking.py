@@ -12,9 +12,9 @@ from cluster.signer.judge.policy_judge import PolicyJudge
 class AlwaysAskingJudge(PolicyJudge):
     """Asks the owner where the policy would approve. A phone's policy relies on that, wherever it is restored."""
 
-    def judge(self, subject: Subject, replies: Replies, now: Now) -> Judgement:
+    def judge_by_policy(self, subject: Subject, replies: Replies, now: Now) -> Judgement:
         """Evaluate the policy, but approve only what the owner has approved."""
-        judgement = super().judge(subject, replies, now)
+        judgement = super().judge_by_policy(subject, replies, now)
         if not judgement.approves or (replies.owner is not None and replies.owner.yes):
             return judgement
         return asking(judgement, "the policy allows this without approval, but this node has `always_ask`")

@@ -30,7 +30,7 @@ from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import NO_REPLIES
 from cluster.signer.judge.policy_judge import PolicyJudge
-from policy.judging.tags import awaits_chain
+from policy.judging.tags import awaits_news
 from policy.trying.simulate import Event
 from policy.verdict import Outcome
 
@@ -71,7 +71,7 @@ def history_of(
                         requests.append(_Request(message, entry.at_ms, judge.frozen(wallet.wallet_id)))
                 case JudgedRecord(request_id=request_id, decision=decision, codes=codes):
                     # With oracles, the first verdict often only waits for their answers.
-                    (waiting if awaits_chain(codes) else outcomes).setdefault(request_id, Outcome(decision))
+                    (waiting if awaits_news(codes) else outcomes).setdefault(request_id, Outcome(decision))
                 case SignedRecord(request_id=request_id) | PaymentBooked(request_id=request_id):
                     signed.add(request_id)
                 case PaymentsEnded(ends=ends):

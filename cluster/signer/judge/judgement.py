@@ -185,6 +185,8 @@ class Replies(Struct, frozen=True):
     """When the request expires, if the node has judged it before and it is still open."""
     may_ripen: bool = True
     """False while the node may have missed a reply, so that no delay may end."""
+    is_behind: bool = False
+    """True while the node may have missed a stop, so that it signs only what its owner has approved."""
 
 
 NO_REPLIES = Replies()

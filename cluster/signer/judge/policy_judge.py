@@ -76,8 +76,8 @@ from policy.judging.judge import judge
 from policy.judging.opening_hours import judge_open
 from policy.judging.rescuing import is_rescue
 from policy.profile.profile import Profile
+from policy.verdict import NOT_CAUGHT_UP, Outcome
 from policy.verdict import Judgement as PolicyJudgement
-from policy.verdict import Outcome
 from taproot import Network, OutPoint
 
 if TYPE_CHECKING:
@@ -88,6 +88,8 @@ _DUMMY_ID = b"\xff" * 32
 
 NO_RESCUE = "request-no-rescue"
 """The refusal code for a node's own request, unless the policy allows it as a rescue (emergency sweep)."""
+
+_BEHIND = f"{tags.NODE_BEHIND}: the policy allows this, but {NOT_CAUGHT_UP}"
 
 
 class PolicyJudge(Timekeeper):
@@ -221,6 +223,17 @@ class PolicyJudge(Timekeeper):
         return self.holds.why(wallet_id, None if self._clock is None else self._clock.now_ms)
 
     def judge(self, subject: Subject, replies: Replies, now: Now) -> Judgement:
+        """Judge a request by the policy. While the node is behind, an approval needs the owner's too, or waits."""
+        judgement = self.judge_by_policy(subject, replies, now)
+        has_owner = replies.owner is not None and replies.owner.yes
+        if not replies.is_behind or not judgement.approves or has_owner:
+            return judgement
+        wallet_id = subject.wallet.wallet_id
+        if _is_urgent(self.profiles.profile_for(wallet_id), subject, self.book_of(wallet_id)):
+            return judgement
+        return replace(judgement, decision=Decision.WAIT, codes=(tags.NODE_BEHIND,), reasons=(_BEHIND,))
+
+    def judge_by_policy(self, subject: Subject, replies: Replies, now: Now) -> Judgement:
         """Judge a request with the current policy, budgets and clock. A node without a profile refuses.
 
         The `policy` package works in wall time, so policy clock times are converted on the way in and out.

@@ -414,6 +414,7 @@ class Node(Handlers):
         self._verifier.check(opened.header, turn.now.wall_ms)
         if isinstance(opened.body, Hello) and opened.header.request_id == GREET_BACK:
             self._send_hello(sender, turn)  # it reads nothing before that
+            self._passer.restarted(sender)
             if not self._is_rescue_only(sender):
                 self.policies.heard.reconnected(turn)
             return None

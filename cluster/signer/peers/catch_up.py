@@ -1,4 +1,4 @@
-"""Decides whether a node may let a cooldown or delay end, which somebody may have cancelled while it was away.
+"""Decides whether a node is behind: it may have missed a stop, so no wait ends and it signs nothing unasked.
 
 After a start, a sleep or a lost connection, the node's `Hello` has a new request id. A coordinator repeats that id
 in its own `Hello` once the node has read all that it holds (`cluster.coordinator.catch_up`).
@@ -47,6 +47,8 @@ class CatchUp:
         self._query_id = tagged_hash("assent/catch-up", boot_id)
         self._connections: dict[bytes, _Connection] = {}
         self._unasked: set[bytes] = set()
+        self._lost: set[bytes] = set()
+        """The coordinators that have not been heard since their connection was lost."""
         self._last: Now | None = None
         self._is_caught_up = False
         self._awake_ms = 0
@@ -63,6 +65,14 @@ class CatchUp:
         if self._is_caught_up or self.is_offline or wait_ms == 0:
             return True
         return wait_ms is not None and self.is_cut_off and not self.left_ms(wait_ms)
+
+    @property
+    def awaited(self) -> list[bytes]:
+        """The coordinators that have yet to say that this node has every stop, while it is behind."""
+        if self.may_ripen():
+            return []
+        read = {key for key, link in self._connections.items() if link.is_read}
+        return [key for key in self._coordinators() if key not in read]
 
     @property
     def is_cut_off(self) -> bool:
@@ -112,8 +122,10 @@ class CatchUp:
     def _lose(self, coordinators: list[bytes]) -> None:
         for coordinator in coordinators:
             del self._connections[coordinator]
+        self._lost.update(coordinators)
         # An answer that was already on its way says nothing about the time since.
         self._query_id = tagged_hash("assent/catch-up", self._query_id)
+        self._unasked.update(key for key, link in self._connections.items() if not link.is_read)
         self._is_caught_up &= any(link.is_read for link in self._connections.values())
 
     def query_for(self, coordinator: bytes) -> bytes:
@@ -154,12 +166,17 @@ class CatchUp:
         link.heard_ms = now_ms
         if header.kind is Kind.HELLO:
             link.is_read |= header.request_id == self._query_id
+        if header.sender in self._lost and not link.is_read:  # the next greeting may be seconds away
+            self._unasked.add(header.sender)
+        self._lost.discard(header.sender)
         if self._is_caught_up:
             self._cut_off_ms = 0
         return is_new
 
     def tick(self, turn: Turn) -> bool:
         """Store how long this node has been behind. Return True if it has just caught up."""
+        if suspended := list(self._connections.keys() - self._coordinators()):
+            self._lose(suspended)
         if self._is_caught_up:
             return False
         if self._is_record_due():

@@ -58,6 +58,12 @@ class Desk(Protocol):
     ) -> tuple[SignedMessage, ...]:
         """Return the approvals of `least` or more nodes that meet each other's conditions, or ()."""
 
+    def stop_mark(self) -> int:
+        """Return a value for `awaits_stops` that stands for the stops which are waiting now."""
+
+    def awaits_stops(self, members: Iterable[bytes], least: int, mark: int, now: Now) -> bool:
+        """Return True while `least` members are online, but fewer have confirmed the stops before `mark`."""
+
     def is_sending(self, request_id: bytes) -> bool:
         """Return True if a payment has an open job that `mark_sending` was called for."""
 

@@ -102,9 +102,9 @@ class AskingJudge(PolicyJudge):
         profile = self.profiles.profile_for(subject.wallet.wallet_id)
         return profile is not None and is_rescue(profile, subject.spend)
 
-    def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
+    def judge_by_policy(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         """Evaluate the policy, but never approve a request until the owner has approved it and unlocked the share."""
-        judgement = super().judge(subject, words, now)
+        judgement = super().judge_by_policy(subject, words, now)
         is_approved = words.owner is not None and words.owner.yes
         is_contested = words.owner is not None and words.owner.is_contested and not self._is_rescue(subject)
         if not judgement.approves or (is_approved and self.vault.is_open and not is_contested):

@@ -55,7 +55,7 @@ from cluster.signer.node.requests.ticket import State, Ticket
 from cluster.signer.node.requests.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.signer.node.vault import Batch, Vault, nonces_of
 from cluster.signer.peers.heads import HeadHandler
-from policy.judging.tags import WAIT, awaits_chain
+from policy.judging.tags import NODE_BEHIND, WAIT, awaits_chain
 
 RENEW_BEFORE_MS = 2 * 60_000
 """An approval is renewed when less than this remains of its lifetime."""
@@ -493,9 +493,9 @@ class Verdicts:
                 self.judge_again(ticket, turn)  # for the reasons that the owner is shown
 
     def judge_delayed(self, turn: Turn) -> None:
-        """Judge the requests again that have a delay or a wait for other nodes, once this node has caught up."""
+        """Judge the requests again that wait for this node to catch up, for a delay or for other nodes."""
         for ticket in self._tickets.live():
-            if WAIT in ticket.judgement.codes or ticket.judgement.role_wait is not None:
+            if {WAIT, NODE_BEHIND} & set(ticket.judgement.codes) or ticket.judgement.role_wait is not None:
                 self.judge_after_votes(ticket, turn)
 
     def judge_after_votes(self, ticket: Ticket, turn: Turn) -> None:

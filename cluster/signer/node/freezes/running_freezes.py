@@ -31,6 +31,10 @@ class FreezePasser:
         assert isinstance(message.body, RunningFreezes)
         self._heard[message.header.sender] = verified_freezes(message.body.freezes, self._roster)
 
+    def restarted(self, coordinator: bytes) -> None:
+        """Send the list again to a coordinator that has started, before that tells others that they have caught up."""
+        self._sent.pop(coordinator, None)
+
     def tick(self, turn: Turn, coordinators: Iterable[bytes]) -> bool:
         """Apply what was heard, and send this node's own list if that is due. Return True if a freeze began."""
         head = turn.head

@@ -69,7 +69,7 @@ from cluster.signer.node.requests.signed_tags import SignedTags
 from cluster.signer.node.requests.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.signer.node.requests.waits import Waits
 from policy.judging.rescuing import is_rescue
-from policy.judging.tags import HOURS, awaits_chain
+from policy.judging.tags import HOURS, awaits_news
 
 if TYPE_CHECKING:
     from cluster.signer.node.requests.booked import BookedPayments
@@ -124,6 +124,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self._waits = Waits()
         self.may_ripen: Callable[[], bool] = lambda: False
         """The node's `CatchUp.may_ripen`."""
+        self.is_behind: Callable[[], bool] = lambda: not self.may_ripen()
         self._notified: dict[tuple[bytes, str], None] = {}
 
     def live(self) -> list[Ticket]:
@@ -226,7 +227,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         is_waiting = ticket.judged is not None and ticket.state is State.OPEN
         may_ripen = begun or ticket.judgement.has_ripened or self.may_ripen()
         open_until_ms = ticket.expires_at_ms if is_waiting else 0
-        return Replies(owner, people, wait, peers, refusals, open_until_ms, may_ripen)
+        return Replies(owner, people, wait, peers, refusals, open_until_ms, may_ripen, self.is_behind())
 
     def _has_rejected_since(self, spend_id: bytes, person: bytes) -> bool:
         """Return True if an approver's latest reply is a late or passed-on rejection, which `people` lacks."""
@@ -253,7 +254,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     def starts_waiting(self, ticket: Ticket) -> bool:
         """Return True if the judgement imposes a delay that has not started yet."""
         judgement = ticket.judgement
-        is_delayed = judgement.decision is Decision.WAIT and not awaits_chain(judgement.codes)
+        is_delayed = judgement.decision is Decision.WAIT and not awaits_news(judgement.codes)
         waits = (is_delayed and HOURS not in judgement.codes) or judgement.role_wait is not None
         return waits and self._waits.start_of(ticket.subject.spend_id, ticket) is None
 

@@ -72,12 +72,21 @@ class Judging:
             self._ledger.stop(pending, reason)
         if pending.stop or pending.ask_at_ms is None or context.now_ms < pending.ask_at_ms:
             return None
+        if code is None and self._awaits_stops(pending):
+            return None
         if code is None or self._desk.is_sending(pending.id):  # then only a restart has lost its verdicts
             return AskPayment(pending.request.signed)
         approvals = self._desk.approvals(pending.id, self._wallet.group.w, pending.refusers, context.turn.now)
         if not approvals:
             pending.refusers.clear()
         return AskPayment(pending.request.signed, approvals) if approvals else None
+
+    def _awaits_stops(self, pending: Pending) -> bool:
+        group = self._wallet.group
+        mark = self._desk.stop_mark() if pending.stop_mark is None else pending.stop_mark
+        is_held = self._desk.awaits_stops(group.members, group.w, mark, self._wallet.context.turn.now)
+        pending.stop_mark = mark if is_held else None
+        return is_held
 
     def _job_code(self, pending: Pending) -> str | None:
         code = self._desk.closing_code(pending.id)

@@ -44,6 +44,8 @@ class Pending:
     """When its present stage is given up, on the monotonic clock."""
     ask_at_ms: int | None = 0
     """When members may be asked about it next, or None while they are."""
+    stop_mark: int | None = None
+    """While its question to the members is held back, the stops that they must confirm first."""
     backoff: Backoff = field(default_factory=lambda: Backoff(longest_ms=LONGEST_PAUSE_MS))
     times_requested: int = 0
     """After its first repeat the client's pauses grow, so it is told of the approval without asking."""
