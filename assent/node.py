@@ -323,6 +323,10 @@ class Node(Process):
         """Return this node's pending policy changes, then those that other nodes announced."""
         return self._call(requests.ListChanges()).changes
 
+    def upgraded_changes(self) -> list[ChangeShown]:
+        """Return the node's policy changes that an upgrade has ended, until the owner proposes another."""
+        return self._call(requests.ListChanges()).upgraded
+
     def payees(self) -> list[PayeeProposed]:
         """Return the proposals to all nodes that are pending at this node, or wait for its owner."""
         return self._call(ListPayees()).payees

@@ -307,7 +307,7 @@ class _Link:
     def _is_loaded(self) -> bool:
         person = self.person
         has_payees = person.is_refused or person.payees.is_loaded(person.coordinator)
-        return person.is_loaded and person.changes.is_loaded and has_payees
+        return person.is_loaded and person.has_proposals and has_payees
 
     def _answer(self, decision: requests.Decide, *, is_proven: bool) -> Facts:
         if decision.yes and not is_proven:

@@ -26,9 +26,9 @@ def change_at_approver(person: Person, view: ChangeView, roster: Roster, wall_ms
     scope = None if terms.wallet_id == NO_WALLET else name
     facts = change_facts(terms, view.reading.diff, roster, wallet=scope, state=view.state)
     return replace(
-        facts if view.ended else with_demands(facts, view.reading.rule, terms, roster, wall_ms),
+        facts if view.ended else with_demands(facts, view.reading.rule, view, wall_ms),
         lines=list(view.lines(roster.name_of(terms.node))),
-        announced_until_ms=view.until_ms,
+        announced_until_ms=view.waits_until_ms,
         heard=view.heard,
         can=person.changes.rights(view),
         destinations=list(view.reading.destinations),

@@ -9,10 +9,11 @@ from itertools import islice
 from cluster.admin.dates import local_date
 from cluster.admin.news_requests import GetNews, News, NewsItem
 from cluster.admin.proposal_news import ended_policy, open_proposals, payee_item, policy_item, wallet_name
+from cluster.protocol.board.announced_changes import announcement
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.codec import header_of, stored_message
+from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ChangeProposed
+from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ChangeHeard, ChangeProposed
 from cluster.protocol.records.freezes import FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
 from cluster.protocol.records.log import NO_WALLET, Body, Record
@@ -20,7 +21,7 @@ from cluster.protocol.records.members import ProposalSeen, Resumed, Suspended
 from cluster.protocol.records.payees import PayeeStatement
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payee_proposals import PROPOSAL_KINDS
-from cluster.protocol.requests.policy_changes import Terms, terms_of
+from cluster.protocol.requests.policy_changes import Terms
 from cluster.signer.node.node import Node
 from policy.judging.tags import awaits_news
 
@@ -44,6 +45,7 @@ _KINDS = frozenset(
         "change-proposed",
         "change-lists",
         "change-heard",
+        "change-read",
         "change-ended",
         "payee-statement",
     }
@@ -85,11 +87,14 @@ def _logged(node: Node, record: Record, now: Now) -> NewsItem | None:
         case ProposalSeen():
             return _past_member_change(node, entry)
         case ChangeProposed():
-            digests = entry.base_digest, entry.digest
-            terms = Terms(record.wallet_id, node.me, *digests, entry.version, entry.since_ms, entry.nonce)
-            return policy_item(node, terms, entry.at_ms, now)
-        case ChangeAnnounced(letter=letter):
-            return policy_item(node, terms_of(stored_message(letter)), entry.at_ms, now)
+            return policy_item(node, Terms.of(record.wallet_id, node.me, entry), entry.at_ms, now)
+        case ChangeHeard():
+            announced = announcement(node.board, entry.change_id)
+            return None if announced is None else policy_item(node, announced.terms, entry.at_ms, now)
+        case ChangeAnnounced():
+            from assent_migrations.policy_messages import announced_in
+
+            return policy_item(node, announced_in(entry)[0], entry.at_ms, now)
         case ChangeEnded():
             return ended_policy(entry, wallet)
         case PayeeStatement(proposal_id=proposal_id, letter=letter):

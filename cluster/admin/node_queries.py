@@ -22,7 +22,7 @@ from cluster.admin.pending import (
     RequestShown,
     WalletProposed,
 )
-from cluster.admin.policies import change_texts, changes_shown, find_changes, policy_shown
+from cluster.admin.policies import change_texts, changes_shown, find_changes, policy_shown, upgraded_changes
 from cluster.admin.request_fields import Json
 from cluster.admin.verbs import Verb, query, with_sections
 from cluster.admin.windows import in_hex, left_out
@@ -70,7 +70,9 @@ class NodeQueries:
             requests.ListWallets: lambda _, now: replies.NodeWallets(self._wallets(now)),
             requests.ListGrants: lambda _, now: replies.GrantList(grants_facts(node, judge, now)),
             requests.ListPolicies: lambda _, now: replies.ActivePolicies(policy_shown(node)),
-            requests.ListChanges: lambda _, now: ChangeList(changes_shown(node, judge.budget_time(now))),
+            requests.ListChanges: lambda _, now: ChangeList(
+                changes_shown(node, judge.budget_time(now)), upgraded_changes(node)
+            ),
             requests.GetChangeTexts: lambda request, _: change_texts(node, request.id),
             requests.GetAddress: self._app_query,
             requests.ListSigned: self._app_query,

@@ -22,11 +22,10 @@ def cancel_lines(change: ChangeShown) -> Iterator[str]:
     node = one_line(change.node)
     if is_cancel_unconfirmed(change):
         yield f"you cancelled it, but {node} has not confirmed that yet; it does so once your answer reaches it"
+    elif change.cancelled_by:
+        yield f"{one_line(' and '.join(change.cancelled_by))} cancelled it, but {node} has not confirmed that yet"
     elif change.cancellers is None:
         return
-    elif not change.is_announced:
-        if change.state != ChangeState.CANCELLED:
-            yield f"{node} has not announced it lately, so it may have ended; look on that device"
     elif "cancel" not in (change.can or ()):
         yield f"this device cannot cancel it, because the policy of {node} does not allow that"
         yield f"to stop it: cancel it on {one_line(' or '.join(change.cancellers))}"

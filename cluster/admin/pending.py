@@ -232,8 +232,10 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     reply. A consent is refused until those, and the addresses in `payee_files_needed`, have been shown.
 
     Of another node's change, only its rule is known: it `needs` these consents, given or not, and its cooldown ends
-    at `earliest_ms` or later. `is_announced` is True while its node still announces it, and `cancellers` names
-    those who may cancel it.
+    at `earliest_ms` or later. `is_announced` is True until it ends or expires. `cancellers` names those who may
+    cancel it, and `cancelled_by` those who have. `heard` is True once its node has confirmed this device's reply.
+
+    `open_at` names the nodes whose part is open: the change's own, until that has ended it.
     """
 
     version: int | None = None
@@ -261,6 +263,8 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     cooldown_ms: int | None = None
     is_announced: bool = False
     cancellers: list[str] | None = None
+    cancelled_by: list[str] | None = None
+    open_at: list[str] | None = None
 
 
 class PayeeAtNode(Struct, frozen=True):
@@ -395,6 +399,7 @@ class OpenRequests(Struct, frozen=True, omit_defaults=True):
 
 
 class ChangeList(Struct, frozen=True):
-    """This node's pending policy changes, then those that other nodes announced."""
+    """This node's pending policy changes, then those of other nodes. An upgrade has ended those in `upgraded`."""
 
     changes: list[ChangeShown]
+    upgraded: list[ChangeShown] = []

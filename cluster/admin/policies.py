@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -16,23 +17,24 @@ from cluster.admin.replies import ChangeTexts, PayeeFiles
 from cluster.admin.requests import AskOracles, SetPolicy, SetShadow, Simulate
 from cluster.admin.status_replies import PolicyShown
 from cluster.errors import Refused, StateError, UsageError
+from cluster.protocol.board.announced_changes import Announced
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.consenters import may_send, roles_of
-from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms
+from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms, missing_consents
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.profiles import ProfileComparison, Texts, texts_of
 from cluster.signer.node.node import Node
-from cluster.signer.node.policies.own_changes import Pending
+from cluster.signer.node.policies.own_changes import Pending, ended_text
 from cluster.signer.node.policies.peer_changes import PeerChange
+from policy.comparing.diff import Diff, compare
 from policy.profile.payee_lists import PayeeLists, payees_digest, unpacked
 from policy.profile.wording import duration, remaining_of
 
 if TYPE_CHECKING:
     from cluster.protocol.requests.changed_destinations import ChangedDestinations
-    from policy.comparing.diff import Diff
     from policy.profile.change_rule import ChangeRule
     from policy.profile.oracles import OracleRule
 
@@ -47,6 +49,7 @@ __all__ = [
     "own_change",
     "policy_shown",
     "texts_in",
+    "upgraded_changes",
     "wallet_named",
     "weighed",
     "weighed_facts",
@@ -188,6 +191,21 @@ def find_changes(node: Node, prefix: str, now_ms: int) -> list[ChangeShown]:
     return [change for change in changes if change.id.startswith(prefix)]
 
 
+def upgraded_changes(node: Node) -> list[ChangeShown]:
+    """List this node's changes that an upgrade has ended, and that its owner has not proposed again."""
+    return [_upgraded_change(node, change) for change in node.policies.own.upgraded.values()]
+
+
+def _upgraded_change(node: Node, change: Pending) -> ChangeShown:
+    terms, state = change.terms, ChangeState.UPGRADED
+    lines = [ended_text(terms.id, state)]
+    with suppress(ValueError):  # a text no longer loads
+        diff = compare(*map(node.policies.profiles.read, (change.old, change.proposed)))
+        lines += (f"{edit.direction.value}: {edit.text}" for edit in diff.changes)
+    wallet, name = _wallet(node, terms.wallet_id), node.roster.name_of(node.me)
+    return ChangeShown(terms.id.hex(), wallet, state, own=True, node=name, lines=lines)
+
+
 def change_texts(node: Node, change_id: bytes) -> ChangeTexts:
     """Return the old and new profile text of a pending policy change. Raise StateError if the id is unknown."""
     heard = node.policies.heard.heard.get(change_id)
@@ -243,6 +261,7 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
         earliest_ms=pending.at_ms + standing.rule.cooldown_ms if handler.is_offline else None,
         end=policy_end(node, pending, standing, node.wall_ms),
         can=["consent", "cancel"] if is_asked else ["cancel"],
+        open_at=[node.roster.name_of(node.me)],
     )
 
 
@@ -271,7 +290,7 @@ def _heard_change(node: Node, heard: PeerChange) -> ChangeShown:
         parties = (party.identity for party in (*roster.nodes, *roster.people))
         allowed = (key for key in parties if key == terms.node or may_send(reading.rule, roster, key, False))
         facts = replace(
-            with_demands(facts, reading.rule, terms, roster, since_ms),
+            with_demands(facts, reading.rule, heard, since_ms),
             earliest_ms=since_ms + reading.rule.cooldown_ms,
             cooldown_ms=reading.rule.cooldown_ms,
             cancellers=list(map(roster.name_of, allowed)),
@@ -279,20 +298,29 @@ def _heard_change(node: Node, heard: PeerChange) -> ChangeShown:
     return replace(
         _with_destinations(facts, destinations),
         changes=_pending_differences(node, facts, terms.id),
-        is_announced=is_open and heard.until_ms >= node.wall_ms,
+        is_announced=is_open,
         lines=list(handler.lines(heard)),
-        announced_until_ms=heard.until_ms,
+        announced_until_ms=heard.waits_until_ms if is_open else None,
+        heard=heard.is_confirmed if is_open and heard.answered else None,
         can=handler.rights(heard),
     )
 
 
-def with_demands(
-    change: ChangeShown, rule: ChangeRule, terms: Terms, roster: Roster, seen_ms: int
-) -> ChangeShown:
-    """Add what another node's change needs. It was proposed by `seen_ms`, whatever its node claims."""
+def with_demands(change: ChangeShown, rule: ChangeRule, announced: Announced, seen_ms: int) -> ChangeShown:
+    """Add what another node's change needs, and the replies. It was proposed by `seen_ms`, whatever its node claims."""
+    terms, roster = announced.terms, announced.board.roster()
+    agreed = {terms.node, *announced.said(rule, yes=True)}
     owners = [f"the owner of {role}" for role in rule.nodes if role not in roles_of(roster, terms.node)]
     people = [f"{count} of the approvers of role {role}" for role, count in rule.people.groups]
-    return replace(change, needs=owners + people, earliest_ms=min(terms.since_ms, seen_ms) + rule.cooldown_ms)
+    return replace(
+        change,
+        needs=owners + people,
+        earliest_ms=min(terms.since_ms, seen_ms) + rule.cooldown_ms,
+        consents=sorted(map(roster.name_of, agreed)),
+        missing_consents=list(missing_consents(rule, roster, agreed)),
+        cancelled_by=sorted(map(roster.name_of, announced.said(rule, yes=False))) or None,
+        open_at=[roster.name_of(terms.node)],
+    )
 
 
 def _with_destinations(change: ChangeShown, destinations: ChangedDestinations | None) -> ChangeShown:

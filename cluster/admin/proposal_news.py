@@ -15,6 +15,7 @@ from cluster.protocol.requests.payee_proposals import UNCHANGED
 from cluster.protocol.requests.payee_words import REASONS, headline, missing_at
 from cluster.protocol.requests.policy_changes import Terms
 from cluster.signer.node.node import Node
+from cluster.signer.node.policies.own_changes import ENDED_BY_ITSELF
 
 __all__ = ["ended_policy", "open_proposals", "payee_item", "policy_item", "wallet_name"]
 
@@ -46,7 +47,7 @@ def _open_policies(node: Node, now: Now) -> Iterator[NewsItem]:
         standing = own.standing(pending, node.judge.budget_time(now))
         yield _open_policy(node, pending.terms, pending.at_ms, now.wall_ms + standing.wait_ms)
     for change in heard.heard.values():
-        if not change.over and change.until_ms >= now.wall_ms:
+        if not change.over:
             since_ms = min(max(change.terms.since_ms, change.change.counts_from_ms), change.heard_at_ms)
             try:
                 due_ms = since_ms + heard.reading(change).rule.cooldown_ms
@@ -74,6 +75,8 @@ def ended_policy(end: ChangeEnded, wallet: str | None) -> NewsItem | None:
     if end.code == ChangeState.IN_FORCE:
         return None
     missed = f"The looser policy {end.change_id.hex()[:16]} does not take effect ({end.code})."
+    if end.code in ENDED_BY_ITSELF:
+        missed += " Its owner must propose it again."
     return NewsItem("policy-change", end.change_id.hex(), wallet, 0, "", state="dropped", missed_text=missed)
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.keygens import Stage
+from cluster.protocol.board.announced_changes import announcements
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Answer
@@ -25,6 +26,9 @@ PEOPLE = frozenset({ASK_PEOPLE, ASK_DISTINCT})
 MOST = 256
 """The maximum number of open requests to examine, oldest first. The limit keeps this once-a-second scan cheap."""
 
+MAX_CHANGES = 8
+"""The most policy changes of one node for which anybody is notified."""
+
 OVERRULED_MS = 5 * 60_000
 """How long those who refused a payment that was signed all the same are listed, so that they are notified once."""
 
@@ -34,7 +38,7 @@ _OVERRULED = b"overruled"
 def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[bytes]]:
     """Map each pending request, proposed wallet and change of policy or members to those who have yet to reply."""
     persons = frozenset(person.identity for person in coordinator.roster.people)
-    pending = {**coordinator.policies.awaited(now), **coordinator.payees.awaited(now.wall_ms)}
+    pending = {**dict(_policy_changes(coordinator, now)), **coordinator.payees.awaited(now.wall_ms)}
     for keygen in coordinator.keygen.makings.values():
         if keygen.stage == Stage.PROPOSED and keygen.expires_at_ms > now.wall_ms:
             members = frozenset(member.identity for member in keygen.charter.members)
@@ -69,6 +73,16 @@ def peer_verdicts(coordinator: Coordinator, node: bytes) -> list[SignedMessage]:
     """Return the verdicts that other nodes gave on the open requests for which `node` has also given a verdict."""
     jobs = [job for job in islice(coordinator.signing.jobs.open(), MOST) if node in job.verdicts]
     return [signed for job in jobs for other, (_, signed) in job.verdicts.items() if other != node]
+
+
+def _policy_changes(coordinator: Coordinator, now: Now) -> Iterator[tuple[bytes, frozenset[bytes]]]:
+    """Yield the id of each looser policy that waits, with the nodes and approvers who have not replied."""
+    roster = coordinator.roster
+    everybody = frozenset(entry.identity for entry in (*roster.nodes, *roster.people))
+    for node in roster.nodes:
+        for change in announcements(coordinator.board, node.identity, now.wall_ms)[-MAX_CHANGES:]:
+            if not change.ends:
+                yield change.terms.id, everybody - {node.identity} - change.repliers()
 
 
 def _voting_nodes(roster_store: RosterStore) -> set[bytes]:

@@ -1,6 +1,6 @@
 """Tells a node that was away when it has confirmed every stop that this coordinator holds for it.
 
-The node asks by the request id of its `Hello` or `CatchUpQuery`, and is behind until a `Hello` repeats that id
+The node asks by the request id of its `Hello`, and is behind until a `Hello` repeats that id
 (`cluster.signer.peers.catch_up`).
 """
 
@@ -54,7 +54,7 @@ class CatchUpHandler:
             self._queries.clear()
 
     def greeted(self, hello: Header, turn: Turn) -> bytes:
-        """Take a node's `Hello` or `CatchUpQuery`, and return the request id for the reply."""
+        """Take a node's `Hello`, and return the request id for the reply."""
         node = hello.sender
         query = self._queries.pop(node, None)
         if hello.request_id == NO_ID:

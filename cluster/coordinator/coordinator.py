@@ -22,7 +22,6 @@ from cluster.coordinator.mailbox import Mailbox
 from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.payments import PaymentDesk
 from cluster.coordinator.people import PeopleHandler
-from cluster.coordinator.policies import PolicyForwarder
 from cluster.coordinator.postponed import Postponed
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.queries import QueryHandler
@@ -64,7 +63,7 @@ from cluster.protocol.messages.codec import (
     open_message,
 )
 from cluster.protocol.messages.device_notes import Device
-from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID, CatchUpQuery
+from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID
 from cluster.protocol.messages.kinds import (
     DRILL_KINDS,
     KEYGEN_KINDS,
@@ -88,7 +87,6 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.scheme_table import SCHEMES
 
 _HELD_KINDS = [kind for kind in Kind if Kind.HELD_LIST <= kind <= Kind.HELD_FINAL]
-_POLICY_KINDS = (Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT)
 _SESSION_KINDS = (
     Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW, Kind.EARLIER_REQUEST,
 )  # fmt: skip
@@ -98,7 +96,7 @@ _SERVICE_KINDS = (Kind.SERVICE_OFFER, Kind.SERVICE_REPLY)
 
 _USUALLY_OFF = (Device.PHONE, Device.AIR_GAPPED)
 
-_LATE = (Kind.HELLO, Kind.CATCH_UP, Kind.HEARTBEAT)
+_LATE = (Kind.HELLO, Kind.HEARTBEAT)
 """Message kinds accepted even when expired, so that a peer with a slow clock learns our time and can be reported."""
 
 
@@ -133,7 +131,6 @@ class Coordinator:
         self.air_gapped = self.presence.air_gapped
         """The nodes that are known to answer by files, and so take days."""
         mailbox = Mailbox()
-        self.policies = PolicyForwarder(roster, mailbox, self.presence)
         self._freezes = FreezeForwarder(roster, mailbox, self.keygen.wallets)
         self.running_freezes = FreezeKeeper(roster, self.members)
         self._freeze_bridge = FreezeBridge(self._freezes, self.running_freezes)
@@ -154,7 +151,6 @@ class Coordinator:
             self.keygen,
             self.signing,
             self.people,
-            self.policies,
             self.heads,
             self._rebuilding,
         )
@@ -193,7 +189,6 @@ class Coordinator:
     def _backlogs(self) -> tuple[Callable[[bytes], bool], ...]:
         """Return, for each kind of cancellation, a function that says whether a node has yet to read some."""
         return (
-            self.policies.has_backlog,
             self.payees.has_backlog,
             self.people.has_backlog,
             self.rejections.has_backlog,
@@ -206,14 +201,12 @@ class Coordinator:
         return node in self.air_gapped or (noted is not None and noted.note.device in _USUALLY_OFF)
 
     def _resend(self, node: bytes, turn: Turn) -> None:
-        self.policies.remind(node, turn)
         self.people.reconnected(node)
 
     def _route(self) -> None:
         """Give each kind of message that the core reads its handler."""
         route, roster = self.parts.route, self.roster
         route([Kind.HELLO], self._hello)
-        route([Kind.CATCH_UP], self._catch_up_query)
         route([Kind.REQUEST], self._request_signature)
         route([Kind.COSIGNED], self._cosigned)
         route(_SESSION_KINDS, self.signing.answers.receive)
@@ -226,7 +219,6 @@ class Coordinator:
         route([Kind.PERSON_RECEIPT], self.people.receipt)
         route(DRILL_KINDS, self._drills.receive)
         route([Kind.WALLET_RELAY], self.wallet_requests.carry)
-        route(_POLICY_KINDS, self.policies.carry)
         route([Kind.FREEZE, Kind.FREEZE_RECEIPT], self._freezes.carry)
         route([Kind.RUNNING_FREEZES], self.running_freezes.receive)
         route([Kind.CLOCK_ASK, Kind.CLOCK_SAID], ClockForwarder(roster).carry)
@@ -297,7 +289,6 @@ class Coordinator:
                     lambda entry, wallet_id: (
                         jobs.needs(entry)
                         and self.board.needs(entry)
-                        and self.policies.needs(entry, now.wall_ms)
                         and self.roster_store.needs(entry)
                         and self.desk.records.needs(entry, wallet_id)
                         and self.parts.needs(entry, wallet_id)
@@ -317,7 +308,6 @@ class Coordinator:
         self._activity.apply(entry)
         self.signing.jobs.apply(entry, wallet_id)
         self.people.apply(entry)
-        self.policies.apply(entry)
         self.roster_store.apply(entry)
         self._lies.apply(entry)
         self.desk.records.apply(entry, wallet_id)
@@ -420,7 +410,6 @@ class Coordinator:
             self.people.reconnected(sender)
             self.keygen.reconnected(sender)
         if (started or was_away) and role == "node":
-            self.policies.greeted(sender, turn)
             self.running_freezes.greeted(sender)
         self.presence.receive_clock(opened, turn.now.wall_ms)
         self.dispatch(opened, turn)
@@ -453,7 +442,7 @@ class Coordinator:
         self._rest.disturb()
         # Any message may be its first after a sleep, and it deals as soon as it gets the links that it lacks.
         self.running_freezes.send_to(header.sender, turn)
-        if header.kind in {Kind.HELLO, Kind.CATCH_UP}:
+        if header.kind is Kind.HELLO:
             query_id = self._catch_up.greeted_by_leaving(header, self.members, turn.now.monotonic_ms)
             self._greet(header.sender, turn, query_id)
         elif header.kind is Kind.MEMBERS:
@@ -501,12 +490,6 @@ class Coordinator:
             raise BadMessage("roster-mismatch", "the sender uses a different roster")
         if was_greeted and self.roster.role_of(sender) == "node":
             self._rebuilding.remind(sender, hello, turn)
-
-    def _catch_up_query(self, message: Message, turn: Turn) -> None:
-        assert isinstance(message.body, CatchUpQuery)
-        self.presence.note_pending(message.header.sender, message.body)
-        if (query_id := self._catch_up.greeted(message.header, turn)) != NO_ID:
-            self._greet(message.header.sender, turn, query_id)
 
     def _greet(self, peer: bytes, turn: Turn, request_id: bytes = NO_ID) -> None:
         hello = Hello(

@@ -1,6 +1,6 @@
 """Keeps messages for delivery to offline nodes, and tracks which nodes have confirmed receiving each message.
 
-It keeps each sender's latest reply to a request, consent to a policy change, and freeze of a wallet.
+It keeps each sender's latest reply to a request, and freeze of a wallet.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class Mail:
 
 
 class Mailbox:
-    """Messages indexed by kind, then by subject id (a request, policy change or wallet), then by sender."""
+    """Messages indexed by kind, then by subject id (a request or wallet), then by sender."""
 
     def __init__(self) -> None:
         self._mail: dict[Kind, dict[bytes, dict[bytes, Mail]]] = {}

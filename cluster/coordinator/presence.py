@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.hello import RESTART_EVERY_MS, CatchUpQuery
+from cluster.protocol.messages.hello import RESTART_EVERY_MS
 from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Heartbeat, Hello, SignedMessage
 from cluster.protocol.roster.roster import Roster
 
@@ -25,7 +25,6 @@ class _Seen:
     boot_id: bytes
     hello: Hello | None
     mismatch: str
-    pending: CatchUpQuery | None = None
 
 
 class Presence:
@@ -73,7 +72,6 @@ class Presence:
         """Store a peer's `Hello`. Return a description of any version mismatch, naming both versions, or ""."""
         seen = self._seen[who]
         seen.hello = hello
-        seen.pending = CatchUpQuery()
         seen.mismatch = ""
         if hello.protocol != PROTOCOL_VERSION:
             seen.mismatch = (
@@ -93,15 +91,6 @@ class Presence:
     def is_connected(self, who: bytes) -> bool:
         """Return True if the peer has greeted since it started. An air-gapped signer never does."""
         return self.hello(who) is not None and self.has_greeted(who)
-
-    def note_pending(self, node: bytes, query: CatchUpQuery) -> None:
-        """Keep a node's lists until its next `Hello`."""
-        self._seen[node].pending = query
-
-    def pending(self, node: bytes) -> CatchUpQuery | None:
-        """Return what a node has listed as pending, or None if it has not greeted since it started."""
-        seen = self._seen.get(node)
-        return seen.pending if seen is not None else None
 
     def boot_id(self, who: bytes) -> bytes:
         """Return the id of the present run of a peer that has been heard."""

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.people import PeopleHandler
-from cluster.coordinator.policies import PolicyForwarder
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.rebuilding import RebuildingHandler
 from cluster.coordinator.relays import HeadForwarder
@@ -27,7 +26,6 @@ class QueryHandler:
     _keygen: KeygenHandler
     _signing: SigningHandler
     _people: PeopleHandler
-    _policies: PolicyForwarder
     _heads: HeadForwarder
     _rebuilding: RebuildingHandler
 
@@ -37,11 +35,11 @@ class QueryHandler:
         by_role.get(role, self._viewer_query)(message, turn)
 
     def _approver_query(self, message: Message, turn: Turn) -> None:
-        """Answer an approver's query about policy changes, requests, wallets or which nodes are online."""
+        """Answer an approver's query about requests, wallets or which nodes are online."""
         assert isinstance(message.body, StatusQuery)
         if message.body.want == "nodes" and message.header.request_id == NO_ID:
             self._client_query(message, turn)
-        elif not self._policies.query(message, turn):
+        else:
             self._people.query(message, turn)
 
     def _viewer_query(self, message: Message, turn: Turn) -> None:

@@ -9,7 +9,6 @@ from cluster.protocol.machine.restoring import replaying
 from cluster.protocol.members.roster_store import later_roster
 from cluster.protocol.messages.codec import decode, open_inner
 from cluster.protocol.messages.kinds import ApproverReply, Kind
-from cluster.protocol.records.changes import ChangeAnswered
 from cluster.protocol.records.journal import ApproverReplyRecord, WalletRecord
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.table import read
@@ -27,14 +26,12 @@ class ApproverRecords:
     Attributes:
         wallets: the wallets by id, without their used address indexes.
         said_ms: the time of the latest reply to each spend, by spend id. The next reply must be later.
-        answers: consent (True) or cancellation (False) of each policy change, by change id.
         approved: the ids of the approved spends.
         payees: the proposed payees that it made or answered, and those fetched since the start.
     """
 
     wallets: dict[bytes, Wallet] = field(default_factory=dict)
     said_ms: dict[bytes, int] = field(default_factory=dict)
-    answers: dict[bytes, bool] = field(default_factory=dict)
     approved: set[bytes] = field(default_factory=set)
     payees: PayeeBook = field(default_factory=PayeeBook, compare=False)
 
@@ -66,7 +63,5 @@ class ApproverRecords:
                 assert isinstance(body, ApproverReply)
                 self.said_ms[body.spend_id] = max(self.said_ms.get(body.spend_id, 0), body.said_at_ms)
                 self.approved |= {body.spend_id} if body.yes else set()
-            case ChangeAnswered(change_id=change_id, yes=yes):
-                self.answers[change_id] = yes
             case _:
                 pass

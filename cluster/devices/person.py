@@ -34,13 +34,11 @@ from cluster.protocol.messages.kinds import (
     NO_ID,
     ApproverReply,
     Busy,
-    ChangeList,
     FreezeRelay,
     Hello,
     Kind,
     OpenList,
     OpenRequest,
-    PolicyRelay,
     Propose,
     SignedMessage,
     Status,
@@ -102,9 +100,7 @@ class Person(Device):
         self.unread: dict[bytes, str] = {}
         self.wanted: set[bytes] | None = None
         self._ahead_ms: dict[bytes, int] = {}
-        self.changes = PolicyChangeViews(
-            self.roster, self._message_signer.public, self._turning, read_texts, book.answers
-        )
+        self.changes = PolicyChangeViews(self.board, read_texts)
         self.freezes = FreezeRequests(self.roster, self._message_signer.public, self._turning)
         self.nodes: dict[bytes, NodeView] = {}
         self._calls: dict[bytes, ServiceCall] = {}
@@ -155,23 +151,16 @@ class Person(Device):
         )
         return self._for_admitted(replace(step, send=(*step.send, *replies)))
 
-    def refresh_changes(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
-        """Refresh the list of announced policy changes and fetch those with ids in `wanted`, or all if it is None."""
-        turn = self._turn(now, entropy)
-        self.changes.look(wanted, turn)
-        return self._end(turn)
-
     def poll_proposals(self, now: Now, entropy: bytes) -> Step:
-        """Ask for news of the proposed payees and policy changes, for a screen that stays open."""
+        """Ask for news of the proposed payees, for a screen that stays open."""
         turn = self._turn(now, entropy)
         self.payees.look()
-        self.changes.poll(turn)
         return self._end(turn)
 
     def answer_change(
         self, change_id: bytes, yes: bool, now: Now, entropy: bytes, payees: PayeeLists = ()
     ) -> Step:
-        """Consent to or cancel a fetched policy change. Raise ValueError if that is not allowed or is too late."""
+        """Consent to or cancel a policy change. Raise ValueError if that is not allowed or is too late."""
         turn = self._turn(now, entropy)
         self.changes.says(change_id, yes, turn, payees)
         return self._end(turn)
@@ -271,6 +260,11 @@ class Person(Device):
         return self.listed is not None and not self._missing_wallets() and not self._missing_requests()
 
     @property
+    def has_proposals(self) -> bool:
+        """True once the current coordinator has sent all its statements, and so every proposal."""
+        return self.board_sync.has_sent_all(self.coordinator)
+
+    @property
     def clock_differs_ms(self) -> int:
         """How many ms this machine's clock is ahead of the coordinators' clocks. The smallest difference is
         used, because some coordinators may lie about the time.
@@ -285,6 +279,10 @@ class Person(Device):
         return self._end(turn)
 
     # Internals.
+
+    def _turn(self, now: Now, entropy: bytes) -> Turn:
+        self.changes.wall_ms = now.wall_ms
+        return super()._turn(now, entropy)
 
     def _follow_shares(self) -> None:
         self.book.follow(self.roster)
@@ -307,7 +305,6 @@ class Person(Device):
     def _reconnected(self) -> None:
         self._undelivered.reset()
         self._delivered.reset()
-        self.changes.reconnected()
         for backoff in self._fetches.values():
             backoff.reset()
 
@@ -328,7 +325,6 @@ class Person(Device):
     def _repeat(self, turn: Turn) -> list[Outgoing]:
         """Retry pending queries. Return the approvals and rejections that no node has confirmed, for resending."""
         self._fetch(turn)
-        self.changes.ask(turn)
         self.freezes.ask(turn)
         self._ask_for_policies(turn)
         again = []
@@ -417,12 +413,9 @@ class Person(Device):
                     self.policy_search.receive(message)
             case FreezeRelay() as relay:
                 self.freezes.receive(relay)
-            case PolicyRelay() as relay:
-                self.changes.receive(relay, turn.now.wall_ms)
             case _ if sender == self.coordinator:  # lists and requests are read only from the current one
                 self._receive_fetched(message, turn)
         self._fetch(turn)
-        self.changes.ask(turn)
 
     def _receive_fetched(self, message: Message, turn: Turn) -> None:
         request_id = message.header.request_id
@@ -433,10 +426,6 @@ class Person(Device):
                 self._receive_wallet(message.header.wallet_id, shown, turn)
             case Propose(request=request):
                 self._receive_request(request_id, request)
-            case ChangeList() as found:
-                self.changes.receive_list(found)
-            case Status(state=StatusState.REJECTED, codes=codes) if self.changes.asked_for(request_id):
-                self.changes.receive_unknown(request_id, next(iter(codes), "rejected"))
             case Status() as status:
                 if status.state == StatusState.REJECTED and request_id in {
                     e.request_id for e in self.listed or ()

@@ -116,7 +116,7 @@ def test_a_frozen_wallet_pays_nothing(company, payment):
 
 def test_changes_wait_for_the_rest_of_their_cooldown(company):
     company.let_pass(hours=40)
-    assert "pending" in states_of_changes(company, "shop")
+    assert "pending" not in states_of_changes(company, "shop")
     for node in NODES:
         assert company.policy_of(node) == (company.root / f"{node}.policy.yaml").read_text()
 
@@ -124,7 +124,6 @@ def test_changes_wait_for_the_rest_of_their_cooldown(company):
 def test_changes_take_effect_unless_they_were_vetoed(company):
     company.let_pass(hours=9)
     payees = company.facts["payees"]
-    eventually(lambda: "sent: 0.3btc" in company.policy_of("shop"), pause_s=0.5)
     for node in ("home", "office"):
         for text in (payees["acme"], "sent_up_to: 3_000_000sat"):
             eventually(lambda node=node, text=text: text in company.policy_of(node), pause_s=0.5)
@@ -133,6 +132,17 @@ def test_changes_take_effect_unless_they_were_vetoed(company):
     assert "pending" not in states_of_changes(company, "office")
     assert "sent: 0.2btc" in company.policy_of("office")
     assert not any(payees["vetoed"] in company.policy_of(node) for node in NODES)
+
+
+def test_a_pending_policy_has_ended_and_its_owner_is_told(company):
+    [ended] = company.told("shop", "policy", "changes")["upgraded"]
+    assert ended["state"] == "upgraded" and ended["lines"][1].startswith("looser: `limits.amount.sent`")
+    assert "sent: 0.2btc" in company.policy_of("shop")
+    assert "upgraded" not in company.told("office", "policy", "changes")
+    states = {
+        change["node"]: change["state"] for change in company.told("home", "policy", "changes")["changes"]
+    }
+    assert states == {"office": "cancelled", "shop": "upgraded"}
 
 
 def test_only_the_freeze_of_another_node_ends_by_itself(company):

@@ -7,13 +7,16 @@ from worlds.policed import PolicedWorld
 from worlds.world import TestIdentity
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.board import NoBody, Statement, StatementKind
+from cluster.protocol.messages.codec import MessageSigner, encode
 from cluster.protocol.messages.hello import RELEASE_ID
-from cluster.protocol.messages.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage
 from cluster.protocol.messages.kinds import Body as MessageBody
 from cluster.protocol.records.journal import ComplaintRecord
-from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.log import NO_WALLET, Body, Head
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.policy_changes import Terms
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from cluster.signer.node.policies.own_changes import Pending
 from cluster.signer.node.policies.peer_changes import PeerChange
@@ -145,12 +148,33 @@ class ChangingWorld(PolicedWorld):
             expires_at_ms=self.now.wall_ms + 60_000,
         )
 
-    def consent(
-        self, author: TestIdentity, change_id: bytes, yes: bool = True, *, node: str = "node0"
-    ) -> SignedMessage:
-        """Return a signed consent to, or rejection of, any change id."""
-        body = PolicyConsent(self.seats[node].identity.public, change_id, yes)
-        return self.letter(author, Kind.POLICY_CONSENT, body)
+    def statement(self, author, kind, subject, body=NoBody(), *, wallet_id=NO_ID):  # noqa: B008
+        """Return an arbitrary statement signed by the member called `author`."""
+        identity, now_ms = self.seats[author].identity, self.now.wall_ms
+        dates = now_ms, now_ms + 30 * 24 * HOUR_MS
+        signer = MessageSigner(identity, self.roster.cluster_id, bytes(16))
+        about = self.roster.cluster_id, wallet_id, identity.public, kind, subject
+        turn = Turn(self.now, self.entropy(), Head(), signer)
+        return turn.sign_statement(Statement(*about, encode(body), *dates, (), self.entropy()[:16]))
+
+    def proposal(self, author, change, *, wallet_id=NO_ID):
+        """Return the proposal of any change."""
+        change_id = Terms.of(wallet_id, self.seats[author].identity.public, change).id
+        kind = StatementKind.POLICY_PROPOSAL
+        return ChangingWorld.statement(self, author, kind, change_id, change, wallet_id=wallet_id)
+
+    def consent(self, author, change_id, yes=True):
+        """Return a consent to, or cancellation of, any change id."""
+        kind = StatementKind.CONSENT if yes else StatementKind.CANCELLATION
+        return ChangingWorld.statement(self, author, kind, change_id)
+
+    def carry(self, name, *statements):
+        """Give a machine statements as a peer would, whoever signed them, and run the resulting events."""
+        machine = self.seats[name].machine
+        turn = machine._turn(self.now, self.entropy())
+        machine.board.take(statements, turn)
+        self.perform(name, machine._end(turn))
+        self.run(ms=100)
 
     def hand_over(self, name: str, author: TestIdentity, message: SignedMessage) -> None:
         """Deliver a message as if it came over its author's connection, and run the resulting events."""
@@ -160,12 +184,6 @@ class ChangingWorld(PolicedWorld):
         step = machine.receive(author.public, message.letter, message.signature, self.now, self.entropy())
         self.perform(name, step)
         self.run(ms=100)
-
-    def relay(self, name: str, message: SignedMessage) -> None:
-        """Make the coordinator relay a consent to a node, regardless of who signed it."""
-        coord = self.identity("coord")
-        body = PolicyRelay(int(Kind.POLICY_CONSENT), message)
-        self.hand_over(name, coord, self.letter(coord, Kind.POLICY_RELAY, body, to=name))
 
     def identity(self, name: str) -> TestIdentity:
         return self.seats[name].identity

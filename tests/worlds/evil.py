@@ -34,7 +34,7 @@ from cluster.signer.node.owner_commands import Answer
 from policy.judging.tags import WAIT
 
 HELD = {Kind.HELD_LIST, Kind.HELD_WORD, Kind.HELD_PARTS}
-UNASKED = {Kind.BOARD, Kind.HELLO, Kind.CATCH_UP, Kind.CLOCK_ASK, Kind.HEARTBEAT, Kind.HEAD_ASK, *HELD}
+UNASKED = {Kind.BOARD, Kind.HELLO, Kind.CLOCK_ASK, Kind.HEARTBEAT, Kind.HEAD_ASK, *HELD}
 """The message kinds that nodes send unprompted."""
 
 

@@ -69,7 +69,6 @@ def outliving(coordinator: Coordinator, wall_ms: int) -> dict[str, Any]:
             for request_id, words in coordinator.people._replies.items()
             if request_id in alive and jobs._item(request_id).state == "open"
         },
-        "vetoes": dict(coordinator.policies._vetoes),
         "head": coordinator.head,
     }
 

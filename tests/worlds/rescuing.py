@@ -189,7 +189,6 @@ def said_by(world: RescueWorld, gatherer: str, node: str, kind: Kind, body: obje
 def kinds(step: Step) -> set[Kind]:
     return {Kind(msgpack.decode(out.letter)[0][1]) for out in step.send} - {
         Kind.HELLO,
-        Kind.CATCH_UP,
         Kind.CLOCK_ASK,
         Kind.HELD_LIST,
         Kind.HEARTBEAT,

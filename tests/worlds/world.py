@@ -575,7 +575,7 @@ class World:
     def answer_change(self, name: str, change_id: bytes, yes: bool) -> None:
         """Make an approver fetch a policy change and consent to it or cancel it."""
         person = self.person(name)
-        self.perform(name, person.refresh_changes(None, self.now, self.entropy()))
+        self.perform(name, person.look(set(), self.now, self.entropy()))
         if not self.run(lambda: change_id in person.changes.views):
             raise AssertionError(f"{name} cannot read it: {person.trouble} {person.changes.unread}")
         self.perform(name, person.answer_change(change_id, yes, self.now, self.entropy()))

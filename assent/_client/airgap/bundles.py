@@ -188,7 +188,7 @@ def import_answer(
     drill = _check_drill(relay, header.sender, answer.drilled, progress) if answer.drilled else {}
     has_members = bool(answer.links or answer.statements)
     reply = _deliver(relay, message, may_change_roster=has_members)
-    for event in policy_news(messages, relay):
+    for event in policy_news(header.sender, answer.board, relay):
         progress(event)
     if reply.outcome is Outcome.FINAL:
         return ImportedAnswer(signer, drill, _signed(header, reply.transaction))
@@ -273,7 +273,7 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
         statements = (
             carried_statements(bundle.coin_statements, reply.nodes[1:], roster) if were_sought else None
         )
-        cooldowns = carried_cooldowns(header, bundle, messages, relay)
+        cooldowns = carried_cooldowns(header, bundle, relay)
     if (
         not header.request_id.hex().startswith(request.request or NO_ID.hex())
         or bundle.drill != request.drill

@@ -5,6 +5,7 @@ This is for display only. The signer computes the age itself, from the same sign
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import ClassVar, Literal
@@ -17,19 +18,14 @@ from cluster.admin.end_words import end_date
 from cluster.admin.pending import ChangeShown
 from cluster.errors import ClusterError
 from cluster.features.airgap.protocol.bundles import read_reserved
-from cluster.protocol.messages.codec import Message, header_of, open_inner
+from cluster.protocol.board.statements import parse
+from cluster.protocol.messages.board import SignedStatement, StatementKind
+from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.kinds import (
     Header,
-    Kind,
-    PolicyChange,
-    PolicyConsent,
-    PolicyEnded,
-    PolicyRelay,
 )
 from cluster.protocol.messages.offline import Bundle, ChangeSeen
 from cluster.protocol.messages.states import ChangeState
-from cluster.protocol.requests.consenters import roles_of
-from cluster.protocol.requests.policy_changes import terms_of
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.peers.ages import witnessed_age
 from policy.profile.wording import elapsed, remaining
@@ -74,7 +70,7 @@ class Cooldown(Struct, frozen=True):
         state: `unknown` if this device has no node that knows the cooldown.
         counted_ms: how long each reporting node has known the change, by its name.
         left_ms: what remains of the cooldown at the bundle's date, which is until `until_ms`.
-        needs: the consents that its policy demands, and that no node's report has.
+        needs: the consents that its policy demands, and that this device's node has not seen.
     """
 
     id: str
@@ -106,26 +102,28 @@ class Cooldown(Struct, frozen=True):
             yield f"before you go, make sure that it has the consent of {' and '.join(self.needs)}"
 
 
-def policy_news(answer: Sequence[Message], relay: Relay) -> Iterator[Event]:
-    """Yield what the owner must know about the changes that a signer's delivered answer announces or cancels."""
-    roster, me = relay.roster, relay.roster_store.me
-    for reply in (message.body for message in answer):
-        if isinstance(reply, PolicyConsent) and not reply.yes:
-            known: Sequence[ChangeShown] = ()
-            with suppress(ClusterError):  # an answer that completes a link restarts the node
-                known = relay.changes(reply.change_id.hex()) if relay.changes else ()
-            is_late = any(change.state == ChangeState.IN_FORCE for change in known)
-            yield CancellationCarried(roster.name_of(reply.node), is_late)
-    ended = {message.body.change_id for message in answer if isinstance(message.body, PolicyEnded)}
-    announced = (terms_of(message) for message in answer if isinstance(message.body, PolicyChange))
-    for signer in {terms.node for terms in announced if terms.id not in ended}:
-        others = tuple(node.name for node in roster.nodes if node.identity not in {signer, me})
-        yield CooldownAnnounced(roster.name_of(signer), others)
+def policy_news(signer: bytes, answered: Sequence[SignedStatement], relay: Relay) -> Iterator[Event]:
+    """Yield what the owner must know about the changes that a signer's delivered answer proposes or cancels."""
+    subjects = defaultdict[StatementKind, set[bytes]](set)
+    for signed in answered:
+        with suppress(BadMessage):
+            if (statement := parse(signed)[0]).author == signer:
+                subjects[statement.kind].add(statement.subject)
+    for change_id in sorted(subjects[StatementKind.CANCELLATION]):
+        known: Sequence[ChangeShown] = ()
+        with suppress(ClusterError):  # an answer that completes a link restarts the node
+            known = relay.changes(change_id.hex()) if relay.changes else ()
+        for change in known:
+            node = change.node or relay.roster.name_of(
+                relay.roster_store.me
+            )  # its own ended changes name none
+            yield CancellationCarried(node, change.state == ChangeState.IN_FORCE)
+    if subjects[StatementKind.POLICY_PROPOSAL] - subjects[StatementKind.POLICY_END]:
+        others = (node for node in relay.roster.nodes if node.identity not in {signer, relay.roster_store.me})
+        yield CooldownAnnounced(relay.roster.name_of(signer), tuple(node.name for node in others))
 
 
-def carried_cooldowns(
-    header: Header, bundle: Bundle, messages: Sequence[Message], relay: Relay
-) -> tuple[Cooldown, ...]:
+def carried_cooldowns(header: Header, bundle: Bundle, relay: Relay) -> tuple[Cooldown, ...]:
     """Return the signer's own changes as a bundle reports them. Raises BadMessage if a report is invalid."""
     roster, reports = relay.roster, dict[str, dict[bytes, ChangeSeen]]()
     for signed in bundle.reserved:
@@ -133,12 +131,6 @@ def carried_cooldowns(
             node, report = read_reserved(signed, roster, header.addressee, header.request_id)
             for seen in report.changes:
                 reports.setdefault(seen.change_id.hex(), {})[node] = seen
-    for body in (message.body for message in messages):  # the stored veto of a node that is off has no report
-        if isinstance(body, PolicyRelay) and body.kind == Kind.POLICY_CONSENT:
-            veto = open_inner(body.letter, Kind.POLICY_CONSENT)
-            assert isinstance(veto.body, PolicyConsent)
-            if not veto.body.yes and (known := reports.get(veto.body.change_id.hex())):
-                known[veto.header.sender] = ChangeSeen(veto.body.change_id, 0, body.letter)
     if not reports or relay.changes is None:
         return tuple(Cooldown(key, "unknown", _counts(seen, roster)) for key, seen in reports.items())
     changes = (change for key in reports for change in relay.changes(key) if change.cooldown_ms is not None)
@@ -150,14 +142,10 @@ def _counts(reports: Mapping[bytes, ChangeSeen], roster: Roster) -> dict[str, in
 
 
 def _cooldown(change: ChangeShown, reports: Mapping[bytes, ChangeSeen], relay: Relay, at_ms: int) -> Cooldown:
-    counts, agreed = _counts(reports, relay.roster), set[str]()
-    for node, seen in reports.items():
-        reply = seen.consent and open_inner(seen.consent, Kind.POLICY_CONSENT).body
-        if isinstance(reply, PolicyConsent):
-            if not reply.yes:
-                return Cooldown(change.id, "cancelled", {})
-            agreed.update(f"the owner of {role}" for role in roles_of(relay.roster, node))
+    if change.cancelled_by:
+        return Cooldown(change.id, "cancelled", {})
+    counts = _counts(reports, relay.roster)
     age = witnessed_age({node: seen.known_ms for node, seen in reports.items()}, relay.wallets())
     left_ms = max(0, (change.cooldown_ms or 0) - (age.ms if age else 0))
-    needs = tuple(need for need in change.needs or () if need not in agreed)
+    needs = tuple(change.missing_consents or ())
     return Cooldown(change.id, "running" if left_ms else "over", counts, left_ms, at_ms + left_ms, needs)

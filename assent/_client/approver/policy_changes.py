@@ -52,20 +52,15 @@ class AnnouncedChanges(Struct, frozen=True):
 
 def list_changes(connection: PersonConnection, roster: Roster, progress: Progress) -> AnnouncedChanges:
     """Fetch the announced changes from every coordinator. Raise PeerError if no coordinator replies."""
-    listing, views, faults = connection.person.changes, dict[bytes, ChangeView](), dict[bytes, str]()
     for _ in connection.rounds():
-        _fetch(connection, None, progress)
-        views |= listing.views
-        faults |= listing.unread
+        _fetch(connection, progress)
     _require_list(connection)
+    listing = connection.person.changes
+    views = listing.views
     store_shown(connection.datadir, views)
     return AnnouncedChanges(
         [describe_change(view, connection, roster) for view in views.values()],
-        [
-            UnreadableChange(change_id.hex(), code)
-            for change_id, code in faults.items()
-            if change_id not in views
-        ],
+        [UnreadableChange(change_id.hex(), code) for change_id, code in listing.unread.items()],
     )
 
 
@@ -80,8 +75,9 @@ def find_change(connection: PersonConnection, prefix: str, progress: Progress) -
     listing = connection.person.changes
 
     def fetch(ids: set[bytes]) -> Iterable[bytes]:
-        _fetch(connection, ids, progress)
-        return [entry.change_id for entry in listing.listed or ()]
+        if not ids:  # the board brings the changes with their list
+            _fetch(connection, progress)
+        return [*listing.views, *listing.unread]
 
     view, codes = find_shown(connection, prefix, fetch, listing)
     if view is not None:
@@ -131,18 +127,14 @@ def check_change_reply(view: ChangeView, roster: Roster, *, consent: bool) -> No
         raise StateError(f"too late: the change is already {view.ended}", code="reply-too-late")
 
 
-def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progress) -> None:
-    """Download the current coordinator's list of policy changes, and the wallets that they apply to.
-
-    Full details are downloaded for the changes in `ids`, or for all changes if `ids` is None.
-    """
+def _fetch(connection: PersonConnection, progress: Progress) -> None:
+    """Wait for the current coordinator's policy changes, and download the wallets that they apply to."""
     person = connection.person
     connection.send(person.look(set(), now(), os.urandom(32)))
-    connection.send(person.refresh_changes(ids, now(), os.urandom(32)))
-    if not connection.wait(lambda: person.changes.is_loaded and person.is_loaded, LOOK_S):
+    if not connection.wait(lambda: person.has_proposals and person.is_loaded, LOOK_S):
         progress(ListIncomplete(person.trouble))
 
 
 def _require_list(connection: PersonConnection) -> None:
-    if not connection.person.changes.has_listed:
+    if not connection.person.has_listed:
         raise PeerError(connection.silence, code="coordinator-unreachable")

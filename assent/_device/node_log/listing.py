@@ -48,7 +48,8 @@ _ABOUT_REQUESTS = frozenset(
 _ABOUT_CHANGES = frozenset(
     {
         *("roster", "roster-link", "roster-split", "member-statement", "charter", "wallet", "shares-kept"),
-        *("policy", "policy-lists", "change-proposed", "change-lists", "consent", "change-ended"),
+        *("policy", "policy-lists", "change-proposed", "change-lists"),
+        *("consent", "change-consented", "change-ended"),
         *("payee-statement", "payee-timed", "grant", "grant-revoked", "spent-unheard", "spent-refused"),
         *("frozen", "freeze-heard", "thawed", "suspended", "resumed"),
         *("recovered", "node-joined", "seat-taken", "quarantine", "lineage"),

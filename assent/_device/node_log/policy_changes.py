@@ -21,7 +21,7 @@ from cluster.protocol.messages.payees import (
     PayeeState,
 )
 from cluster.protocol.messages.states import ChangeState
-from cluster.protocol.records.changes import ChangeEnded, ChangeProposed, ConsentRecord
+from cluster.protocol.records.changes import ChangeConsented, ChangeEnded, ChangeProposed, ConsentRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
@@ -65,6 +65,8 @@ class PolicyChanges:
                 return self._policy(number, entry, wallet_id, proposal_id)
             case ChangeProposed():
                 self._propose_own(entry, wallet_id)
+            case ChangeConsented():
+                self._reply(entry.change_id, entry.who, yes=True)
             case ConsentRecord():
                 self._reply(entry.change_id, entry.who, yes=entry.yes)
             case ChangeEnded(code=ChangeState.IN_FORCE):
@@ -84,9 +86,7 @@ class PolicyChanges:
 
     def _propose_own(self, entry: ChangeProposed, wallet_id: bytes) -> None:
         me = self._state.me
-        terms = Terms(
-            wallet_id, me, entry.base_digest, entry.digest, entry.version, entry.since_ms, entry.nonce
-        )
+        terms = Terms.of(wallet_id, me, entry)
         what = f"loosen the policy to digest {entry.digest.hex()[:16]}"
         self._proposals.put(terms.id, _Proposal("policy", what, wallet_id, [me]))
 

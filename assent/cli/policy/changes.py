@@ -43,9 +43,9 @@ def policy_changes(call: Call) -> None:
         return
     node = Node(datadir)
     changes = [review_change(node, change).change for change in node.changes()]
-    call.output.give(
-        {"changes": changes}, call.output.amounts("\n\n".join(map(change_shown, changes))) or NO_CHANGES
-    )
+    upgraded = node.upgraded_changes()
+    text = call.output.amounts("\n\n".join(map(change_shown, (*changes, *upgraded))))
+    call.output.give({"changes": changes} | ({"upgraded": upgraded} if upgraded else {}), text or NO_CHANGES)
 
 
 @click.command("consent", short_help="Consent to another node's policy change.")

@@ -44,7 +44,7 @@ def change_shown(change: ChangeShown, *, with_advice: bool = True) -> str:
     them.
     """
     if change.version is None:
-        return f"change {change.id}: {change.state}"
+        return "\n  ".join([f"change {change.id}: {change.state}", *map(one_line, change.lines)])
     wallet = change.wallet or "every wallet without its own"
     rows = [
         f"change {change.id}",
@@ -83,19 +83,16 @@ def _own_end_lines(change: ChangeShown) -> list[str]:
 
 def after_consent(change: ChangeShown) -> str:
     """Say what another node's change may still wait for, once the reader has consented."""
-    return "\n".join(f"  {row}" for row in _progress_rows(replace(change, state=ChangeState.CONSENTED)))
+    consented = replace(change, state=ChangeState.CONSENTED, consents=[*(change.consents or ()), "you"])
+    return "\n".join(f"  {row}" for row in _progress_rows(consented))
 
 
 def _progress_rows(change: ChangeShown) -> Iterator[str]:
-    """Yield what is known of another node's change. Consents go only to that node."""
+    """Yield what is known of another node's change."""
     if change.needs:
         has_consented = change.state == ChangeState.CONSENTED
         yield f"in all, it needs the consent of {' and '.join(change.needs)}{'; you have consented' * has_consented}"
-        yield (
-            f"others may have consented already; only {one_line(change.node)} knows who, and "
-            "`assent policy changes` shows it there "
-            "(on a phone, Limits)"
-        )
+        yield f"agreed so far: {one_line(', '.join(change.consents or ()))}"
     if change.earliest_ms is not None and is_ahead(change.earliest_ms):
         yield f"it takes effect on {local_date(change.earliest_ms)} at the earliest"
     elif change.earliest_ms is not None:

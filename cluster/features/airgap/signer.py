@@ -7,12 +7,11 @@ signer: the newest log record that the signer reported, and the signer's pending
 from __future__ import annotations
 
 from cluster.protocol.machine.parts import Part
-from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.kinds import Kind, OrderEntry, PolicyConsent
+from cluster.protocol.messages.kinds import Kind, OrderEntry
 from cluster.protocol.messages.offline import MAX_LISTED, ChangeSeen, Reserve, Reserved
 from cluster.signer.judge.judgement import Judge
-from cluster.signer.node.policies.peer_changes import PeerChange
 from cluster.signer.node.policies.policies import PolicyHandler
 from cluster.signer.node.requests.ticket import Ticket
 from cluster.signer.node.signing.signing import SigningHandler
@@ -48,12 +47,10 @@ class ReserveHandler(Part):
             raise BadMessage("reserve-stranger", "the bundle is not for another node in the roster")
         furthest = next((item.letter for item in peer.lives.statements), None)
         announced = [item for item in self._changes.heard.values() if item.terms.node == reserve.node]
-        ages = ((item, self._changes.age_ms(item.terms.id, turn)) for item in announced)
-        changes = tuple(_seen(item, age_ms, turn) for item, age_ms in ages if age_ms is not None)[
-            -MAX_LISTED:
-        ]
+        ages = ((item.terms.id, self._changes.age_ms(item.terms.id, turn)) for item in announced)
+        changes = tuple(ChangeSeen(key, age_ms) for key, age_ms in ages if age_ms is not None)[-MAX_LISTED:]
         if (payees := self._policies.payees) is not None:
-            proposed = (ChangeSeen(key, age_ms, None) for key, age_ms in payees.ages_for(reserve.node, turn))
+            proposed = (ChangeSeen(key, age_ms) for key, age_ms in payees.ages_for(reserve.node, turn))
             changes = (*changes, *proposed)[:MAX_LISTED]
         turn.reply(
             message,
@@ -86,11 +83,3 @@ class ReserveHandler(Part):
 def _quota(ticket: Ticket) -> tuple[bytes, bool]:
     """Count a client's proofs apart, so that they cannot keep a payment or a rescue from the signer."""
     return ticket.subject.client, ticket.subject.proof is None
-
-
-def _seen(heard: PeerChange, age_ms: int, turn: Turn) -> ChangeSeen:
-    terms, consent = heard.terms, None
-    if heard.answered is not None:
-        reply = PolicyConsent(terms.node, terms.id, heard.answered)
-        consent = turn.write(Topic(terms.wallet_id), Kind.POLICY_CONSENT, terms.node, reply)
-    return ChangeSeen(terms.id, age_ms, consent)

@@ -17,16 +17,18 @@ from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.carried_edits import with_edits
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.payees import with_payee
+from cluster.protocol.board.statements import check_signed, parse
 from cluster.protocol.inputs.proposed_payees import list_item
-from cluster.protocol.messages.codec import BadMessage, decode, open_inner
-from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.codec import BadMessage, decode
 from cluster.protocol.messages.payees import AmountsProposal, PayeeProposal
+from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeListsProposed, ChangeProposed, ConsentRecord
 from cluster.protocol.records.journal import PolicyListsRecord, PolicyRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.carried_changes import carried
 from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.policy_changes import Terms, consent_in, missing_consents, rule_of
+from cluster.protocol.requests.policy_changes import Terms, missing_consents, rule_of
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
 from policy.comparing.diff import Direction, compare
@@ -80,13 +82,14 @@ class Loosenings:
         """
         match body := entry.body:
             case ChangeProposed():
-                terms = body.base_digest, body.digest, body.version, body.since_ms, body.nonce
                 active = self._policies.get(entry.wallet_id) or self._policies.get(NO_WALLET)
                 self._proposed[entry.wallet_id] = _Proposed(
-                    Terms(entry.wallet_id, self._me, *terms), active, body
+                    Terms.of(entry.wallet_id, self._me, body), active, body
                 )
-            case ConsentRecord():
+            case StatementKept():
                 self._add_consent(body)
+            case ConsentRecord():
+                self._add_old_consent(body)
             case WalletRecord():
                 self._made.setdefault(entry.wallet_id, entry)
             case PolicyRecord():
@@ -121,11 +124,22 @@ class Loosenings:
         keeps_consents = set(before.nodes) <= set(after.nodes) and after.people.within(before.people)
         return keeps_consents and not own.channel_rules
 
-    def _add_consent(self, record: ConsentRecord) -> None:
+    def _add_consent(self, record: StatementKept) -> None:
         with suppress(BadMessage):  # it then counts for nothing
-            consent = consent_in(open_inner(record.letter, Kind.POLICY_CONSENT), self._run.roster, self._me)
-            if consent.yes:
-                self._agreed.setdefault(consent.change_id, set()).add(consent.who)
+            statement, _ = parse(record.signed)
+            if (
+                statement.kind is StatementKind.CONSENT
+                and statement.cluster_id == self._run.roster.cluster_id
+            ):
+                check_signed(record.signed, statement)
+                self._agreed.setdefault(statement.subject, set()).add(statement.author)
+
+    def _add_old_consent(self, record: ConsentRecord) -> None:
+        from assent_migrations.policy_messages import consent_in
+
+        if (consent := consent_in(record, self._run.roster, self._me)) is not None:
+            change_id, who = consent
+            self._agreed.setdefault(change_id, set()).add(who)
 
     def _change_fault(
         self, before: PolicyRecord, after: PolicyRecord, wallet_id: bytes, applied: Dossier | None

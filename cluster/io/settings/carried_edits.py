@@ -43,9 +43,7 @@ def _merged(old: Value, waiting: Value, active: Value, path: tuple[str, ...]) ->
     if path == ("tiers",):
         return _merged_tiers(old, waiting, active)
     if path[:-1] == ("lists",) and None not in (old, waiting, active):
-        return _merged_payees(
-            *(items if isinstance(items, list) else [items] for items in (old, waiting, active))
-        )
+        return _merged_payees(*map(_items, (old, waiting, active)))
     raise ValueError(f"both changes edit `{'.'.join(path)}`")
 
 
@@ -56,6 +54,10 @@ def _merged_tiers(*versions: Value) -> Value:
     if len(edited) != 1 or not list(old) == list(waiting) == list(active):
         raise ValueError("the changes edit different tiers")
     return [_merged(old[name], waiting[name], active[name], ("tiers", name)) for name in old]
+
+
+def _items(value: Value) -> list[Value]:
+    return value if isinstance(value, list) else [value]
 
 
 def _merged_payees(old: list[Value], waiting: list[Value], active: list[Value]) -> Value:

@@ -10,6 +10,7 @@ from msgspec import Struct
 from cluster.protocol.messages.board import NoBody, StatementKind
 from cluster.protocol.messages.closing import Refusal, Refused
 from cluster.protocol.messages.holds import HoldBody
+from cluster.protocol.messages.policies import CHANGE_LIFE_MS, PolicyChange, PolicyEnded
 
 DAY_MS = 86_400_000
 
@@ -67,8 +68,9 @@ RULES: dict[StatementKind, Rule] = {
     StatementKind.REFUSAL_RELEASE: Rule(Sort.PERMIT, Refused, NODES, NODES, 48 * 1024, 90 * DAY_MS),
     # Changes of a policy.
     StatementKind.POLICY_PROPOSAL: Rule(
-        Sort.PERMIT, NoBody, NODES, NODES | PEOPLE, 514 * 1024, 60 * DAY_MS, 256
+        Sort.PERMIT, PolicyChange, NODES, NODES | PEOPLE, 514 * 1024, CHANGE_LIFE_MS, 256
     ),
+    StatementKind.POLICY_END: Rule(Sort.STOP, PolicyEnded, NODES, NODES | PEOPLE, 1024, CHANGE_LIFE_MS),
     # Replies to proposals.
     StatementKind.CONSENT: Rule(
         Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 1024, 60 * DAY_MS, 16_384

@@ -16,7 +16,7 @@ MAX_KINDS = 4096
 
 HARMLESS = frozenset({
     "letter-repeated", "letter-expired",
-    "request-unknown", "keygen-unknown", "drill-unknown", "change-unknown", "held-unasked",
+    "request-unknown", "keygen-unknown", "drill-unknown", "held-unasked",
 })  # fmt: skip
 """Error codes that an honest sender can cause: its message was delayed, or the receiver does not know the id in it."""
 

@@ -35,6 +35,7 @@ class StatementKind(StrEnum):
     REFUSAL_RELEASE = "refusal-release"
 
     POLICY_PROPOSAL = "policy-proposal"
+    POLICY_END = "policy-end"
 
     CONSENT = "consent"
     CANCELLATION = "cancellation"

@@ -49,7 +49,7 @@ from cluster.protocol.messages.held import (
     HeldWallet,
     HeldWalletId,
 )
-from cluster.protocol.messages.hello import CatchUpQuery, Hello, WalletState
+from cluster.protocol.messages.hello import Hello, WalletState
 from cluster.protocol.messages.instructions import Instruction
 from cluster.protocol.messages.intent import Intent
 from cluster.protocol.messages.keygen import (
@@ -98,12 +98,9 @@ from cluster.protocol.messages.people import (
     WalletShown,
 )
 from cluster.protocol.messages.policies import (
-    ChangeList,
     PolicyChange,
     PolicyConsent,
     PolicyEnded,
-    PolicyReceipt,
-    PolicyRelay,
 )
 from cluster.protocol.messages.policy_queries import PolicyAnswer, PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.signing import (
@@ -161,7 +158,7 @@ __all__ = [
     "SignerPart", "PartlySigned", "Cosigned", "Psig", "TaskSignatures", "Ack",
     "StatusQuery", "NodeStatus", "Status", "KeygenRequest", "KeygenPropose", "KeygenConsent", "KeygenStart",
     "KeygenMessage", "KeygenCertificate", "KeygenFault", "RecoveryAck", "KeygenFinal", "PolicyChange",
-    "PolicyConsent", "PolicyEnded", "PolicyReceipt", "PolicyRelay", "ChangeList",
+    "PolicyConsent", "PolicyEnded",
     "ApproverReply", "PersonRelay", "PersonReceipt", "OpenRequest", "OpenList", "WalletShown",
     "ClockAsk", "ClockReply", "ClockRelay", "FreezeRequest", "FreezeReceipt", "FreezeRelay",
     "HeldWalletId", "HeldList", "HeldAsk", "HeldWallet", "HeldRequest", "HeldReply", "HeldParts", "HeldFinal",
@@ -221,9 +218,6 @@ class Kind(IntEnum):
     POLICY_CHANGE = 50
     POLICY_CONSENT = 51
     POLICY_ENDED = 52
-    POLICY_RELAY = 53
-    POLICY_RECEIPT = 54
-    CHANGE_LIST = 55
     POLICY_QUERY = 56
     POLICY_ANSWER = 57
     POLICY_QUERY_RELAY = 58
@@ -246,7 +240,6 @@ class Kind(IntEnum):
     HEAD_ASK = 72
     HEAD_SAID = 73
     HEAD_RELAY = 74
-    CATCH_UP = 75
     DRILL_REQUEST = 83
     DRILL_PROPOSE = 84
     DRILL_NONCES = 85
@@ -323,14 +316,14 @@ class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 Body = (
-    Hello | CatchUpQuery | StatusQuery | Status | ChannelPayload
+    Hello | StatusQuery | Status | ChannelPayload
     | Instruction | CloseRequest | CloseRelay | CloseReceipt | ActivityQuery | Activity
     | Request | Intent | Propose | Verdict | NonceRequest | Nonces | Order | PartialSignatures | Final
     | Gone | Busy | Withdraw | PartlySigned | Cosigned | EarlierRequest | DeviceNotes
     | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
     | KeygenFault | RecoveryAck | KeygenFinal
     | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown | Rejections
-    | PolicyChange | PolicyConsent | PolicyEnded | PolicyReceipt | PolicyRelay | ChangeList
+    | PolicyChange | PolicyConsent | PolicyEnded
     | PolicyQuery | PolicyAnswer | PolicyQueryRelay
     | PayeeProposal | PayeeReply | PayeeReport | Payees | PayeeRemoval | AmountsProposal
     | ClockAsk | ClockReply | ClockRelay
@@ -371,7 +364,6 @@ _EVERYBODY = "node coordinator client person viewer receiver"
 
 KINDS: dict[Kind, KindRule] = {
     Kind.HELLO: _rule(Hello, 16 * 1024, _EVERYBODY, "nothing", "is processed again"),
-    Kind.CATCH_UP: _rule(CatchUpQuery, 1024, "node", "nothing", "another answer, rate-limited"),
     Kind.MEMBERS: _rule(Members, _LARGE, _EVERYBODY, "every item", "is ignored"),
     Kind.BOARD: _rule(
         BoardMessage, _LARGE, "node coordinator client person", "the statements", "another answer"
@@ -429,11 +421,11 @@ KINDS: dict[Kind, KindRule] = {
         RecoveryAck, _SMALL, "node", "the owner's confirmation of a backup", "is ignored"
     ),
     Kind.KEYGEN_FINAL: _rule(KeygenFinal, 80 * 1024, "coordinator", "the acknowledgements", "is ignored"),
-    Kind.POLICY_CHANGE: _rule(PolicyChange, 512 * 1024, "node", "the proposal", "the stored consent, if any"),
-    Kind.POLICY_CONSENT: _rule(
-        PolicyConsent, _SMALL, "node person", "the owner's reply", "is ignored, or how the change ended"
+    Kind.POLICY_CHANGE: _rule(
+        PolicyChange, 512 * 1024, "", "nothing", "is rejected: only old records have it"
     ),
-    Kind.POLICY_ENDED: _rule(PolicyEnded, _SMALL, "node", "the end of the change", "is ignored"),
+    Kind.POLICY_CONSENT: _rule(PolicyConsent, _SMALL, "", "nothing", "is rejected: only old records have it"),
+    Kind.POLICY_ENDED: _rule(PolicyEnded, _SMALL, "", "nothing", "is rejected: only old records have it"),
     Kind.CLOCK_ASK: _rule(ClockAsk, _SMALL, "node", "nothing", "another answer, rate-limited"),
     Kind.CLOCK_SAID: _rule(ClockReply, _SMALL, "node", "nothing", "is ignored"),
     Kind.CLOCK_RELAY: _rule(ClockRelay, _SMALL, "coordinator", "nothing", "as the inner message"),
@@ -527,8 +519,6 @@ KINDS: dict[Kind, KindRule] = {
         BundleAnswer, 990 * 1024, "", "verdict, psigs and budget", "the state of the request"
     ),
     Kind.POOL: _rule(Pool, 72 * 1024, "", "its sealed seed", "is ignored"),
-    Kind.POLICY_RELAY: _rule(PolicyRelay, 513 * 1024, "coordinator", "nothing", "as the inner message"),
-    Kind.POLICY_RECEIPT: _rule(PolicyReceipt, 1024, "node", "the approver's consent", "is ignored"),
     Kind.POLICY_QUERY: _rule(PolicyQuery, 1024, "person", "nothing", "another answer, rate-limited"),
     Kind.POLICY_ANSWER: _rule(PolicyAnswer, 514 * 1024, "node", "the policy", "is ignored"),
     Kind.POLICY_QUERY_RELAY: _rule(
@@ -542,7 +532,6 @@ KINDS: dict[Kind, KindRule] = {
     Kind.PAYEES: _rule(
         Payees, _LARGE, "node coordinator client person", "every statement but receipts", "is ignored"
     ),
-    Kind.CHANGE_LIST: _rule(ChangeList, 128 * 1024, "coordinator", "nothing", "replaces the older one"),
     Kind.PERSON_SAYS: _rule(ApproverReply, 1024, "person", "the reply", "the stored state of that request"),
     Kind.PERSON_RELAY: _rule(
         PersonRelay, 2 * 1024, "coordinator", "the approver's reply", "the stored receipt"

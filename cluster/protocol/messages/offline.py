@@ -55,11 +55,10 @@ class Reserve(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An online node's view of an air-gapped signer's policy change: known for `known_ms`, answered by `consent`."""
+    """An online node's view of an air-gapped signer's policy change: known for `known_ms`, or 0 if cancelled."""
 
     change_id: Bytes32
     known_ms: Millis
-    consent: SignedMessage | None
 
 
 class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -1,8 +1,4 @@
-"""Messages about loosening a policy: a node announces the change, and nodes and approvers consent to it or
-cancel it.
-
-Each is signed by its author and relayed unchanged, so the coordinator can drop a change but cannot forge one.
-"""
+"""The bodies of the statements by which a node proposes a looser policy and says how that has ended."""
 
 from __future__ import annotations
 
@@ -10,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.types import MAX_NODES, Bytes32, Code, Count, Millis, SignedMessage
+from cluster.protocol.messages.types import Bytes32, Code, Count, Millis
 
 MAX_TEXT_BYTES = 256 * 1024
 """The size limit of a profile, or of its base profile, in a record or message."""
@@ -18,11 +14,14 @@ MAX_TEXT_BYTES = 256 * 1024
 MAX_CHANGE_BYTES = 500 * 1024
 """The size limit of all texts of one change together, since they travel in one message."""
 
-CANCELLABLE_MS = 90 * 86_400_000
-"""How long after its last announcement has expired an approver can still see and cancel a change."""
+MAX_WAIT_MS = 90 * 86_400_000
+"""How long a change may wait beyond its cooldown before it expires."""
 
-MAX_ANNOUNCED = 8
-"""The most announced policy changes per node that a coordinator keeps to show to approvers."""
+OUTLASTS_MS = 7 * 86_400_000
+"""How long the statements about a change outlast it, so that no machine drops a cancellation that still matters."""
+
+CHANGE_LIFE_MS = 36_500 * 86_400_000
+"""The longest life of those statements. It depends on the cooldown, which a policy may make as long as it likes."""
 
 ProfileText = Annotated[str, Meta(max_length=MAX_TEXT_BYTES)]
 
@@ -50,7 +49,7 @@ class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class PolicyConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The sender's consent to, or cancellation of, a policy change at `node` (an identity key)."""
+    """A reply to a policy change at `node`. Only the records of releases up to 15 have it."""
 
     node: Bytes32
     change_id: Bytes32
@@ -63,31 +62,3 @@ class PolicyEnded(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     change_id: Bytes32
     code: Code
     by: Bytes32
-
-
-class PolicyReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's confirmation that it has stored an approver's consent to a change of its policy."""
-
-    change_id: Bytes32
-    person: Bytes32
-
-
-class PolicyRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A message about a policy change, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
-
-    kind: Count
-    letter: SignedMessage
-
-
-class OpenChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An entry in the coordinator's list of policy changes for approvers: the change's id, its node and its wallet."""
-
-    change_id: Bytes32
-    node: Bytes32
-    wallet_id: Bytes32
-
-
-class ChangeList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The recently announced policy changes. The announcements themselves are fetched separately."""
-
-    changes: Annotated[tuple[OpenChange, ...], Meta(max_length=MAX_NODES * MAX_ANNOUNCED)]

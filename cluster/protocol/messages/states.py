@@ -52,6 +52,8 @@ class ChangeState(StrEnum):
     REPLACED = "replaced"
     OVERTAKEN = "overtaken"
     UNREADABLE = "unreadable"
+    EXPIRED = "expired"
+    UPGRADED = "upgraded"
 
     @classmethod
     def after(cls, answer: bool | None) -> ChangeState:

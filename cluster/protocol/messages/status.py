@@ -20,7 +20,6 @@ class StatusQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     replies repeat.
 
     An approver asks for the open requests (no id), for a request or wallet (by id), or for a request's state.
-    It can also ask for the announced policy `changes`, or for one `change` by using its id as the request id.
     `nodes` gives it the state of the cluster.
     """
 

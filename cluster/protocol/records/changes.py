@@ -41,13 +41,17 @@ class ChangeDelayed(Body, frozen=True):
     sure: bool
 
 
-class ConsentRecord(Body, frozen=True):
-    """A node or approver consented to (`yes`) or cancelled a change of this node's policy. `letter` is the proof."""
+class ChangeConsented(Body, frozen=True):
+    """This node has counted a consent to its own change. The proof is the statement on its board."""
 
     change_id: Bytes32
     who: Bytes32
-    yes: bool
-    letter: SignedMessage
+
+
+class ChangeHeard(Body, frozen=True):
+    """This node has read a peer's change on its board, and shown it to its owner."""
+
+    change_id: Bytes32
 
 
 class ChangeEnded(Body, frozen=True):
@@ -58,8 +62,20 @@ class ChangeEnded(Body, frozen=True):
     by: Bytes32
 
 
+# Only releases up to 15 wrote the records below.
+
+
+class ConsentRecord(Body, frozen=True):
+    """A node or approver consented to (`yes`) or cancelled a change of this node's policy. `letter` is the proof."""
+
+    change_id: Bytes32
+    who: Bytes32
+    yes: bool
+    letter: SignedMessage
+
+
 class ChangeAnnounced(Body, frozen=True):
-    """A peer's signed announcement of a change to its policy. A coordinator also stores that of its end."""
+    """A peer's signed announcement of a change to its policy. A coordinator also stored that of its end."""
 
     letter: SignedMessage
 

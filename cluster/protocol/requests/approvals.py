@@ -19,7 +19,6 @@ from cluster.protocol.messages.kinds import (
     Kind,
     Nonces,
     OrderEntry,
-    PolicyRelay,
     SignedMessage,
     Verdict,
 )
@@ -209,7 +208,7 @@ def _check_subject(message: Message, charter: Charter, request_id: bytes) -> Mes
 
 def open_relayed(relay: Body, kinds: Set[Kind], what: str) -> Message:
     """Unwrap and verify a message that a coordinator forwarded. Raises BadMessage if its kind is not in `kinds`."""
-    if isinstance(relay, ClockRelay | FreezeRelay | HeadRelay | PolicyRelay) and relay.kind in kinds:
+    if isinstance(relay, ClockRelay | FreezeRelay | HeadRelay) and relay.kind in kinds:
         return open_inner(relay.letter, Kind(relay.kind))
     raise BadMessage("letter-kind", f"the relayed message is not {what}")
 

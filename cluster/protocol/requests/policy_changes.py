@@ -9,8 +9,8 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
-from cluster.protocol.messages.policies import PolicyChange, PolicyConsent
+from cluster.protocol.messages.codec import BadMessage
+from cluster.protocol.messages.policies import PolicyChange
 from cluster.protocol.requests.destinations_shown import destination_lines
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
@@ -21,6 +21,7 @@ from policy.profile.profile import Profile
 from policy.profile.wording import duration
 
 if TYPE_CHECKING:
+    from cluster.protocol.records.changes import ChangeProposed
     from cluster.protocol.requests.changed_destinations import ChangedDestinations
 
 MAX_LISTED_CHARS = 64_000
@@ -39,6 +40,13 @@ class Terms:
     since_ms: int
     nonce: bytes
 
+    @classmethod
+    def of(cls, wallet_id: bytes, node: bytes, change: PolicyChange | ChangeProposed) -> Terms:
+        """Return the terms of a change that `node` has proposed."""
+        return cls(
+            wallet_id, node, change.base_digest, change.digest, change.version, change.since_ms, change.nonce
+        )
+
     @property
     def id(self) -> bytes:
         """The change id (32 bytes), which consents refer to."""
@@ -52,30 +60,6 @@ class Terms:
             self.since_ms.to_bytes(8, "big"),
             self.nonce,
         )
-
-
-def terms_of(message: Message) -> Terms:
-    """Return the terms of the change announced in a message. The caller must check the sender."""
-    body, header = message.body, message.header
-    assert isinstance(body, PolicyChange)  # guaranteed by the message's kind
-    return Terms(
-        header.wallet_id,
-        header.sender,
-        body.base_digest,
-        body.digest,
-        body.version,
-        body.since_ms,
-        body.nonce,
-    )
-
-
-@dataclass(frozen=True, slots=True)
-class Consent:
-    """One party's consent to a change or, if `yes` is False, its cancellation."""
-
-    who: bytes
-    change_id: bytes
-    yes: bool
 
 
 def rule_of(profile: Profile) -> ChangeRule:
@@ -111,24 +95,6 @@ def missing_consents(
         barred = ", ".join(person.name for person in people if person.identity in suspended)
         if have < need:
             yield f"{have} of {need} people of role {role}{barred and f', without the suspended {barred}'}"
-
-
-def consent_in(message: Message, roster: Roster, node: bytes) -> Consent:
-    """Extract a consent to (or cancellation of) a policy change at `node` from a verified message.
-
-    Raises BadMessage unless a node or approver of this cluster signed it. Anyone may relay the message, because
-    the signature covers the change's id.
-    """
-    body, header = message.body, message.header
-    if not isinstance(body, PolicyConsent) or header.cluster_id != roster.cluster_id:
-        raise BadMessage("change-form", "the message is not a policy consent of this cluster")
-    if body.node != node:
-        raise BadMessage("change-node", "the consent is for another node's policy")
-    if roster.role_of(header.sender) not in {"node", "person"}:
-        raise WrongParty(
-            "change-stranger", "only a node or an approver can consent to a policy change", header.sender
-        )
-    return Consent(header.sender, body.change_id, body.yes)
 
 
 @dataclass(frozen=True, slots=True)

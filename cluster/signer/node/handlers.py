@@ -155,7 +155,7 @@ class Handlers:
         self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
         self.clocks = ClockHandler(roster, self.me, boot_id, judge, self.keygen.wallets)
         self.signing.verdicts.expects_date = self.clocks.expects_date
-        self.policies = PolicyHandler(roster, self.me, judge, wallets, self.clocks.ages, self.catch_up)
+        self.policies = PolicyHandler(roster, self.board, judge, wallets, self.clocks.ages, self.catch_up)
         self.freezes = FreezeHandler(roster, self.me, judge, self.keygen.wallets)
         self._passer = FreezePasser(roster, self.freezes)
         self._holding = HoldingHandler(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
@@ -268,7 +268,6 @@ class Handlers:
         route(DRILL_KINDS, self.drills.receive)
         route([Kind.CLOCK_RELAY], self.clocks.receive)
         route([Kind.HEAD_RELAY], self.heads.receive)
-        route([Kind.POLICY_RELAY], self.policies.receive)
         queries = PolicyQueryHandler(self.roster, self.me, self.judge, self.keygen.wallets)
         route([Kind.POLICY_QUERY_RELAY], queries.receive)
         route([Kind.SWAPS_RELAY], self._swaps.receive)

@@ -19,8 +19,8 @@ from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.exchange import accept
 from cluster.protocol.messages.codec import BadMessage, Message, open_message
-from cluster.protocol.messages.hello import GREET_BACK
-from cluster.protocol.messages.kinds import KINDS, NO_ID, OPTIONAL_KINDS, PROTOCOL_VERSION, Hello
+from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID
+from cluster.protocol.messages.kinds import KINDS, NO_ID, OPTIONAL_KINDS, PROTOCOL_VERSION, Hello, Kind
 from cluster.protocol.messages.offline import BundleAsk
 from cluster.protocol.records.clocks import BootRecord, ClockRecord
 from cluster.protocol.records.log import NO_WALLET
@@ -375,8 +375,8 @@ class Node(Handlers):
                 self.policies.payee_gate.drop(coordinator)
 
     def _send_hello(self, coordinator: bytes, turn: Turn) -> None:
-        changes = [pending.terms.id for pending in self.policies.own.pending.values()]
-        self.catch_up.greet(coordinator, self._hello(turn), changes, turn)
+        query_id = self.catch_up.query_for(coordinator)
+        turn.send(Kind.HELLO, coordinator, self._hello(turn), request_id=query_id, session_id=RELEASE_ID)
 
     def _hello(self, turn: Turn) -> Hello:
         return Hello(
@@ -415,8 +415,6 @@ class Node(Handlers):
         if isinstance(opened.body, Hello) and opened.header.request_id == GREET_BACK:
             self._send_hello(sender, turn)  # it reads nothing before that
             self._passer.restarted(sender)
-            if not self._is_rescue_only(sender):
-                self.policies.heard.reconnected(turn)
             return None
         self.rejections.sync.heard(opened.header, turn.now.monotonic_ms)
         self.notes.heard(opened.header, turn.now.monotonic_ms)
@@ -428,9 +426,7 @@ class Node(Handlers):
             self._rescues.check(opened)
         else:
             self._holding.heard(opened, turn)
-            if self.catch_up.heard(opened.header, turn.now.monotonic_ms):
-                self.policies.own.reconnected(sender, turn)
-                self.policies.heard.reconnected(turn)
+            self.catch_up.heard(opened.header, turn.now.monotonic_ms)
         self.beats.note_coordinator_contact(turn)
         return self._dispatch(opened, turn)
 

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.hello import RELEASE_ID, CatchUpQuery, Hello, prefixes_of
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
 from cluster.protocol.records.clocks import CutOffRecord
 from cluster.protocol.records.log import Body
@@ -134,34 +133,14 @@ class CatchUp:
         is_read = link is not None and link.is_read
         return NO_ID if is_read or coordinator not in self._coordinators() else self._query_id
 
-    def greet(
-        self,
-        coordinator: bytes,
-        hello: Hello,
-        changes: Collection[bytes],
-        turn: Turn,
-    ) -> None:
-        """Send a `Hello`, and ask to catch up if that is due, with this node's pending changes."""
-        query_id = self.query_for(coordinator)
-        has_lists = query_id != NO_ID and bool(changes)
-        # A query without the lists would say that they are empty.
-        turn.send(
-            Kind.HELLO, coordinator, hello, request_id=NO_ID if has_lists else query_id, session_id=RELEASE_ID
-        )
-        self._unasked.discard(coordinator)
-        if has_lists and coordinator in self._connections:
-            query = CatchUpQuery(prefixes_of(changes))
-            turn.send(Kind.CATCH_UP, coordinator, query, request_id=query_id)
-        elif has_lists:
-            self._unasked.add(coordinator)
-
     def ready_to_ask(self) -> list[bytes]:
-        """Return the coordinators whose query waited for their greeting, and can now be sent."""
-        return sorted(self._unasked & self._connections.keys())
+        """Return the coordinators that are back after a lost connection, each once. They must be greeted now."""
+        returned = sorted(self._unasked & self._connections.keys())
+        self._unasked.clear()
+        return returned
 
-    def heard(self, header: Header, now_ms: int) -> bool:
-        """Note a coordinator's verified message. Return True if it begins a connection."""
-        is_new = header.sender not in self._connections
+    def heard(self, header: Header, now_ms: int) -> None:
+        """Note a coordinator's verified message."""
         link = self._connections.setdefault(header.sender, _Connection(now_ms, now_ms))
         link.heard_ms = now_ms
         if header.kind is Kind.HELLO:
@@ -171,7 +150,6 @@ class CatchUp:
         self._lost.discard(header.sender)
         if self._is_caught_up:
             self._cut_off_ms = 0
-        return is_new
 
     def tick(self, turn: Turn) -> bool:
         """Store how long this node has been behind. Return True if it has just caught up."""

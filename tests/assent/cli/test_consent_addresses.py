@@ -71,8 +71,7 @@ def propose(world: PolicedWorld, proposal: PolicyProposed) -> bytes:
 
 
 def look(world: PolicedWorld, name: str) -> None:
-    world.perform(name, world.person(name).refresh_changes(None, world.now, world.entropy()))
-    assert world.run(lambda: world.person(name).changes.is_loaded, ms=10_000)
+    assert world.run(lambda: world.person(name).changes.views, ms=10_000)
 
 
 def test_a_treasurer_of_the_ready_company_reads_the_address_and_its_tier() -> None:

@@ -33,6 +33,7 @@ from cluster.io.transport.connector import LinkState
 from cluster.process import device_connection as client_line
 from cluster.process.device_connection import PersonConnection
 from cluster.protocol.machine.step import Outgoing, Step
+from cluster.protocol.messages.board import Round
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.drills import MAX_ROUNDS, DrillFinal, DrillOrder, DrillPropose, DrillPsigs
 from cluster.protocol.messages.hello import RELEASE_ID
@@ -311,7 +312,7 @@ def company(**more: object) -> PolicedWorld:
 
 def deaf(world: World) -> None:
     """Make the malicious coordinator answer as usual but relay no approver's reply to a node."""
-    kept = {Kind.PERSON_RELAY, Kind.REJECTIONS, Kind.FREEZE_RELAY, Kind.POLICY_RELAY}
+    kept = {Kind.PERSON_RELAY, Kind.REJECTIONS, Kind.FREEZE_RELAY, Kind.BOARD}
 
     def hook(envelope: Envelope) -> list[Envelope]:
         keeps = envelope.sender == "coord" and envelope.addressee in world.node_names
@@ -471,8 +472,10 @@ def empty(world: World) -> Callable[[Envelope], list[Envelope]]:
     def hook(envelope: Envelope) -> list[Envelope]:
         if envelope.sender == "coord" and envelope.kind is Kind.OPEN_LIST:
             return [resigned(world, envelope, requests=())]
-        if envelope.sender == "coord" and envelope.kind is Kind.CHANGE_LIST:
-            return [resigned(world, envelope, changes=())]
+        if envelope.sender == "coord" and envelope.kind is Kind.BOARD and envelope.addressee == "ann":
+            return [
+                resigned(world, envelope, round=Round(1, None, (), (), has_more_stops=False, has_more=False))
+            ]
         return [envelope]
 
     return hook
@@ -480,7 +483,7 @@ def empty(world: World) -> Callable[[Envelope], list[Envelope]]:
 
 def silent(world: World) -> Callable[[Envelope], list[Envelope]]:
     """Make the malicious coordinator list requests but withhold their contents."""
-    shown = {Kind.PROPOSE, Kind.POLICY_RELAY}
+    shown = {Kind.PROPOSE, Kind.BOARD}
     return lambda e: [] if e.sender == "coord" and e.addressee in world.people and e.kind in shown else [e]
 
 
@@ -493,6 +496,7 @@ def test_a_command_looks_at_every_coordinator(
         monkeypatch.setattr(module, "now", lambda: world.now)
     view = world.request(wallet_in(world), payment(wallet_in(world), script=STRANGER))
     ask_both(world, view)
+    world.stop("ann")
     world.propose_policy("node0", TWO.replace("90_000sat", "95_000sat"))
     world.run(ms=2_000)
     [pending] = world.node("node0").policies.own.pending.values()

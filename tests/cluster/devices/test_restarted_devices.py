@@ -80,8 +80,7 @@ class History:
         if not self.world.node("node0").policies.own.pending:
             self.world.loosen(policy=WITH_PEOPLE)
         person = self.world.person(name)
-        self.world.perform(name, person.refresh_changes(None, *self.moment()))
-        self.world.run(lambda: person.changes.is_loaded, ms=500)
+        self.world.run(lambda: person.has_proposals, ms=500)
         for change_id in person.changes.views:
             with contextlib.suppress(ValueError):
                 self.world.perform(name, person.answer_change(change_id, which % 3 > 0, *self.moment()))

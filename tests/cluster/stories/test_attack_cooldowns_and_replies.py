@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
+from worlds.absences import cut_off, drop
 from worlds.changing import HOUR_MS, OWNER_ALONE, WITH_NODES, ChangingWorld
 from worlds.company import Company
 from worlds.policed import kept_policy
@@ -14,9 +15,10 @@ from worlds.wire import Envelope
 from assent.cli.commands import run
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import active_policies, opened
-from cluster.protocol.messages.codec import MessageSigner, encode, open_message
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.codec import MessageSigner, encode
 from cluster.protocol.messages.hello import RELEASE_ID
-from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
+from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, Status
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.wallets.scheme_table import SCHEMES
 
@@ -134,26 +136,17 @@ def test_nothing_is_said_by_a_clock_that_is_ahead() -> None:
 def test_an_announcement_that_was_held_back_replaces_no_newer_one() -> None:
     """Replaying an old announcement last must not prevent cancelling the pending change."""
     world = ChangingWorld(WITH_NODES)
-    held: list[Envelope] = []
-
-    def holding(envelope: Envelope) -> list[Envelope]:
-        if envelope.kind is Kind.POLICY_RELAY and envelope.addressee == "node1":
-            held.append(envelope)
-            return []
-        return [envelope]
-
-    world.hook = holding
+    cut_off(world, "node1")
     old = world.loosen(policy=WITH_NODES).terms.id
     world.run(ms=60_000)
-    world.hook = lambda envelope: [envelope]
     world.propose_policy("node0", WITH_NODES.replace("50_000sat", "90_000sat"))
-    world.run(ms=1_000)
     new = world.pending().terms.id
-    assert world.heard("node1").terms.id == new
-    change = open_message(held[0].letter, held[0].signature, world.identity("coord").public)
-    assert isinstance(change.body, PolicyRelay)
-    again = world.letter(world.identity("coord"), Kind.POLICY_RELAY, change.body, to="node1")
-    world.hand_over("node1", world.identity("coord"), again)
+    for change_id in (new, old):
+        [proposal] = world.node("node0").board.on(StatementKind.POLICY_PROPOSAL, change_id)
+        world.carry("node1", proposal.signed)
+    assert world.node("node1").policies.heard.heard[new].state == "pending"
+    drop(world)
+    world.run(ms=11_000)
     heard = world.node("node1").policies.heard.heard
     assert {i: one.state for i, one in heard.items()} == {old: "replaced", new: "pending"}
     world.restart("node1")
@@ -203,11 +196,11 @@ def test_a_coordinator_that_starts_all_the_time_is_not_told_all_the_time() -> No
     seen: list[Envelope] = []
 
     def watching(envelope: Envelope) -> list[Envelope]:
-        seen.extend([envelope] if envelope.kind is Kind.POLICY_CHANGE else [])
+        seen.extend([envelope] if b"60_000sat" in envelope.letter else [])
         return [envelope]
 
     world.hook = watching
-    for after_ms, told_of in ((0, 1), (31_000, 1)):
+    for after_ms, told_of in ((0, 0), (31_000, 0)):
         world.advance(after_ms)
         seen.clear()
         for _ in boots:

@@ -9,7 +9,6 @@ from worlds.started import RESCUE
 
 from cluster.features.airgap.device.members import without_bundle
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.node.members.members import MemberHandler
 from cluster.signer.node.owner_commands import Answer, Suspend
@@ -39,10 +38,8 @@ def announce_nonsense(world, stolen, reader):
     world.propose_policy(stolen, world.policies[stolen].replace("max: 1_000_000sat", "max: 2_000_000sat"))
     world.settle()
     [heard] = world.node(reader).policies.heard.heard.values()
-    thief, body = world.seats[stolen].identity, replace(heard.change, text="[", nonce=world.entropy())
-    ChangingWorld.hand_over(
-        world, "coord", thief, ChangingWorld.letter(world, thief, Kind.POLICY_CHANGE, body)
-    )
+    body = replace(heard.change, text="[", nonce=world.entropy())
+    ChangingWorld.carry(world, "coord", ChangingWorld.proposal(world, stolen, body))
 
 
 @pytest.mark.parametrize("stolen", DEVICES)

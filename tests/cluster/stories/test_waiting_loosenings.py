@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from itertools import permutations
 
 import pytest
+from worlds.air_gapped import forged
 from worlds.bereft import SPARE, BereftWorld
 from worlds.changing import ChangingWorld
 from worlds.members import DAY_MS, HOUR_MS
@@ -17,14 +18,10 @@ from assent._device.inbox.at_node import is_open
 from assent.cli.policy.shown import change_shown
 from cluster.admin.policies import changes_shown, find_changes
 from cluster.coordinator.awaited import awaited
-from cluster.coordinator.policies import MAX_A_DAY
 from cluster.features.airgap.device.changes import answer_with_cancellations
-from cluster.features.airgap.device.envelope import unwrap
+from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.members import without_bundle
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.messages.kinds import Kind, PolicyConsent, PolicyEnded, PolicyRelay
-from cluster.protocol.records.changes import ConsentRecord
-from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import Answer, PolicyProposed, Suspend
 
 DEVICES = ("home", "phone", SPARE)
@@ -233,17 +230,14 @@ def test_a_cancellation_counts_after_the_announcement_has_expired(proposer, read
     assert [end.code for end in world.use(proposer).policies.own.ended.values()] == ["cancelled"]
 
 
-def test_cancellations_of_unknown_changes_cannot_fill_the_coordinators_disk():
+def test_a_bundle_without_the_cancellation_does_not_bring_the_age_either():
     world = Owned()
-    thief = world.seats["home"].identity
-    for _ in range(3 * MAX_A_DAY):
-        change = world.entropy()
-        for kind, body in (
-            (Kind.POLICY_CONSENT, PolicyConsent(thief.public, change, False)),
-            (Kind.POLICY_ENDED, PolicyEnded(change, "cancelled", thief.public)),
-        ):
-            ChangingWorld.hand_over(world, "coord", thief, ChangingWorld.letter(world, thief, kind, body))
-    assert sum(isinstance(read(record), ConsentRecord) for record in world.seats["coord"].disk) == MAX_A_DAY
+    change = world.loosen(SPARE)
+    world.use("home", Answer(change, False))
+    world.wait(3 * DAY_MS)
+    bundle = forged(world, unwrap(world.export(None, SPARE)).bundle, by="coord", board=())
+    world.visit(wrap(BundleEnvelope(bundle)))
+    assert without_bundle(world.premises(SPARE)).node.policies.own.find(change)
 
 
 def obstructed(stolen):
@@ -278,20 +272,7 @@ def test_a_stolen_device_is_replaced_against_its_will_and_only_its_successor_can
     world.admit_node("new", world.policies[stolen])
     assert world.is_final("new", world.wallet)
     change = propose(world, first)
-    veto = ChangingWorld.letter(
-        world,
-        world.seats[stolen].identity,
-        Kind.POLICY_CONSENT,
-        PolicyConsent(world.key(first), change, False),
-    )
-    coordinator = world.seats["coord"].identity
-    relay = PolicyRelay(int(Kind.POLICY_CONSENT), veto)
-    ChangingWorld.hand_over(
-        world,
-        first,
-        coordinator,
-        ChangingWorld.letter(world, coordinator, Kind.POLICY_RELAY, relay, to=first),
-    )
+    ChangingWorld.carry(world, first, ChangingWorld.consent(world, stolen, change, False))
     assert world.node(first).policies.own.find(change)
     world.answer("new", Answer(change, False))
     world.settle()

@@ -232,8 +232,7 @@ class CompanyHistory(WalletsHistory):
                 cluster.run(lambda: person.payees.is_loaded(person.coordinator), ms=3_000)
                 shown, answer = person.payees.book.dossiers.get(proposal.id), person.answer_payee
             else:
-                do(person.refresh_changes, None)
-                cluster.run(lambda: person.changes.is_loaded, ms=3_000)
+                cluster.run(lambda: person.has_proposals, ms=3_000)
                 shown, answer = person.changes.views.get(proposal.id), person.answer_change
             if shown is None or not cluster.is_on(HOST):
                 return False

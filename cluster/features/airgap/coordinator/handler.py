@@ -57,7 +57,6 @@ class OfflineHandler(Part):
             self.known,
             coordinator.keygen,
             coordinator.people,
-            coordinator.policies,
             coordinator.members,
             coordinator.running_freezes,
             coordinator.payees,

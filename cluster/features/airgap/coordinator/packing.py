@@ -13,7 +13,6 @@ from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.keygens import Stage
 from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.people import PeopleHandler
-from cluster.coordinator.policies import PolicyForwarder
 from cluster.coordinator.rejections import RejectionKeeper
 from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.features.airgap.coordinator.known import OfflineSigners
@@ -28,7 +27,7 @@ from cluster.protocol.machine.note_sync import NoteSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.members.exchange import Offer
-from cluster.protocol.messages.codec import BadMessage, Message, encode
+from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.freezes import MAX_PASSED
 from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage
 from cluster.protocol.messages.offline import (
@@ -48,9 +47,6 @@ from cluster.protocol.roster.roster import Roster
 
 _MAX_MESSAGES_BYTES = 800 * 1024
 """The size limit for the coordinator's own messages in a bundle."""
-
-_MAX_CHANGES_BYTES = 64 * 1024
-"""The space for policy changes beside a payment, so that a stolen node cannot make a rescue too large to carry."""
 
 
 @dataclass(slots=True)
@@ -81,7 +77,6 @@ class Packer:
     known: OfflineSigners
     keygen: KeygenHandler
     people: PeopleHandler
-    policies: PolicyForwarder
     members: MemberSync
     freezes: FreezeKeeper
     payees: PayeeForwarder
@@ -109,8 +104,6 @@ class Packer:
             room = _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in bundle.letters)
             groups, oracles = bundle_job.poll.packed(node, room)
             bundle = replace(bundle, coin_statements=groups)
-        letters = bundle.letters + self._changes_beside(bundle, node, turn)
-        bundle = replace(bundle, letters=letters[:MAX_BUNDLED])
         job, quorums = round_trip.job, possible(round_trip, bundle_job.nodes, self.roster)
         if not quorums:
             willing = {item.approval.identity for item in round_trip.reserved.values()}.union(
@@ -139,12 +132,6 @@ class Packer:
             keygen for keygen in self.keygen.makings.values() if keygen.charter.participant(node) is not None
         )
         return tuple(dict.fromkeys(member for keygen in keygens for member in keygen.awaited))
-
-    def _changes_beside(self, payment: Bundle, node: bytes, turn: Turn) -> tuple[SignedMessage, ...]:
-        """Return the messages about policy changes that fit in the space that a payment leaves."""
-        room = max(0, _MAX_MESSAGES_BYTES - len(encode(payment)))
-        changes = turn.packed(lambda: self.policies.brief(node, turn, ROUND_TRIP_MS))
-        return _fitting(changes, min(room, _MAX_CHANGES_BYTES))
 
     def _others_acks(self, node: bytes) -> tuple[Acks, ...]:
         return tuple(
@@ -181,7 +168,6 @@ class Packer:
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
         if round_trip is None:
-            self.policies.brief(node, turn)
             self.payees.brief(node, turn)
         else:
             self.people.brief(round_trip.job, node, turn)

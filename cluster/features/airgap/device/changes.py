@@ -6,9 +6,6 @@ device has no trusted clock. The owner then approves it again, in case those nod
 
 from __future__ import annotations
 
-from contextlib import suppress
-from functools import partial
-
 from msgspec.structs import replace
 
 from cluster.admin.end_words import at_air_gapped, end_date, end_lines
@@ -18,13 +15,12 @@ from cluster.admin.policy_ends import policy_end
 from cluster.errors import ConfigError, one_line
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import OfflineRun, SignerRun, VerifiedBundle
-from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
-from cluster.protocol.messages.kinds import NO_ID, Kind, PolicyEnded, SignedMessage
+from cluster.protocol.messages.codec import header_of
+from cluster.protocol.messages.kinds import NO_ID, SignedMessage
 from cluster.protocol.messages.offline import ROUND_TRIP_MS, Bundle
 from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.signer.node.policies.own_changes import Pending
-from cluster.signer.peers.ages import witnessed_age
+from cluster.signer.peers.ages import Age, witnessed_age
 from policy.profile.wording import remaining
 
 
@@ -32,12 +28,11 @@ def advance_changes(run: OfflineRun, owner: Owner, folder: str) -> None:
     """Update this air-gapped signer's pending policy changes from the online nodes' reports, and show what remains."""
     changes = run.node.policies.own
     has_payment = run.brought.header.request_id != NO_ID
-    for ended in (sent.body for sent in run.said if isinstance(sent.body, PolicyEnded)):
-        tell_if_ended(run, ended.change_id, owner)
+    for change_id in run.ended_changes:
+        tell_if_ended(run, change_id, owner)
     for pending in list(changes.pending.values()):
-        run.do(partial(_read_reports, run, pending))
-        if tell_if_ended(run, pending.terms.id, owner):
-            continue
+        if (age := _reported_age(run, pending.terms.id)) is not None:
+            changes.ages[pending.terms.id] = age
         standing = changes.standing(pending, run.premises.judge.budget_time(run.now))
         missing = [f"the consent of {who}" for who in standing.missing]
         if standing.wait_ms and pending.terms.id not in changes.ages:
@@ -82,14 +77,12 @@ def _show_peer_changes(run: OfflineRun, owner: Owner, folder: str, *, will_ask: 
 
 def answer_with_cancellations(run: SignerRun) -> SignedMessage | None:
     """Return an answer with the cancellations of a run that had no bundle, so that they need no further trip."""
-    headers = (header_of(outgoing.letter) for outgoing in run.sent)
-    sent = next((it for it in headers if it.kind in {Kind.POLICY_CONSENT, Kind.POLICY_ENDED}), None)
-    if sent is None:
-        return None
+    hello = next(header_of(outgoing.letter) for outgoing in run.sent)
     at_ms = run.now.wall_ms
-    header = replace(sent, sender=sent.addressee, wallet_id=NO_ID, expires_at_ms=at_ms + ROUND_TRIP_MS)
+    header = replace(
+        hello, sender=hello.addressee, request_id=NO_ID, session_id=NO_ID, expires_at_ms=at_ms + ROUND_TRIP_MS
+    )
     empty = OfflineRun(run.premises, VerifiedBundle(header, Bundle(at_ms, (), ()), (), {}))
-    empty.sent = list(run.sent)
     return empty.answer(with_members=False)
 
 
@@ -177,15 +170,10 @@ def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
     )
 
 
-def _read_reports(run: OfflineRun, pending: Pending, turn: Turn) -> None:
-    """Take a policy change's age and its consents from the online nodes' signed reports."""
-    changes, known = run.node.policies.own, {}
-    for peer, report in run.brought.reserved.items():
-        for seen in (item for item in report.changes if item.change_id == pending.terms.id):
-            known[peer] = seen.known_ms
-            if seen.consent is not None:
-                with suppress(BadMessage):  # one node's invalid consent must not abort the run
-                    changes.receive(open_inner(seen.consent, Kind.POLICY_CONSENT), turn)
-    age = witnessed_age(known, run.node.keygen.wallets.values())
-    if age is not None:
-        changes.ages[pending.terms.id] = age
+def _reported_age(run: OfflineRun, change_id: bytes) -> Age | None:
+    """Return the age of a policy change or a proposal by the online nodes' signed reports, or None."""
+    reports = run.brought.reserved.items()
+    known = {
+        peer: it.known_ms for peer, report in reports for it in report.changes if it.change_id == change_id
+    }
+    return witnessed_age(known, run.node.keygen.wallets.values())

@@ -119,6 +119,7 @@ class SignerRun:
         history = self.node.members.roster_store.history
         self.share_links = {key: chain.links.get(chain.current.id) for key, chain in history.shares.items()}
         """The link of each key's current shares, with its acknowledgements, before this run's first step."""
+        self._waited = [change.terms.id for change in self.node.policies.own.pending.values()]
         self.sent: list[Outgoing] = []
         self.notices: list[Notice] = []
         self._earlier_runs = [
@@ -139,6 +140,11 @@ class SignerRun:
         self.node.members.counts_delays = self.node.asks_oracles = False
         premises.judge.use_oracles(lambda subject, now: self.stated(subject))
         self.pools = Pools(premises.vault, premises.drawer, premises.chain, self.node.keygen.wallets)
+
+    @property
+    def ended_changes(self) -> list[bytes]:
+        """The ids of this signer's policy changes that have ended in this run."""
+        return [change_id for change_id in self._waited if change_id in self.node.policies.own.ended]
 
     def stated(self, subject: Subject) -> ChainFacts | ChainUnknown:
         """Return what the bundle's statements say about a request whose profile names oracles."""

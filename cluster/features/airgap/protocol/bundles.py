@@ -15,14 +15,14 @@ from curve import tagged_hash
 from policy.quorum import Seat
 
 BUNDLE_KINDS = (
-    Kind.PROPOSE, Kind.PERSON_RELAY, Kind.POLICY_RELAY, Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START,
+    Kind.PROPOSE, Kind.PERSON_RELAY, Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START,
     Kind.KEYGEN_COORDINATOR1, Kind.KEYGEN_INVESTIGATION, Kind.KEYGEN_CERTIFICATE, Kind.KEYGEN_FINAL,
     Kind.ACTIVITY, Kind.PAYEES,
 )  # fmt: skip
 """The message kinds allowed in a bundle for an air-gapped signer. Order and clock messages are left out on purpose."""
 
 ANSWER_KINDS = (
-    Kind.HEARTBEAT, Kind.POOL, Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT,
+    Kind.HEARTBEAT, Kind.POOL,
     Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE1, Kind.KEYGEN_MESSAGE2, Kind.KEYGEN_FAULT, Kind.RECOVERY_ACK,
     Kind.PAYEES,
 )  # fmt: skip
@@ -112,9 +112,6 @@ def read_reserved(
         raise BadMessage("bundle-mixed", "a node's part belongs to another bundle")
     if body.statement is not None and read_statement(body.statement, roster.cluster_id).node != node:
         raise BadMessage("head-stranger", "a log head in the bundle is not signed by its recipient")
-    for seen in body.changes:
-        if seen.consent is not None:
-            open_inner(seen.consent, Kind.POLICY_CONSENT)
     return message.header.sender, body
 
 

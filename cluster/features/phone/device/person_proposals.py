@@ -92,8 +92,7 @@ class ApproverProposals:
 
     def _change(self, view: ChangeView) -> Facts:
         shown = change_at_approver(self.person, view, self.person.roster, self.now_ms)
-        # A receipt also shows a consent that was given in a terminal meanwhile.
-        can = [reply for reply in shown.can or () if reply != "consent" or not view.kept]
+        can = shown.can or []
         is_undelivered = view.answered is not None and not view.heard
         return {
             **to_builtins(shown),
@@ -105,7 +104,7 @@ class ApproverProposals:
 
 def proposals_stamp(person: Person) -> object:
     """Return a value that changes whenever a payee or a policy change would be shown differently."""
-    changes = [(key, view.state, view.kept) for key, view in person.changes.views.items()]
+    changes = [(key, view.state, view.heard, view.repliers()) for key, view in person.changes.views.items()]
     return changes, [dossier.digest for dossier in person.payees.book.dossiers.values()]
 
 

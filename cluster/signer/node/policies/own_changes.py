@@ -1,39 +1,40 @@
 """Changes to a node's own policy. A stricter profile applies at once, and one that loosens anything must wait.
 
-A looser profile is stored as a pending change and announced to every node. It becomes active only when the
-consents that the current profile requires have arrived, the waiting period (cooldown) has passed, and the
-current profile has not changed meanwhile. The coordinator can relay or suppress a change, but cannot forge one.
+A looser profile is stored as a pending change and put on the board. It becomes active only when the consents that
+the current profile requires have arrived, the waiting period (cooldown) has passed, and nobody has cancelled it.
+The coordinator can relay or suppress a change, but cannot forge one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
+from cluster.protocol.board.announced_changes import Announced, announcement, announcements
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.kinds import NO_ID, Kind, PolicyChange, PolicyEnded, PolicyReceipt
-from cluster.protocol.messages.offline import ROUND_TRIP_MS
-from cluster.protocol.messages.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.kinds import NO_ID, PolicyChange, PolicyEnded
+from cluster.protocol.messages.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES, MAX_WAIT_MS, OUTLASTS_MS
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.changes import (
+    ChangeConsented,
     ChangeDelayed,
     ChangeEnded,
     ChangeListsProposed,
     ChangeProposed,
-    ConsentRecord,
 )
+from cluster.protocol.records.holds import PolicyAmended
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.carried_changes import WithEdits, carried
-from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.policy_changes import (
-    Consent,
     Terms,
-    consent_in,
     describe_destinations,
     destinations_between,
     missing_consents,
@@ -53,12 +54,6 @@ from policy.profile.profile import Profile
 if TYPE_CHECKING:
     from cluster.protocol.requests.changed_destinations import ChangedDestinations
 
-ANNOUNCE_EVERY_MS = 5 * 60_000
-"""How often a pending change is announced again, for parties that were unreachable."""
-
-GREET_EVERY_MS = 30_000
-"""The shortest interval between re-announcements to a coordinator that claims to have restarted."""
-
 MAX_A_DAY = 8
 """The most changes that a node may propose in 24 hours, since its peers store each of them."""
 
@@ -67,9 +62,12 @@ MAX_ENDED = 64
 
 DAY_MS = 24 * 3_600_000
 
-OVERTAKEN = (
-    "the waiting policy change {} has ended, because it conflicts with the new policy; propose it again"
-)
+ENDED_BY_ITSELF: dict[str, str] = {
+    ChangeState.OVERTAKEN: "it conflicts with the new policy",
+    ChangeState.EXPIRED: f"it still waited {MAX_WAIT_MS // DAY_MS} days after its cooldown",
+    ChangeState.UPGRADED: "it was proposed before the upgrade",
+}
+"""Why a change has ended that nobody cancelled."""
 
 
 @dataclass(slots=True)
@@ -84,10 +82,12 @@ class Pending:
     terms: Terms
     old: Texts
     proposed: Texts
-    texts: Texts
-    active: tuple[bytes, int]
+    texts: Texts = field(compare=False)
+    active: tuple[bytes, int] = field(compare=False)
     since: Moment
     at_ms: int
+    announced: Announced | None = field(compare=False)
+    """None if a release without the board proposed it."""
     agreed: set[bytes] = field(default_factory=set)
 
 
@@ -109,11 +109,11 @@ class ChangeProgress:
 class Changes:
     """Manages the pending changes to this node's own policy, at most one for each wallet id."""
 
-    def __init__(self, roster: Roster, me: bytes, judge: Judge, catch_up: CatchUp) -> None:
+    def __init__(self, roster: Roster, board: Board, judge: Judge, catch_up: CatchUp) -> None:
         self.catch_up = catch_up
         self._roster = roster
-        self._coordinators = tuple(entry.identity for entry in roster.coordinators)
-        self._me = me
+        self._board = board
+        self._me = board.me
         self._judge = judge
         self.pending: dict[bytes, Pending] = {}
         self.ended: dict[bytes, PolicyEnded] = {}
@@ -124,9 +124,10 @@ class Changes:
         self.ages: dict[bytes, Age] = {}
         """On a phone or an air-gapped signer, the age of each pending change as its peers report it."""
         self._proposed_ms: list[int] = []
-        self._last_ends: list[tuple[int, PolicyEnded]] = []
-        self._announced_at_ms: int | None = None
-        self._boots: dict[bytes, tuple[bytes, int | None]] = {}
+        self.upgraded: dict[bytes, Pending] = {}
+        """The changes that an upgrade has ended, by wallet id, until the owner proposes another."""
+        self._may_have_forgotten = True
+        board.watch([StatementKind.POLICY_PROPOSAL], self._stored)
 
     # Records.
 
@@ -139,34 +140,37 @@ class Changes:
                 pending = self.find(change_id)
                 if pending is not None:
                     pending.since = Moment(since_ms, sure)
-            case ConsentRecord(change_id=change_id, yes=True):
+            case ChangeConsented(change_id=change_id):
                 pending = self.find(change_id)
                 if pending is not None:
                     pending.agreed.add(entry.who)
             case ChangeEnded(change_id=change_id):
-                self._forget(change_id, PolicyEnded(change_id, entry.code, entry.by), entry.at_ms)
+                self._forget(change_id, PolicyEnded(change_id, entry.code, entry.by))
             case _:
                 pass
 
     def _add_pending(self, entry: ChangeProposed, wallet_id: bytes) -> None:
-        terms = Terms(
-            wallet_id, self._me, entry.base_digest, entry.digest, entry.version, entry.since_ms, entry.nonce
-        )
+        terms = Terms.of(wallet_id, self._me, entry)
+        self.upgraded.pop(wallet_id, None)
         self._proposed_ms = [*self._proposed_ms[1 - MAX_A_DAY :], entry.since_ms]
         payees = entry.payees if isinstance(entry, ChangeListsProposed) else NO_PAYEES
         texts = Texts(entry.text, entry.base, payees)
         record = self._judge.profiles.in_force(wallet_id)
         old = Texts("") if record is None or record.digest != entry.base_digest else texts_of(record)
         active, since = (entry.base_digest, entry.version), Moment(entry.since_ms, entry.sure)
-        self.pending[wallet_id] = Pending(terms, old, texts, texts, active, since, entry.at_ms, {self._me})
+        announced = announcement(self._board, terms.id)
+        self.pending[wallet_id] = Pending(
+            terms, old, texts, texts, active, since, entry.at_ms, announced, {self._me}
+        )
 
-    def _forget(self, change_id: bytes, outcome: PolicyEnded, at_ms: int) -> None:
+    def _forget(self, change_id: bytes, outcome: PolicyEnded) -> None:
         pending = self.find(change_id)
         if pending is None:
             return
         del self.pending[pending.terms.wallet_id]
         self.ended[change_id] = outcome
-        self._last_ends = [*self._last_ends[1 - MAX_A_DAY :], (at_ms, outcome)]
+        if outcome.code == ChangeState.UPGRADED:
+            self.upgraded[pending.terms.wallet_id] = pending
         while len(self.ended) > MAX_ENDED:
             self.ended.pop(next(iter(self.ended)))
 
@@ -195,9 +199,7 @@ class Changes:
 
     def standing(self, pending: Pending, now_ms: int) -> ChangeProgress:
         """Return the consents and waiting time that a policy change still needs at `now_ms` (policy clock)."""
-        old = self._judge.profiles.profile_for(pending.terms.wallet_id)
-        assert old is not None  # a change always loosens an active profile
-        rule = rule_of(old)
+        rule = self._rule(pending.terms.wallet_id)
         agreed = self._judge.suspensions.counted(pending.agreed, pending.terms.wallet_id)
         own_ms = self._judge.corrections.elapsed_ms(pending.since, now_ms)
         age_ms = max(own_ms, self.ages.get(pending.terms.id, Age(0)).ms)
@@ -281,13 +283,11 @@ class Changes:
         if not weighing.loosens:
             own = profiles.kept.get(wallet_id)
             if own is None or texts_of(own) != texts:
-                self.adopt(texts, wallet_id, turn)
+                self._store_policy(texts, wallet_id, turn)
                 self._follow_policies(turn)
             return True
         now_ms = self._judge.budget_time(turn.now)
         self._check_proposal(texts, wallet_id, now_ms)
-        if wallet_id in self.pending:
-            self._end(self.pending[wallet_id], ChangeState.REPLACED, self._me, turn)
         lists = profiles.lists_of(texts)
         make: Callable[..., ChangeProposed] = ChangeProposed
         if lists:
@@ -303,10 +303,10 @@ class Changes:
             base=texts.base,
             sure=self._judge.clock_vouched,
         )
+        self._announce(entry, wallet_id, turn)  # first, because it raises if the quota is full
+        if wallet_id in self.pending:
+            self._end(self.pending[wallet_id], ChangeState.REPLACED, self._me, turn)
         turn.store(entry, wallet_id)
-        self._announce(self.pending[wallet_id], turn)
-        if self._announced_at_ms is None:
-            self._announced_at_ms = turn.now.monotonic_ms
         return False
 
     def _check_proposal(self, texts: Texts, wallet_id: bytes, now_ms: int) -> None:
@@ -329,6 +329,8 @@ class Changes:
             raise ValueError(
                 "this is the node's own change, and proposing it already counts as the owner's consent"
             )
+        if (stop := self._stop_of(pending, turn.now)) is not None:
+            raise ValueError(f"the change is {stop[0]}, so it can no longer be approved")
         if not self.standing(pending, self._judge.budget_time(turn.now)).ripe:
             raise ValueError(
                 "the change still waits for a consent, its cooldown or a coordinator; approve it after that"
@@ -342,104 +344,69 @@ class Changes:
             raise ValueError("this node has no pending change with that id")
         self._end(pending, ChangeState.CANCELLED, by or self._me, turn)
 
-    # Messages from others.
+    # The board.
 
-    def receive(self, message: Message, turn: Turn) -> None:
-        """Handle another node's or an approver's reply (consent or cancel) to a change of this node's policy."""
-        sender, wallet_id = message.header.sender, message.header.wallet_id
-        if self._roster.has_left(sender):
-            return  # the coordinator may not know that yet
-        consent = consent_in(message, self._roster, self._me)
-        pending = self.find(consent.change_id)
-        if pending is None:
-            ended = self.ended.get(consent.change_id)
-            if ended is None:
-                raise BadMessage("change-unknown", "unknown policy change")
-            for coordinator in self._coordinators:
-                turn.send(Kind.POLICY_ENDED, coordinator, ended, wallet_id=message.header.wallet_id)
+    def _stored(self, _: Sequence[Kept], __: Turn) -> None:
+        self._may_have_forgotten = True
+
+    def _follow_board(self, pending: Pending, turn: Turn) -> None:
+        """End a change that must not take effect, or else count its new consents."""
+        if (stop := self._stop_of(pending, turn.now)) is not None:
+            self._end(pending, *stop, turn)
             return
-        if wallet_id != pending.terms.wallet_id:
-            raise BadMessage("change-wallet", "the change belongs to another wallet")
-        if not consent.yes and wallet_id != NO_ID and not self._roster.counts_in(sender, wallet_id):
-            return  # a member of other wallets only must not cancel a change of this one's policy
-        # A suspended member still cancels, or a thief at this node would suspend the others first.
-        rule = self.standing(pending, 0).rule
-        if not may_send(rule, self._roster, consent.who, consent.yes):
-            raise BadMessage("change-role", "the active policy does not allow the sender to give this reply")
-        self._store_reply(consent, pending, message, turn)
+        assert pending.announced is not None
+        for who in pending.announced.said(self._rule(pending.terms.wallet_id), yes=True):
+            if who not in pending.agreed:
+                turn.store(ChangeConsented(turn.now.wall_ms, pending.terms.id, who), pending.terms.wallet_id)
 
-    def _store_reply(self, consent: Consent, pending: Pending, message: Message, turn: Turn) -> None:
-        if not consent.yes or consent.who not in pending.agreed:
-            turn.store(
-                ConsentRecord(turn.now.wall_ms, consent.change_id, consent.who, consent.yes, message.signed),
-                pending.terms.wallet_id,
-            )
-        if not consent.yes:
-            self._end(pending, ChangeState.CANCELLED, consent.who, turn)
-            return
-        if (
-            self._roster.person(consent.who) is not None
-        ):  # an approver's device waits for a receipt; a node resends its consent
-            receipt = PolicyReceipt(consent.change_id, consent.who)
-            for coordinator in self._coordinators:
-                turn.send(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
+    def _stop_of(self, pending: Pending, now: Now) -> tuple[ChangeState, bytes] | None:
+        """Return how a change must end and who ended it, or None if it may go on."""
+        announced = pending.announced
+        if announced is None:  # its cancellations are not on the board
+            return ChangeState.UPGRADED, self._me
+        for end in (kept.read(PolicyEnded) for kept in announced.ends):  # signed before a restore
+            if end.code != ChangeState.IN_FORCE and end.code in tuple(ChangeState):
+                return ChangeState(end.code), end.by
+        for who in announced.said(self._rule(pending.terms.wallet_id), yes=False):
+            return ChangeState.CANCELLED, who
+        # The wall clock decides, since the others drop the cancellations by theirs.
+        return (ChangeState.EXPIRED, self._me) if now.wall_ms >= announced.waits_until_ms else None
 
-    def receive_ended(self, message: Message, turn: Turn) -> None:
-        """End a change that this node had already given up before it was restored from an earlier copy."""
-        ended = message.body
-        assert isinstance(ended, PolicyEnded)
-        pending = self.find(ended.change_id)
-        if pending is not None and ended.code != ChangeState.IN_FORCE and ended.code in tuple(ChangeState):
-            self._end(pending, ChangeState(ended.code), ended.by, turn)
-
-    def reconnected(self, coordinator: bytes, turn: Turn) -> None:
-        """Repeat the recent ends to a coordinator that was unreachable, or it would go on listing those changes."""
-        for end in self._recent_ends(turn) if coordinator in self._boots else ():
-            turn.send(Kind.POLICY_ENDED, coordinator, end)
-
-    def _recent_ends(self, turn: Turn) -> list[PolicyEnded]:
-        return [end for ended_ms, end in self._last_ends if ended_ms + ROUND_TRIP_MS >= turn.now.wall_ms]
-
-    def greeted(self, coordinator: bytes, boot_id: bytes, turn: Turn) -> None:
-        """Repeat the pending changes and recent ends to a coordinator that has restarted, subject to a rate limit."""
-        boot, at_ms = self._boots.get(coordinator, (b"", None))
-        now_ms = turn.now.monotonic_ms
-        if boot != boot_id and (at_ms is None or now_ms - at_ms >= GREET_EVERY_MS):
-            ends = self._recent_ends(turn)
-            self._boots[coordinator] = boot_id, now_ms if self.pending or ends else at_ms
-            for end in ends:
-                turn.send(Kind.POLICY_ENDED, coordinator, end)
-            for pending in self.pending.values():
-                self._announce(pending, turn, coordinator)
+    def _end_forgotten(self, turn: Turn) -> None:
+        """End the changes that this node proposed and has lost in a restore, or the others would go on showing them."""
+        self._may_have_forgotten = False
+        for announced in announcements(self._board, self._me, turn.now.wall_ms):
+            change_id = announced.terms.id
+            if not announced.ends and self.find(change_id) is None:
+                end = self.ended.get(change_id) or PolicyEnded(change_id, ChangeState.CANCELLED, self._me)
+                self._sign_end(announced, end, turn)
 
     # Timers.
 
     def tick(self, turn: Turn) -> bool:
-        """Activate the policy changes that are ready and announce the others again. Return True if any was ready."""
+        """Apply the replies on the board, and activate the changes that are ready. Return True if any was."""
+        if self._may_have_forgotten:
+            self._end_forgotten(turn)
         if not self.pending:
             return False
+        for pending in list(self.pending.values()):
+            self._follow_board(pending, turn)
         self._follow_policies(turn)
         now_ms = self._judge.budget_time(turn.now)
         timed = () if self.asks_again else self.pending.values()
         ready = [change for change in timed if self.standing(change, now_ms).ripe]
         for pending in ready:
             self._activate(pending, turn)
-        last = self._announced_at_ms
-        if self.pending and (last is None or turn.now.monotonic_ms - last >= ANNOUNCE_EVERY_MS):
-            self._announced_at_ms = turn.now.monotonic_ms
-            for pending in self.pending.values():
-                self._announce(pending, turn)
         return bool(ready)
 
     def due(self, turn: Turn) -> int | None:
-        """Return the next deadline on the monotonic clock, or None if no change is pending."""
-        if not self.pending:
+        """Return the end of the next cooldown on the monotonic clock, or None."""
+        if not self.pending or self.asks_again:
             return None
         now_ms = self._judge.budget_time(turn.now)
-        standings = [self.standing(item, now_ms) for item in self.pending.values()]
-        waits = [item.wait_ms for item in standings if not item.missing and not self.asks_again]
-        last = self._announced_at_ms if self._announced_at_ms is not None else turn.now.monotonic_ms
-        return min([last + ANNOUNCE_EVERY_MS, *(turn.now.monotonic_ms + wait for wait in waits if wait)])
+        standings = (self.standing(item, now_ms) for item in self.pending.values())
+        waits = (item.wait_ms for item in standings if item.wait_ms and not item.missing)
+        return min((turn.now.monotonic_ms + wait_ms for wait_ms in waits), default=None)
 
     # Internals.
 
@@ -454,18 +421,22 @@ class Changes:
             self._end(pending, ChangeState.UNREADABLE, self._me, turn)
             return
         self._end(pending, ChangeState.IN_FORCE, NO_ID, turn)
-        self.adopt(pending.texts, pending.terms.wallet_id, turn)
+        self._store_policy(pending.texts, pending.terms.wallet_id, turn)
         self._follow_policies(turn)
 
     def adopt(self, texts: Texts, wallet_id: bytes, turn: Turn) -> None:
-        """Activate a profile. The caller must have checked that this is allowed."""
+        """Activate a profile for a proposal to all nodes. The caller must have checked that this is allowed."""
+        self._store_policy(texts, wallet_id, turn)
+        turn.store(PolicyAmended(turn.now.wall_ms), wallet_id)
+
+    def _store_policy(self, texts: Texts, wallet_id: bytes, turn: Turn) -> None:
         policy_ms = self._judge.budget_time(turn.now)
         record = self._judge.profiles.entry_of(texts, wallet_id, at_ms=turn.now.wall_ms, policy_ms=policy_ms)
         turn.store(record, wallet_id)
         self._judge.profiles.listed_since(wallet_id)  # fill the cache now, not during the next payment
 
     def _follow_policies(self, turn: Turn) -> None:
-        """Carry each waiting change over a new active policy, or else end it and tell the owner."""
+        """Carry each waiting change over a new active policy, or else end it."""
         profiles = self._judge.profiles
         for wallet_id, pending in list(self.pending.items()):
             active = (profiles.digest_for(wallet_id), profiles.next_version(wallet_id))
@@ -476,34 +447,55 @@ class Changes:
                 pending.texts, pending.active = texts, active
             else:
                 self._end(pending, ChangeState.OVERTAKEN, self._me, turn)
-                turn.notify(Notice(pending.terms.id, "", OVERTAKEN.format(pending.terms.id.hex()[:16])))
 
     def _end(self, pending: Pending, code: ChangeState, by: bytes, turn: Turn) -> None:
         terms = pending.terms
+        if pending.announced is not None:
+            self._sign_end(pending.announced, PolicyEnded(terms.id, code, by), turn)
         turn.store(ChangeEnded(turn.now.wall_ms, terms.id, code, by), terms.wallet_id)
-        outcome = PolicyEnded(terms.id, code, by)
-        for coordinator in self._coordinators:
-            turn.send(Kind.POLICY_ENDED, coordinator, outcome, wallet_id=terms.wallet_id)
+        if code in ENDED_BY_ITSELF:
+            turn.notify(Notice(terms.id, "", ended_text(terms.id, code)))
 
-    def _announce(self, pending: Pending, turn: Turn, *coordinators: bytes) -> None:
-        """Announce a change to the given coordinators, or to all if none is given."""
-        terms = pending.terms
+    def _sign_end(self, announced: Announced, end: PolicyEnded, turn: Turn) -> None:
+        if all(kept.body != end for kept in announced.ends):
+            terms, kind = announced.terms, StatementKind.POLICY_END
+            with suppress(ValueError):  # a full quota must not hold up a cancellation or a tightening
+                self._board.sign(
+                    turn, kind, terms.id, end, wallet_id=terms.wallet_id, until_ms=announced.until_ms
+                )
+
+    def _announce(self, entry: ChangeProposed, wallet_id: bytes, turn: Turn) -> None:
+        old = self._judge.profiles.in_force(wallet_id)
+        assert old is not None  # a change always loosens an active profile
         body = PolicyChange(
-            version=terms.version,
-            base_digest=terms.base_digest,
-            digest=terms.digest,
-            since_ms=terms.since_ms,
-            nonce=terms.nonce,
-            text=pending.proposed.text,
-            base=pending.proposed.base,
-            old_text=pending.old.text,
-            old_base=pending.old.base,
-            counts_from_ms=max(self._judge.corrections.corrected(pending.since).policy_ms, pending.at_ms),
+            version=entry.version,
+            base_digest=entry.base_digest,
+            digest=entry.digest,
+            since_ms=entry.since_ms,
+            nonce=entry.nonce,
+            text=entry.text,
+            base=entry.base,
+            old_text=old.text,
+            old_base=old.base,
+            counts_from_ms=max(entry.since_ms, entry.at_ms),
             in_doubt=self._judge.clock_in_doubt,
         )
-        # It lasts a week, so that a phone or a bundle still gets it while this node is off.
-        for coordinator in coordinators or self._coordinators:
-            turn.send(Kind.POLICY_CHANGE, coordinator, body, wallet_id=terms.wallet_id, life_ms=ROUND_TRIP_MS)
+        change_id = Terms.of(wallet_id, self._me, entry).id
+        until_ms = entry.at_ms + self._rule(wallet_id).cooldown_ms + MAX_WAIT_MS + OUTLASTS_MS
+        self._board.sign(
+            turn, StatementKind.POLICY_PROPOSAL, change_id, body, wallet_id=wallet_id, until_ms=until_ms
+        )
+
+    def _rule(self, wallet_id: bytes) -> ChangeRule:
+        old = self._judge.profiles.profile_for(wallet_id)
+        assert old is not None  # a change always loosens an active profile
+        return rule_of(old)
+
+
+def ended_text(change_id: bytes, code: str) -> str:
+    """Tell the owner why a change has ended that nobody cancelled."""
+    why = ENDED_BY_ITSELF[code]
+    return f"the waiting policy change {change_id.hex()[:16]} has ended, because {why}; propose it again"
 
 
 def is_set_at_once(policy: PolicyRecord, previous: Body | None) -> bool:

@@ -6,16 +6,18 @@ diff that its owner sees.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from cluster.protocol.board.announced_changes import Announced, announcement, announcements
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.step import ApprovalPrompt, Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, stored_message
-from cluster.protocol.messages.kinds import Kind, PolicyChange, PolicyConsent, PolicyEnded
-from cluster.protocol.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.states import ChangeState
-from cluster.protocol.records.changes import ChangeAnnounced, ChangeAnswered, ChangeDelayed, ChangeEnded
+from cluster.protocol.records.changes import ChangeAnnounced, ChangeDelayed, ChangeEnded, ChangeHeard
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.requests.consenters import may_send, roles_of
 from cluster.protocol.requests.policy_changes import (
@@ -24,7 +26,6 @@ from cluster.protocol.requests.policy_changes import (
     Terms,
     describe_change,
     read_change,
-    terms_of,
 )
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -35,74 +36,63 @@ from policy.budget.elapsed import Moment
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 
 MAX_PEER_CHANGES = 16
-"""The most changes kept per node, and the most that a node may announce in 24 hours."""
+"""The most changes kept per node, and the most of one node that are read in 24 hours."""
 
 DAY_MS = 24 * 3_600_000
 
 
-@dataclass(slots=True)
-class PeerChange:
-    """Another node's proposal to loosen its own policy, and the reply of this node's owner.
+@dataclass(slots=True, eq=False)
+class PeerChange(Announced):
+    """Another node's proposal to loosen its own policy, which this node first read at `heard_at_ms`."""
 
-    `heard_at_ms` is when it first arrived, and `until_ms` is when its latest announcement expires. A change
-    that is no longer announced may have ended without notice.
-    """
-
-    terms: Terms
-    change: PolicyChange
     heard_at_ms: int
-    until_ms: int
-    answered: bool | None = None
     ended: str = ""
-    replaced: bool = False
-    reopened_at_ms: int = 0
-    """When a new announcement last revived this change after it seemed replaced and could not be cancelled."""
     since: Moment | None = None
-    """When it arrived or was revived, on the policy clock. It is not always stored, as on a phone."""
+    """When it arrived, on the policy clock. It is not always stored, as on a phone."""
+    is_expired: bool = False
+    """True while the wall clock says so. That is not stored, or a wrong clock would hide the change for good."""
 
     @property
     def state(self) -> str:
         """The status of a peer's policy change: how it ended, else how this node's owner replied, else `pending`."""
-        return self.ended or (ChangeState.REPLACED if self.replaced else ChangeState.after(self.answered))
+        return self.ended or (ChangeState.EXPIRED if self.is_expired else ChangeState.after(self.answered))
 
     @property
     def over(self) -> bool:
-        """True if the change has ended or been replaced."""
-        return bool(self.ended) or self.replaced
-
-
-@dataclass(frozen=True, slots=True)
-class _Unreadable:
-    """A peer's policy change that could not be parsed. It is kept to avoid parsing it again when it is resent."""
-
-    node: bytes
-    at_ms: int
-    code: str
+        """True if the change has ended or expired."""
+        return bool(self.ended) or self.is_expired
 
 
 class PeerChanges:
-    """The policy changes that other nodes have announced to this node."""
+    """The policy changes that other nodes have put on the board."""
 
-    def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
+    def __init__(self, roster: Roster, board: Board, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
         self._roster = roster
-        self._coordinators = tuple(entry.identity for entry in roster.coordinators)
-        self._me = me
+        self._board = board
+        self._me = board.me
         self._judge = judge
         self._wallets = wallets
         self.heard: dict[bytes, PeerChange] = {}
         self.is_phone = False
         self._readings: dict[bytes, Reading] = {}
-        self._unreadable: dict[bytes, _Unreadable] = {}
+        self._tried: set[bytes] = set()
+        """The ids of the changes that were read, or failed to parse since the start."""
+        self._tried_at_ms: dict[bytes, list[int]] = {}
+        self._has_unread = True
+        board.watch([StatementKind.POLICY_PROPOSAL], self._stored)
 
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the list of other nodes' policy changes from a new or replayed log record."""
         match entry:
-            case ChangeAnnounced(letter=inner):
-                self._add(_announcement_of(stored_message(inner), entry.at_ms))
-            case ChangeAnswered(change_id=change_id, yes=yes) if change_id in self.heard:
-                self.heard[change_id].answered = yes
+            case ChangeHeard() if (it := announcement(self._board, entry.change_id)) is not None:
+                self._add(PeerChange(self._board, it.terms, it.change, it.until_ms, entry.at_ms))
+            case ChangeAnnounced():
+                from assent_migrations.policy_messages import announced_in
+
+                terms, change = announced_in(entry)
+                self._add(PeerChange(self._board, terms, change, 0, entry.at_ms, ChangeState.UPGRADED))
             case ChangeDelayed(change_id=change_id) if change_id in self.heard:
                 self.heard[change_id].since = Moment(entry.since_ms, entry.sure)
             case ChangeEnded(change_id=change_id, code=code) if change_id in self.heard:
@@ -111,110 +101,67 @@ class PeerChanges:
                 pass
 
     def _add(self, heard: PeerChange) -> None:
-        """Add a peer's policy change, keeping only the newest `MAX_PEER_CHANGES` from that peer."""
+        """Add a peer's change. Only `MAX_PEER_CHANGES` of that peer are kept, and those that have ended go first."""
         terms = heard.terms
         theirs = [change for change in self.heard.values() if change.terms.node == terms.node]
+        theirs.sort(key=lambda change: not change.ended)
         for change in theirs[: max(0, len(theirs) + 1 - MAX_PEER_CHANGES)]:
             del self.heard[change.terms.id]
             self._readings.pop(change.terms.id, None)
         self.heard[terms.id] = heard
-        self._mark_replaced(terms, heard.heard_at_ms)
+        self._note_tried(terms, heard.heard_at_ms)
 
-    def _mark_replaced(self, terms: Terms, at_ms: int) -> None:
-        """Mark a peer's older policy changes for a wallet as replaced. The latest to expire counts as current."""
-        key = (terms.node, terms.wallet_id)
-        theirs = [
-            change for change in self.heard.values() if (change.terms.node, change.terms.wallet_id) == key
-        ]
-        newest = max(reversed(theirs), key=lambda change: change.until_ms)
-        if newest.replaced:
-            newest.reopened_at_ms = at_ms
-        for change in theirs:
-            change.replaced = change is not newest
+    def _note_tried(self, terms: Terms, at_ms: int) -> None:
+        self._tried.add(terms.id)
+        self._tried_at_ms[terms.node] = [*self._tried_at_ms.get(terms.node, ()), at_ms][-MAX_PEER_CHANGES:]
 
-    # Relayed messages.
+    # The board.
 
-    def receive_change(self, message: Message, turn: Turn) -> None:
-        """Handle a peer's policy change: notify the owner, and prompt for consent if this node has a say in it."""
-        body = self._body_from_peer(message)
-        assert isinstance(body, PolicyChange)
-        if message.header.expires_at_ms < turn.now.wall_ms:
-            raise BadMessage("letter-expired", "the announcement has expired; check both clocks")
-        heard = _announcement_of(message, turn.now.wall_ms)
-        known = self.heard.get(heard.terms.id)
-        if known is not None:
-            if heard.until_ms > known.until_ms:
-                known.change, known.until_ms = body, heard.until_ms
-                was_replaced = known.replaced
-                self._mark_replaced(known.terms, turn.now.wall_ms)
-                if was_replaced and not known.over:
-                    self._start_timing(known.terms, turn)
-            self._repeat(known, turn)
-            return
-        unreadable = self._unreadable.get(heard.terms.id)
-        if unreadable is not None:
-            raise BadMessage(unreadable.code, "this announcement already failed to parse")
-        if self._over_daily_limit(heard.terms.node, turn.now.wall_ms):
-            raise BadMessage("change-crowded", "the sender has announced too many changes within a day")
+    def _stored(self, _: Sequence[Kept], __: Turn) -> None:
+        self._has_unread = True
+
+    def tick(self, turn: Turn) -> None:
+        """Store the ends of the peers' changes, and show their new changes to the owner."""
+        for heard in [change for change in self.heard.values() if not change.ended]:
+            heard.is_expired = turn.now.wall_ms >= heard.waits_until_ms
+            if (end := heard.end) is not None:
+                turn.store(
+                    ChangeEnded(turn.now.wall_ms, heard.terms.id, end.code, end.by), heard.terms.wallet_id
+                )
+        if self._has_unread:
+            self._has_unread = False
+            for node in self._roster.nodes:
+                if node.identity != self._me:
+                    self._read_changes_of(node.identity, turn)
+
+    def _read_changes_of(self, node: bytes, turn: Turn) -> None:
+        for announced in announcements(self._board, node, turn.now.wall_ms):
+            if announced.terms.id in self._tried or announced.ends:
+                continue
+            today = [ms for ms in self._tried_at_ms.get(node, ()) if ms > turn.now.wall_ms - DAY_MS]
+            if len(today) >= MAX_PEER_CHANGES:  # each is slow to parse
+                self._has_unread = True
+                return
+            self._read(announced, turn)
+
+    def _read(self, announced: Announced, turn: Turn) -> None:
+        """Notify the owner of a peer's change, and prompt for consent if this node has a say in it."""
+        terms, wall_ms = announced.terms, turn.now.wall_ms
         try:
-            reading = self._compare(heard)
+            reading = self._compare(announced)
         except BadMessage as bad:
-            self._unreadable[heard.terms.id] = _Unreadable(heard.terms.node, turn.now.wall_ms, bad.code)
-            raise
-        turn.store(ChangeAnnounced(turn.now.wall_ms, message.signed), heard.terms.wallet_id)
-        self._start_timing(heard.terms, turn)
-        self._readings[heard.terms.id] = reading
-        turn.notify(Notice(heard.terms.id, self._wallet_name(heard), self._headline(heard)))
-        if self.asked(heard):
-            turn.ask(self._question(heard))
-
-    def _start_timing(self, terms: Terms, turn: Turn) -> None:
+            self._note_tried(terms, wall_ms)
+            text = f"{self._roster.name_of(terms.node)} wants a looser policy that cannot be read here ({bad.code})"
+            turn.notify(Notice(terms.id, "", text))
+            return
+        turn.store(ChangeHeard(wall_ms, terms.id), terms.wallet_id)
         if not self.is_phone:
             since = self._judge.moment(turn.now)
-            turn.store(
-                ChangeDelayed(turn.now.wall_ms, terms.id, since.policy_ms, since.sure), terms.wallet_id
-            )
-
-    def _repeat(self, known: PeerChange, turn: Turn) -> None:
-        if known.answered is not None and not known.over:
-            self._send(known, known.answered, turn)
-
-    def reconnected(self, turn: Turn) -> None:
-        """Repeat the owner's cancellations, which a coordinator must hold before their proposers return."""
-        for heard in self.heard.values():
-            if heard.answered is False and self._roster.node(heard.terms.node):
-                self._repeat(heard, turn)
-
-    def _over_daily_limit(self, node: bytes, wall_ms: int) -> bool:
-        """Return True if a peer has announced too many policy changes in 24 hours. Each is slow to parse."""
-        since_ms = wall_ms - DAY_MS
-        self._unreadable = {i: change for i, change in self._unreadable.items() if change.at_ms > since_ms}
-        theirs = [change for change in self.heard.values() if change.terms.node == node]
-        unreadable = sum(change.node == node for change in self._unreadable.values())
-        return sum(change.heard_at_ms > since_ms for change in theirs) + unreadable >= MAX_PEER_CHANGES
-
-    def receive_ended(self, message: Message, turn: Turn) -> None:
-        """Store the outcome of a peer's change. An unknown change is ignored."""
-        body = self._body_from_peer(message)
-        assert isinstance(body, PolicyEnded)
-        heard = self.heard.get(body.change_id)
-        if heard is None or heard.ended == body.code:
-            return
-        if heard.terms.node != message.header.sender:
-            raise BadMessage("change-node", "only the node that proposed a change may report its outcome")
-        if heard.ended:
-            return
-        turn.store(ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), heard.terms.wallet_id)
-
-    def _body_from_peer(self, message: Message) -> object:
-        sender = message.header.sender
-        if message.header.cluster_id != self._roster.cluster_id:
-            raise BadMessage("letter-cluster", "the message belongs to another cluster")
-        if self._roster.node(sender) is None or sender == self._me:
-            raise WrongParty(
-                "change-stranger", "the policy change is not from another node in the roster", sender
-            )
-        return message.body
+            turn.store(ChangeDelayed(wall_ms, terms.id, since.policy_ms, since.sure), terms.wallet_id)
+        heard, self._readings[terms.id] = self.heard[terms.id], reading
+        turn.notify(Notice(terms.id, self._wallet_name(heard), self._headline(heard)))
+        if self.asked(heard):
+            turn.ask(self._question(heard))
 
     # Owner commands.
 
@@ -237,24 +184,30 @@ class PeerChanges:
         if heard.answered != yes:
             if yes:
                 _require_seen(self.reading(heard), answer)
-            turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), heard.terms.wallet_id)
-        self._send(heard, yes, turn)
-
-    def _send(self, heard: PeerChange, yes: bool, turn: Turn) -> None:
-        body = PolicyConsent(heard.terms.node, heard.terms.id, yes)
-        for coordinator in self._coordinators:
-            turn.send(Kind.POLICY_CONSENT, coordinator, body, wallet_id=heard.terms.wallet_id)
+            heard.reply(yes, turn)
 
     # Queries.
 
     def age_ms(self, change_id: bytes, turn: Turn) -> int | None:
-        """Return how long this node's owner has been able to cancel a peer's change, or None if it is not open."""
+        """Return how long this node's owner has been able to cancel a peer's change, or None if it is not open.
+
+        A cancelled change has no age, so a coordinator cannot pass on this node's report without the cancellation.
+        """
         heard = self.heard.get(change_id)
         if heard is None or heard.over:
             return None
+        if self.cancellers(heard):
+            return 0
         if heard.since is None:
-            return max(0, turn.now.wall_ms - max(heard.heard_at_ms, heard.reopened_at_ms))
+            return max(0, turn.now.wall_ms - heard.heard_at_ms)
         return self._judge.corrections.elapsed_ms(heard.since, self._judge.budget_time(turn.now))
+
+    def cancellers(self, heard: PeerChange) -> list[bytes]:
+        """Return the members whose cancellation of a peer's change is here, and counts."""
+        try:
+            return heard.said(self.reading(heard).rule, yes=False)
+        except ValueError:
+            return []
 
     def asked(self, heard: PeerChange) -> bool:
         """Return True if this node's owner may consent to a peer's policy change and has not yet replied."""
@@ -276,7 +229,7 @@ class PeerChanges:
         return tuple(
             self._question(change)
             for change in self.heard.values()
-            if change.until_ms >= wall_ms and self.asked(change)
+            if wall_ms < change.waits_until_ms and self.asked(change)
         )
 
     def reading(self, heard: PeerChange) -> Reading:
@@ -302,12 +255,16 @@ class PeerChanges:
         reading = self._compare(heard, payees) if payees else self.reading(heard)
         lines = (self._headline(heard), *describe_change(reading))
         can_approve = not reading.destinations.files_needed
-        return ApprovalPrompt(heard.terms.id, self._wallet_name(heard), lines, heard.until_ms, can_approve)
+        return ApprovalPrompt(
+            heard.terms.id, self._wallet_name(heard), lines, heard.waits_until_ms, can_approve
+        )
 
     # Internals.
 
     def _question(self, heard: PeerChange) -> ApprovalPrompt:
-        return ApprovalPrompt(heard.terms.id, self._wallet_name(heard), self.lines(heard), heard.until_ms)
+        return ApprovalPrompt(
+            heard.terms.id, self._wallet_name(heard), self.lines(heard), heard.waits_until_ms
+        )
 
     def _headline(self, heard: PeerChange) -> str:
         name = self._roster.name_of(heard.terms.node)
@@ -319,7 +276,7 @@ class PeerChanges:
         known = "" if wallet is None else wallet.charter.name
         return "every wallet" if heard.terms.wallet_id == NO_WALLET else known
 
-    def _compare(self, heard: PeerChange, payees: PayeeLists = NO_PAYEES) -> Reading:
+    def _compare(self, heard: Announced, payees: PayeeLists = NO_PAYEES) -> Reading:
         """Parse and compare both profiles. Raises BadMessage unless they load and match their digests."""
         return read_change(heard.change, lambda *texts: self._judge.profiles.read(Texts(*texts)), payees)
 
@@ -333,12 +290,3 @@ def _require_seen(reading: Reading, answer: Answer) -> None:
             f"the change concerns {count:_} destinations, and only a terminal lists them all; "
             f"run `assent approve {answer.subject.hex()[:16]}`"
         )
-
-
-def _announcement_of(message: Message, at_ms: int) -> PeerChange:
-    assert isinstance(message.body, PolicyChange)  # guaranteed by the message's kind
-    # Cap the expiry. An air-gapped signer takes its time from the coordinator, and an announcement dated far
-    # ahead would replace every later change.
-    return PeerChange(
-        terms_of(message), message.body, at_ms, min(message.header.expires_at_ms, at_ms + ROUND_TRIP_MS)
-    )

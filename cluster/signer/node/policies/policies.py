@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from cluster.protocol.board.board import Board
 from cluster.protocol.machine.clock_skew import PeerClocks
 from cluster.protocol.machine.step import ApprovalPrompt, Now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Turn
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.kinds import Hello, Kind, WalletState
+from cluster.protocol.messages.kinds import Hello, WalletState
 from cluster.protocol.records.changes import ChangeDelayed, ChangeEnded
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.requests.approvals import open_relayed
 from cluster.protocol.requests.policy_changes import impossible_consents, rule_of
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -29,8 +29,6 @@ from cluster.signer.peers.catch_up import CatchUp
 if TYPE_CHECKING:
     from cluster.signer.node.policies.payees.payees import PayeeHandler
 
-_RELAYED_KINDS = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED})
-
 
 class PolicyHandler:
     """Handles policy changes. `own` manages this node's changes, and `heard` those announced by other nodes."""
@@ -38,18 +36,17 @@ class PolicyHandler:
     def __init__(
         self,
         roster: Roster,
-        me: bytes,
+        board: Board,
         judge: Judge,
         wallets: Mapping[bytes, Wallet],
         ages: AgeHandler,
         catch_up: CatchUp,
     ) -> None:
         self._roster = roster
-        self._me = me
         self._judge = judge
         self._wallets = wallets
-        self.own = Changes(roster, me, judge, catch_up)
-        self.heard = PeerChanges(roster, me, judge, wallets)
+        self.own = Changes(roster, board, judge, catch_up)
+        self.heard = PeerChanges(roster, board, judge, wallets)
         self.payee_gate: PayeeGate | None = None
         """Set by the feature, which gives the handler a way to edit a policy's text."""
         self._ages = ages
@@ -136,26 +133,14 @@ class PolicyHandler:
             self.own.cancel(change_id, turn)
         return False
 
-    def receive(self, message: Message, turn: Turn) -> None:
-        """Handle a relayed message about a policy change from another node or an approver."""
-        inner = open_relayed(message.body, _RELAYED_KINDS, "about a policy")
-        if inner.header.kind is Kind.POLICY_CHANGE:
-            self.heard.receive_change(inner, turn)
-        elif inner.header.kind is Kind.POLICY_CONSENT:
-            self.own.receive(inner, turn)
-        elif inner.header.sender == self._me:
-            self.own.receive_ended(inner, turn)
-        else:
-            self.heard.receive_ended(inner, turn)
-
     def greeted(self, message: Message, turn: Turn) -> None:
-        """Handle a coordinator's Hello message, announcing pending policy changes again if it has restarted."""
+        """Note the clock in a coordinator's Hello message."""
         assert isinstance(message.body, Hello)
         self._coordinator_clocks.receive(message.header.sender, message.body.clock_ms, turn.now)
-        self.own.greeted(message.header.sender, message.header.boot_id, turn)
 
     def tick(self, turn: Turn) -> bool:
         """Run the timers of pending changes, and return True if the policy changed."""
+        self.heard.tick(turn)
         if self.own.is_phone:
             pending = self.own.pending.values()
             proposed = [] if self.payees is None else [dossier.id for dossier in self.payees.pending()]

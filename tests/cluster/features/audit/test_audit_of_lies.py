@@ -19,9 +19,9 @@ from worlds.suppliers import COOLDOWN_MS, OTHER, PEOPLE
 from cluster.features.audit import Report, Unreadable
 from cluster.features.audit.report import CHECK_COPIES, UNVERIFIED_WALLET
 from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import header_of, open_inner, seal_message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.changes import ConsentRecord
 from cluster.protocol.records.clocks import HourRecord, RecoveredRecord
 from cluster.protocol.records.journal import (
     ApproverReplyRecord,
@@ -263,9 +263,9 @@ def test_consents_count_for_one_change_and_only_if_they_are_signed(world: Audite
     disk = list(world.seats[CULPRIT].disk)
     world.adopt(CULPRIT, loose)
     assert blamed(world.audited()) == {("N6", CULPRIT)}
-    at = max(i for i, record in enumerate(disk) if isinstance(read(record), ConsentRecord))
-    consent = read(disk[at])
-    disk[at] = note(replace(consent, letter=replace(consent.letter, signature=bytes(64))), disk[at].wallet_id)
+    signed = world.node(CULPRIT).board.of_kind(StatementKind.CONSENT)[-1].signed
+    [at] = (i for i, record in enumerate(disk) if getattr(read(record), "signed", None) == signed)
+    disk[at] = note(replace(read(disk[at]), signed=replace(signed, signature=bytes(64))))
     world.seats[CULPRIT].disk = disk
     assert any("loosened" in finding.text for _, finding in world.audited().findings)
 

@@ -473,7 +473,7 @@ def test_a_viewer_cannot_ask_approve_freeze_or_vote(world):
         Kind.REQUEST,
         Kind.PERSON_SAYS,
         Kind.FREEZE,
-        Kind.POLICY_CONSENT,
+        Kind.BOARD,
         Kind.KEYGEN_REQUEST,
     }
     forger = Forger(world, ["till"])

@@ -2,6 +2,7 @@
 
 import pytest
 from msgspec.structs import replace
+from worlds.changing import ChangingWorld
 from worlds.forging import Forger
 from worlds.members import DAY_MS, MemberWorld
 from worlds.spends import STRANGER, payment
@@ -13,6 +14,7 @@ from cluster.protocol.members.copies import copied_links, verified_history
 from cluster.protocol.members.exchange import Offer, accept, catalogue, everything
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import WalletProof
 from cluster.protocol.records.journal import WalletRecord
@@ -213,8 +215,13 @@ def test_an_approver_of_another_wallet_cannot_cancel_a_change_of_its_policy(divi
     looser = POLICY.replace("then: {ask: {people: {treasurer: 1}}}", "then: approve")
     world.propose_policy("node2", looser, wallet_id)
     world.settle()
-    world.answer_change(who, world.node("node2").policies.own.pending[wallet_id].terms.id, False)
-    world.settle()
+    change_id = world.node("node2").policies.own.pending[wallet_id].terms.id
+    assert change_id not in world.person(who).changes.views
+    cancellation = ChangingWorld.statement(
+        world, who, StatementKind.CANCELLATION, change_id, wallet_id=wallet_id
+    )
+    ChangingWorld.carry(world, "node2", cancellation)
+    assert world.node("node2").board.on(StatementKind.CANCELLATION, change_id)
     assert wallet_id in world.node("node2").policies.own.pending
 
 

@@ -38,7 +38,6 @@ from cluster.protocol.messages.kinds import (
     Order,
     OrderEntry,
     PersonRelay,
-    PolicyRelay,
     Propose,
     Request,
     SignedMessage,
@@ -53,7 +52,6 @@ from cluster.signer.node.owner_commands import Answer, Freeze, MembersAnswered, 
 MAX_CALLS = 500_000
 RARE = {
     Kind.INSTRUCTION,
-    Kind.CATCH_UP,
     Kind.CLOSE_REQUEST,
     Kind.CLOSE_RELAY,
     Kind.CLOSE_RECEIPT,
@@ -70,6 +68,9 @@ RARE = {
     Kind.INTENT,
     Kind.KEYGEN_FAULT,
     Kind.KEYGEN_INVESTIGATION,
+    Kind.POLICY_CHANGE,
+    Kind.POLICY_CONSENT,
+    Kind.POLICY_ENDED,
 }
 BY_HAND = {Kind.BUNDLE, Kind.BUNDLE_ANSWER, Kind.POOL}
 """These are only sent inside bundles. tests/cluster/features/airgap/device/test_bad_bundles.py mutates them."""
@@ -88,10 +89,6 @@ INNER = (
     Kind.NONCES,
     Kind.KEYGEN_CONSENT,
     Kind.PERSON_SAYS,
-    Kind.POLICY_CHANGE,
-    Kind.POLICY_CONSENT,
-    Kind.POLICY_ENDED,
-    Kind.POLICY_RECEIPT,
     Kind.CLOCK_ASK,
     Kind.CLOCK_SAID,
     Kind.FREEZE,
@@ -305,10 +302,6 @@ class Stage:
             Kind.NONCES: (Kind.ORDER, Order((OrderEntry(genuine, inner), OrderEntry(inner, inner)))),
             Kind.KEYGEN_CONSENT: (Kind.KEYGEN_START, KeygenStart((inner,) * 3)),
             Kind.PERSON_SAYS: (Kind.PERSON_RELAY, PersonRelay(inner)),
-            Kind.POLICY_CHANGE: (Kind.POLICY_RELAY, PolicyRelay(int(Kind.POLICY_CHANGE), inner)),
-            Kind.POLICY_CONSENT: (Kind.POLICY_RELAY, PolicyRelay(int(Kind.POLICY_CONSENT), inner)),
-            Kind.POLICY_ENDED: (Kind.POLICY_RELAY, PolicyRelay(int(Kind.POLICY_ENDED), inner)),
-            Kind.POLICY_RECEIPT: (Kind.POLICY_RELAY, PolicyRelay(int(Kind.POLICY_RECEIPT), inner)),
             Kind.CLOCK_ASK: (Kind.CLOCK_RELAY, ClockRelay(int(Kind.CLOCK_ASK), inner)),
             Kind.CLOCK_SAID: (Kind.CLOCK_RELAY, ClockRelay(int(Kind.CLOCK_SAID), inner)),
             Kind.FREEZE: (Kind.FREEZE_RELAY, FreezeRelay(int(Kind.FREEZE), inner)),

@@ -14,14 +14,13 @@ from cluster.errors import PeerError
 from cluster.protocol.machine.rejection_store import open_reply
 from cluster.protocol.members.effective import effective_roster
 from cluster.protocol.members.exchange import Offer, accept
-from cluster.protocol.messages.codec import BadMessage, MessageSigner, stored_message
+from cluster.protocol.messages.codec import BadMessage, MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Kind, Request, SignerPart
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.requests.payment_orders import MAGIC, PaymentOrder, read_order, write_order
-from cluster.protocol.requests.policy_changes import consent_in
 from cluster.protocol.requests.subject import Signed, check_parts, describe, joined
 from cluster.protocol.wallets.charter import LeafPlan
 
@@ -52,12 +51,6 @@ def test_a_new_approvers_rejection_counts_only_in_the_wallets_whose_threshold_ad
     assert open_reply(rejection(world, "cara", warm.wallet_id), roster, 0).header.sender == world.key("cara")
     misplaced = rejection(world, "cara", cold.wallet_id)
     assert code_of(BadMessage, open_reply, misplaced, roster, 0) == "person-stranger"
-
-
-def test_a_reply_to_a_payment_is_no_consent_to_a_policy_change():
-    world = World(people={"ann": ("treasurer",)})
-    reply, node = stored_message(rejection(world, "ann")), world.roster.nodes[0].identity
-    assert code_of(BadMessage, consent_in, reply, world.roster, node) == "change-form"
 
 
 def test_an_order_to_pay_an_invoice_is_no_draft_and_has_no_transaction():

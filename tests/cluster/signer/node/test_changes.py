@@ -16,8 +16,10 @@ from worlds.changing import (
 from worlds.policed import kept_policy
 
 from cluster.admin.policies import changes_shown
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.kinds import PolicyChange
-from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ChangeProposed, ConsentRecord
+from cluster.protocol.records.board import StatementKept
+from cluster.protocol.records.changes import ChangeConsented, ChangeEnded, ChangeProposed
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note
@@ -216,24 +218,23 @@ def test_only_who_is_named_may_agree() -> None:
     with pytest.raises(NothingToAnswer, match="own change"):
         world.decide("node0", pending.terms.id, True)
     for author in ("node2", "client", "coord"):
-        world.relay("node0", world.consent(world.identity(author), pending.terms.id))
+        world.carry("node0", world.consent(author, pending.terms.id))
     assert pending.agreed == {world.identity("node0").public}
-    assert world.complaints("node0") == ["change-role", "change-stranger"]
 
 
 def test_people_agree_and_cancel_by_messages_of_their_own() -> None:
     world = ChangingWorld(WITH_PEOPLE)
     ann, bob = world.identity("ann"), world.identity("bob")
     pending = world.loosen(policy=WITH_PEOPLE)
-    world.hand_over("coord", bob, world.consent(bob, pending.terms.id))
-    assert "change-role" in world.complaints("node0"), "bob may cancel, and not agree"
-    world.hand_over("coord", ann, world.consent(ann, pending.terms.id))
+    world.carry("coord", world.consent("bob", pending.terms.id))
+    assert bob.public not in pending.agreed, "bob may cancel, and not agree"
+    world.carry("coord", world.consent("ann", pending.terms.id))
     assert ann.public in pending.agreed
     world.wait(HOUR_MS)
     assert world.limit() == "60_000sat"
     world.propose_policy("node0", looser(WITH_PEOPLE).replace("60_000sat", "70_000sat"))
     world.run(ms=100)
-    world.hand_over("coord", bob, world.consent(bob, world.pending().terms.id, False))
+    world.carry("coord", world.consent("bob", world.pending().terms.id, False))
     assert codes(world) == ["in-force", "cancelled"]
 
 
@@ -242,24 +243,21 @@ def test_a_consent_is_for_one_change_of_one_node_about_one_wallet() -> None:
     wallet = world.make_wallet()
     pending = world.loosen(policy=WITH_NODES)
     world.decide("node1", pending.terms.id, True)
-    [consent] = [one for one in world.kept("node0", ConsentRecord) if isinstance(one, ConsentRecord)]
     world.decide("node0", pending.terms.id, False)
     world.propose_policy("node0", looser(WITH_NODES))
     world.propose_policy("node0", looser(WITH_NODES), wallet.wallet_id)
     world.propose_policy("node2", looser(WITH_NODES))
     world.run(ms=100)
     for name in ("node0", "node2"):
-        world.relay(name, consent.letter)
+        assert world.node(name).board.on(StatementKind.CONSENT, pending.terms.id)
         for one in world.node(name).policies.own.pending.values():
             assert one.agreed == {world.identity(name).public}
-    assert world.complaints("node2") == ["change-node"]
     # The right change, but attributed to another wallet.
     other = world.node("node0").policies.own.pending[wallet.wallet_id]
-    world.relay("node0", world.consent(world.identity("node1"), other.terms.id))
-    assert world.complaints("node0") == ["change-wallet"]
-    world.relay("node0", world.consent(world.identity("node1"), b"\x07" * 32))
-    assert world.complaints("node0") == ["change-wallet"]
-    assert [code for _, code in world.node("node0").complaints.dropped] == ["change-unknown"]
+    world.carry(
+        "node0", world.consent("node1", other.terms.id), world.consent("node1", other.terms.id, False)
+    )
+    assert (world.node("node0").policies.own.find(other.terms.id), len(other.agreed)) == (other, 1)
 
 
 def test_a_repeated_consent_is_written_down_once() -> None:
@@ -267,7 +265,11 @@ def test_a_repeated_consent_is_written_down_once() -> None:
     pending = world.loosen(policy=WITH_NODES)
     for _ in range(3):
         world.decide("node1", pending.terms.id, True)
-    assert len(world.kept("node0", ConsentRecord)) == 1
+    assert (
+        len(world.kept("node0", ChangeConsented))
+        == len(world.node("node0").board.of_kind(StatementKind.CONSENT))
+        == 1
+    )
 
 
 # Cancelling.
@@ -298,10 +300,12 @@ def test_nobody_else_cancels() -> None:
     for name in ("node1", "node2"):
         with pytest.raises(NothingToAnswer, match="does not allow"):
             world.decide(name, pending.terms.id, False)
-    for author in (world.identity("node1"), world.identity("ann")):
-        world.hand_over("coord", author, world.consent(author, pending.terms.id, False))
+    for author in ("node1", "ann"):
+        world.carry("node0", world.consent(author, pending.terms.id, False))
     assert codes(world) == []
-    assert "change-role" in world.complaints("node0")
+    assert world.node("node2").policies.heard.age_ms(
+        pending.terms.id, world.node("node2")._turn(world.now, bytes(32))
+    )
 
 
 # One at a time, over one profile.
@@ -408,12 +412,6 @@ def test_the_rule_of_a_base_holds_for_its_overlay_too() -> None:
     assert world.limit() == "30_000sat"
 
 
-def heard_message(world: ChangingWorld, name: str) -> ChangeAnnounced:
-    entry = world.kept(name, ChangeAnnounced)[-1]
-    assert isinstance(entry, ChangeAnnounced)
-    return entry
-
-
 def test_everybody_hears_of_a_change_and_reads_it_for_themselves() -> None:
     world = ChangingWorld()
     pending = world.loosen()
@@ -425,7 +423,6 @@ def test_everybody_hears_of_a_change_and_reads_it_for_themselves() -> None:
         assert isinstance(heard.change, PolicyChange)
         world.restart(name)
         assert world.heard(name).terms == pending.terms
-    assert heard_message(world, "node1").letter.letter
 
 
 def test_time_that_peers_vouch_for_counts_though_the_machine_was_off() -> None:
@@ -463,7 +460,11 @@ def test_a_pending_text_that_no_longer_loads_never_takes_force() -> None:
     ):
         version = 2 - number
         entry = ChangeProposed(now_ms, version, base, b"\x01" * 32, now_ms, bytes(32), text, "")
-        world.seats["node0"].disk.append(note(entry, wallet_id))
+        change = PolicyChange(
+            version, base, entry.digest, now_ms, bytes(32), text, "", OWNER_ALONE, "", now_ms, False
+        )
+        proposal = StatementKept(now_ms, world.proposal("node0", change, wallet_id=wallet_id), now_ms, False)
+        world.seats["node0"].disk += note(proposal), note(entry, wallet_id)
     world.restart("node0")
     shown = changes_shown(world.node("node0"), world.now.wall_ms)
     assert {one.direction for one in shown} == {"unreadable", "looser"}

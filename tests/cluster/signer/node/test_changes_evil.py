@@ -2,54 +2,49 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterable
 
 import pytest
 from msgspec.structs import replace
+from worlds.absences import come_back
 from worlds.changing import HEAD, HOUR_MS, OWNER_ALONE, WITH_NODES, ChangingWorld, looser, tighter
 from worlds.spends import payment
 from worlds.wire import Envelope, rough
-from worlds.world import TestIdentity
 
+from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.step import Step
+from cluster.protocol.messages.board import SignedStatement, StatementKind
+from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import (
     Decision,
     Kind,
     PolicyChange,
     PolicyEnded,
-    PolicyRelay,
-    SignedMessage,
 )
-from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded
+from cluster.protocol.records.changes import ChangeEnded
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import Answer, NothingToAnswer
-from cluster.signer.node.policies.own_changes import ANNOUNCE_EVERY_MS
 from cluster.signer.node.policies.peer_changes import MAX_PEER_CHANGES
 from policy.budget.book import Book
 
 DAY_MS = 24 * HOUR_MS
 SCRIPT = b"\x00\x14" + b"\x07" * 20
-POLICY_KINDS = {Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RELAY}
+RETRIED_MS = 60_000
 
 
 def announced(world: ChangingWorld, name: str = "node1") -> PolicyChange:
     return world.heard(name).change
 
 
-def carry(world: ChangingWorld, to: str, kind: Kind, message: SignedMessage) -> None:
-    """Relay this message as the coordinator."""
-    coord = world.identity("coord")
-    relay = world.letter(coord, Kind.POLICY_RELAY, PolicyRelay(int(kind), message), to=to)
-    world.hand_over(to, coord, relay)
+def heard(world: ChangingWorld) -> set[bytes]:
+    return {it.change.nonce for it in world.node("node1").policies.heard.heard.values()}
 
 
-def forged(
-    world: ChangingWorld, author: TestIdentity, body: PolicyChange | PolicyEnded, to: str = "node1"
-) -> None:
-    kind = Kind.POLICY_CHANGE if isinstance(body, PolicyChange) else Kind.POLICY_ENDED
-    carry(world, to, kind, world.letter(author, kind, body))
+def forged(world: ChangingWorld, author: str, change: PolicyChange) -> None:
+    world.carry("node1", world.proposal(author, change))
 
 
 # A coordinator that lies.
@@ -58,59 +53,47 @@ def forged(
 @pytest.mark.parametrize("author", ["coord", "client", "ann", "node1"])
 def test_only_another_node_announces_a_change(author: str) -> None:
     world = ChangingWorld()
-    world.loosen()
-    made_up = replace(announced(world), nonce=bytes(32))
-    before = len(world.kept("node1", ChangeAnnounced))
-    forged(world, world.identity(author), made_up)
-    assert len(world.kept("node1", ChangeAnnounced)) == before
-    assert world.complaints("node1") == ["change-stranger"]
-    assert world.complaints("coord") == []
+    pending = world.loosen()
+    forged(world, author, replace(announced(world), nonce=bytes(32)))
+    assert heard(world) == {pending.terms.nonce}
 
 
 def test_nobody_but_its_node_ends_a_change() -> None:
     world = ChangingWorld(WITH_NODES)
-    pending = world.loosen(policy=WITH_NODES)
-    ended = PolicyEnded(pending.terms.id, "in-force", bytes(32))
-    for author, code in (("coord", "change-stranger"), ("node2", "change-node")):
-        forged(world, world.identity(author), ended)
-        assert world.complaints("node1")[-1] == code
-    assert world.heard("node1").state == "pending"
-    forged(world, world.identity("node0"), PolicyEnded(b"\x05" * 32, "in-force", bytes(32)))
-    assert world.heard("node1").state == "pending"
+    change_id = world.loosen(policy=WITH_NODES).terms.id
+    for author, subject in (("coord", change_id), ("node2", change_id), ("node0", b"\x05" * 32)):
+        end = PolicyEnded(change_id, "replaced", bytes(32))
+        world.carry("node1", world.statement(author, StatementKind.POLICY_END, subject, end))
+    assert (world.heard("node1").state, world.pending().terms.id) == ("pending", change_id)
 
 
 def test_the_coordinator_cannot_put_anything_in_force() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
-    coord = world.identity("coord")
-    consents = [
-        world.consent(coord, pending.terms.id),
-        world.consent(world.identity("client"), pending.terms.id),
-    ]
-    good = world.consent(world.identity("node1"), pending.terms.id)
-    consents.append(SignedMessage(good.letter, bytes(64)))
-    consents.append(SignedMessage(good.letter.replace(pending.terms.id, b"\x09" * 32), good.signature))
-    for message in consents:
-        world.relay("node0", message)
-    for kind in (Kind.HELLO, Kind.POLICY_RELAY, Kind.POLICY_CHANGE):
-        carry(world, "node0", kind, good)
+    world.carry("node0", world.consent("coord", pending.terms.id), world.consent("client", pending.terms.id))
+    good, other = world.consent("node1", pending.terms.id), world.consent("node1", b"\x09" * 32)
+    for bad in (
+        SignedStatement(good.data, bytes(64)),
+        SignedStatement(other.data.replace(b"\x09" * 32, pending.terms.id), other.signature),
+    ):
+        with pytest.raises(BadMessage, match="statement-signature"):
+            world.carry("node0", bad)
     world.wait(3 * DAY_MS)
     assert (world.limit(), pending.agreed) == ("50_000sat", {world.identity("node0").public})
-    assert set(world.complaints("node0")) >= {"change-stranger", "letter-signature", "letter-kind"}
 
 
 def test_announcements_that_are_dropped_block_a_change_that_needs_a_consent() -> None:
     world = ChangingWorld(WITH_NODES)
 
     def deaf(envelope: Envelope) -> Iterable[Envelope]:
-        return [] if envelope.kind in POLICY_KINDS else [envelope]
+        return [] if envelope.kind is Kind.BOARD else [envelope]
 
     world.hook = deaf
     pending = world.loosen(policy=WITH_NODES)
     world.wait(3 * DAY_MS)
     assert (world.limit(), world.node("node1").policies.heard.heard) == ("50_000sat", {})
     world.hook = lambda envelope: [envelope]
-    world.run(ms=ANNOUNCE_EVERY_MS + 1_000)
+    world.run(ms=RETRIED_MS + 1_000)
     world.decide("node1", pending.terms.id, True)
     assert world.limit() == "60_000sat"
 
@@ -119,11 +102,9 @@ def test_messages_may_be_lost_repeated_and_altered() -> None:
     world = ChangingWorld(WITH_NODES, seed=7)
     world.hook = rough(world.random, lose=0.4, repeat=0.3, alter=0.1, late_ms=500)
     pending = world.loosen(policy=WITH_NODES)
-    assert world.run(lambda: bool(world.node("node1").policies.heard.heard), ms=20 * ANNOUNCE_EVERY_MS)
+    assert world.run(lambda: bool(world.node("node1").policies.heard.heard), ms=20 * RETRIED_MS)
     world.answer("node1", Answer(pending.terms.id, True))
-    assert world.run(lambda: len(pending.agreed) == 2, ms=20 * ANNOUNCE_EVERY_MS), (
-        "said again when asked again"
-    )
+    assert world.run(lambda: len(pending.agreed) == 2, ms=20 * RETRIED_MS), "said again when asked again"
 
 
 def test_whoever_was_away_hears_of_it_and_a_coordinator_that_starts_is_told_again() -> None:
@@ -143,78 +124,53 @@ def test_whoever_was_away_hears_of_it_and_a_coordinator_that_starts_is_told_agai
 def test_texts_that_are_not_what_the_digests_say_are_not_heard() -> None:
     world = ChangingWorld()
     world.loosen()
-    true, node0 = announced(world), world.identity("node0")
-    before = len(world.kept("node1", ChangeAnnounced))
+    true = announced(world)
     for lie, code in (
         (replace(true, nonce=b"\x01" * 32, text=true.old_text), "change-digest"),
         (replace(true, nonce=b"\x02" * 32, old_text=true.text), "change-digest"),
         (replace(true, nonce=b"\x03" * 32, text="schema: 9\n"), "change-text"),
         (replace(true, nonce=b"\x04" * 32, base="schema: 9\n"), "change-text"),
     ):
-        forged(world, node0, lie)
-        assert world.complaints("node1")[-1] == code
-    assert len(world.kept("node1", ChangeAnnounced)) == before
+        forged(world, "node0", lie)
+        assert code in world.seats["node1"].told[-1].text
+    assert heard(world) == {true.nonce}
 
 
-def test_an_old_announcement_is_not_heard_again() -> None:
+def test_a_change_that_has_ended_is_not_news() -> None:
+    world = ChangingWorld()
+    world.stop("node1")
+    world.decide("node0", world.loosen().terms.id, False)
+    come_back(world, "node1")
+    assert not heard(world)
+
+
+@pytest.mark.parametrize("lie", [{}, {"text": "schema: 9\n"}], ids=["readable", "unreadable"])
+def test_only_so_many_changes_of_a_node_are_read_in_a_day(lie: dict[str, str]) -> None:
     world = ChangingWorld()
     world.loosen()
-    [entry] = world.kept("node1", ChangeAnnounced)
-    assert isinstance(entry, ChangeAnnounced)
-    world.stop("node2")
-    world.seats["node2"].disk = [
-        record for record in world.seats["node2"].disk if record.kind != "change-heard"
-    ]
-    world.decide("node0", world.pending().terms.id, False)
-    world.restart("node2")
-    world.run(ms=100)
-    world.wait(7 * 24 * HOUR_MS + HOUR_MS)
-    carry(world, "node2", Kind.POLICY_CHANGE, entry.letter)
-    assert world.node("node2").policies.heard.heard == {}
-    coordinator = world.identity("coord").public
-    assert world.node("node2").complaints.dropped[coordinator, "letter-expired"] == 1
-    assert world.complaints("node2") == []
-
-
-def test_a_node_that_announces_without_end_fills_neither_disk_nor_memory() -> None:
-    world = ChangingWorld()
-    world.loosen()
-    true, node0 = announced(world), world.identity("node0")
-    for number in range(MAX_PEER_CHANGES + 20):
-        forged(world, node0, replace(true, nonce=number.to_bytes(32, "big")))
-    assert (
-        len(world.kept("node1", ChangeAnnounced))
-        == len(world.node("node1").policies.heard.heard)
-        == MAX_PEER_CHANGES
-    )
-    assert world.complaints("node1") == ["change-crowded"]
-    world.advance(2 * DAY_MS)
-    forged(world, node0, replace(true, nonce=b"\xff" * 32))
-    assert b"\xff" * 32 in {it.change.nonce for it in world.node("node1").policies.heard.heard.values()}
-    assert len(world.node("node1").policies.heard.heard) == MAX_PEER_CHANGES
+    world.stop("node0")
+    true, notices = announced(world), world.seats["node1"].told
+    for number in range(MAX_PEER_CHANGES + 4):
+        forged(world, "node0", replace(true, nonce=number.to_bytes(32, "big"), **lie))
+    forged(world, "node0", replace(true, nonce=b"\xff" * 32))
+    assert sum("wants a looser" in notice.text for notice in notices) == MAX_PEER_CHANGES
+    assert world.loosen("node2").terms.nonce in heard(world) and b"\xff" * 32 not in heard(world)
+    world.wait(DAY_MS + HOUR_MS)
     world.restart("node1")
-    assert b"\xff" * 32 in {it.change.nonce for it in world.node("node1").policies.heard.heard.values()}
+    assert b"\xff" * 32 in heard(world)
+    assert len(heard(world)) <= MAX_PEER_CHANGES + 1
 
 
-def test_announcements_that_cannot_be_read_are_tried_once_each_and_count_too() -> None:
+def test_an_owner_whose_quota_is_full_is_told_and_keeps_her_pending_change(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    kind = StatementKind.POLICY_PROPOSAL
+    monkeypatch.setitem(RULES, kind, dataclasses.replace(RULES[kind], quota=1))
     world = ChangingWorld()
-    world.loosen()
-    true, node0, coord = announced(world), world.identity("node0"), world.identity("coord").public
-    counts = world.node("node1").complaints.counts
-    for _ in range(MAX_PEER_CHANGES + 20):
-        forged(world, node0, replace(true, nonce=b"\x01" * 32, text="schema: 9\n"))
-    assert counts == {(coord, "change-text"): MAX_PEER_CHANGES + 20}
-    forged(world, node0, replace(true, nonce=b"\x01" * 32))
-    assert world.heard("node1").change.nonce == true.nonce, "an id that failed once is not read again"
-    forged(world, node0, replace(true, nonce=b"\x02" * 32))
-    assert world.heard("node1").change.nonce == b"\x02" * 32, "and keeps no other from being heard"
-    for number in range(MAX_PEER_CHANGES):
-        forged(world, node0, replace(true, nonce=number.to_bytes(32, "big"), old_text="schema: 9\n"))
-    assert counts[coord, "change-text"] == 2 * MAX_PEER_CHANGES - 3 + 21
-    assert counts[coord, "change-crowded"] == 3
-    world.advance(2 * DAY_MS)
-    forged(world, node0, replace(true, nonce=b"\x03" * 32))
-    assert world.heard("node1").change.nonce == b"\x03" * 32
+    pending = world.loosen()
+    with pytest.raises(NothingToAnswer, match="policy-proposal"):
+        world.propose_policy("node0", OWNER_ALONE.replace("50_000sat", "70_000sat"))
+    assert world.pending() is pending
 
 
 def test_a_consent_given_is_repeated_and_kept_over_a_restart() -> None:
@@ -227,7 +183,7 @@ def test_a_consent_given_is_repeated_and_kept_over_a_restart() -> None:
     with pytest.raises(NothingToAnswer, match="does not allow"):
         world.answer("node2", Answer(pending.terms.id, True))
     world.restart("coord")
-    world.run(ms=2 * ANNOUNCE_EVERY_MS)
+    world.run(ms=2 * RETRIED_MS)
     assert len(pending.agreed) == 2
 
 
@@ -240,7 +196,7 @@ def test_an_approval_may_become_a_rejection_and_never_the_other_way() -> None:
     with pytest.raises(NothingToAnswer, match="cancelled"):
         world.answer("node1", Answer(pending.terms.id, True))
     world.restart("coord")
-    world.run(ms=2 * ANNOUNCE_EVERY_MS)
+    world.run(ms=2 * RETRIED_MS)
     assert world.node("node0").policies.own.pending == {}
 
 
@@ -260,7 +216,7 @@ def life(world: ChangingWorld) -> None:
 
 
 @pytest.mark.parametrize("moment", ["before", "committed", "sent"])
-@pytest.mark.parametrize("kind", ["change-proposed", "consent", "change-ended"])
+@pytest.mark.parametrize("kind", ["change-proposed", "change-consented", "change-ended"])
 def test_nothing_is_in_force_before_its_record_wherever_it_dies(kind: str, moment: str) -> None:
     world = ChangingWorld(WITH_NODES)
     died: list[str] = []
@@ -287,7 +243,7 @@ def test_nothing_is_in_force_before_its_record_wherever_it_dies(kind: str, momen
             assert isinstance(last, PolicyRecord)
             assert world.version() == last.version
             world.confirm_clock()
-            world.run(ms=ANNOUNCE_EVERY_MS + 1_000)
+            world.run(ms=RETRIED_MS + 1_000)
         try:
             life(world)
         except AssertionError:

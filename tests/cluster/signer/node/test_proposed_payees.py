@@ -196,7 +196,6 @@ def test_other_payees_and_looser_policies_that_take_effect_meanwhile_do_not_canc
     world.propose_policy("node0", COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 0.6btc"))
     world.settle()
     for name in ("ann", "ben"):
-        world.perform(name, world.person(name).refresh_changes(None, world.now, world.entropy()))
         world.settle()
         world.answer_change(name, next(iter(world.person(name).changes.views)), True)
         world.settle()

@@ -47,9 +47,6 @@ from cluster.protocol.messages.kinds import (
     OpenList,
     OrderEntry,
     PersonRelay,
-    PolicyConsent,
-    PolicyEnded,
-    PolicyRelay,
     Propose,
     SwapsAsk,
     SwapsRelay,
@@ -412,22 +409,6 @@ def test_a_freeze_must_be_a_peers_and_last_at_most_an_hour(scene, code, author, 
         assert relay_freeze(scene, author, life_ms) == []
 
 
-@pytest.mark.parametrize(
-    ("code", "change"),
-    [
-        ("change-form", {"header": {"cluster_id": OTHER_ID}}),
-        ("change-node", {"node": OTHER_ID}),
-        ("change-stranger", {"by": "client"}),
-        ("change-unknown", {}),
-    ],
-)
-def test_a_consent_must_be_a_members_for_a_change_of_this_node(scene, code, change):
-    consent = PolicyConsent(scene.world.seats["node0"].identity.public, OTHER_ID, True)
-    inner = forged(scene.world, written(scene, "node1", Kind.POLICY_CONSENT, consent), **change)
-    with refuses(scene.world, "node0", code):
-        assert scene.evil.tell("node0", Kind.POLICY_RELAY, PolicyRelay(int(Kind.POLICY_CONSENT), inner)) == []
-
-
 # Other relayed messages.
 
 
@@ -463,12 +444,6 @@ def relayed(scene, what):
             PolicyQuery(node0, Point.GENERATOR.to_bytes()),
             lambda it: (Kind.POLICY_QUERY_RELAY, PolicyQueryRelay(node0, it)),
         ),
-        "end of a change": (
-            "node1",
-            Kind.POLICY_ENDED,
-            PolicyEnded(OTHER_ID, "in-force", NO_ID),
-            lambda it: (Kind.POLICY_RELAY, PolicyRelay(int(Kind.POLICY_ENDED), it)),
-        ),
         "freeze receipt": (
             "node1",
             Kind.FREEZE_RECEIPT,
@@ -496,7 +471,6 @@ ELSEWHERE = {"header": {"cluster_id": OTHER_ID}}
         ("swaps query", ELSEWHERE, "request-stranger"),
         ("policy query", {"node": OTHER_ID}, "request-stranger"),
         ("policy query", ELSEWHERE, "request-stranger"),
-        ("end of a change", ELSEWHERE, "letter-cluster"),
         ("freeze receipt", {"by": "client"}, "freeze-stranger"),
         ("freeze receipt", ELSEWHERE, "letter-cluster"),
     ],
@@ -548,7 +522,7 @@ def test_a_log_head_of_another_cluster_is_refused(scene):
 def test_a_coordinator_relays_no_list_of_payees(scene):
     inner = written(scene, "node1", Kind.PAYEES, Payees((), (), (), False))
     with refuses(scene.world, "node0", "letter-kind"):
-        assert scene.evil.tell("node0", Kind.POLICY_RELAY, PolicyRelay(int(Kind.PAYEES), inner)) == []
+        assert scene.evil.tell("node0", Kind.FREEZE_RELAY, FreezeRelay(int(Kind.PAYEES), inner)) == []
 
 
 def test_a_coordinator_must_speak_this_protocol_version(scene):
@@ -666,9 +640,6 @@ def test_the_late_messages_of_removed_members_change_nothing_and_blame_nobody():
     assert fault.code == NOT_A_MEMBER
     reply = written(scene, "ann", Kind.PERSON_SAYS, ApproverReply(OTHER_ID, True, world.now.wall_ms))
     assert replies_without_a_record(scene, Kind.PERSON_RELAY, PersonRelay(reply)) == []
-    consent = written(scene, "ann", Kind.POLICY_CONSENT, PolicyConsent(world.key("node0"), OTHER_ID, True))
-    relay = PolicyRelay(int(Kind.POLICY_CONSENT), consent)
-    assert replies_without_a_record(scene, Kind.POLICY_RELAY, relay) == []
 
 
 # Orders to pay an invoice through channels.

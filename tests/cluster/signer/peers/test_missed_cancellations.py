@@ -10,6 +10,7 @@ from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorl
 
 from cluster.admin.member_verbs import members_at
 from cluster.admin.policies import own_change
+from cluster.coordinator.awaited import awaited
 from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.report_codes import CATCHING_UP
@@ -143,7 +144,7 @@ def test_a_cancellation_that_is_lost_on_its_way_is_waited_for():
     world.stop("node0")
     world.decide("node2", change_id, False)
     world.advance(3 * DAY_MS)
-    drop(world, lambda envelope: envelope.kind is Kind.POLICY_RELAY)
+    drop(world, lambda envelope: envelope.kind is Kind.BOARD)
     come_back(world, "node0")
     assert to_do(world) == ["catch-up"]
     drop(world)
@@ -161,7 +162,7 @@ def test_a_cancellation_that_only_a_node_holds_reaches_the_coordinator_before_th
     world.decide("node2", change_id, False)
     world.wait(8 * DAY_MS)
     come_back(world, "coord")
-    drop(world, lambda envelope: envelope.kind is Kind.POLICY_CONSENT)  # a later repeat may be too slow
+    world.stop("node2")
     come_back(world, "node0")
     assert world.node("node0").policies.own.ended[change_id].code == "cancelled"
 
@@ -230,7 +231,7 @@ def test_a_veto_keeps_a_node_behind_only_while_it_has_the_change(is_forgotten):
     if is_forgotten:
         del world.seats["node0"].disk[copied:]
     else:
-        drop(world, lambda envelope: envelope.kind is Kind.POLICY_RELAY)
+        drop(world, lambda envelope: envelope.kind is Kind.BOARD)
     come_back(world, "node0")
     assert world.node("node0").catch_up.may_ripen() == is_forgotten
 
@@ -254,7 +255,7 @@ def test_a_veto_holds_while_greetings_arrive_and_all_about_the_change_is_lost(st
         world.stop("node0")
         del world.seats["node0"].disk[copied:]
     world.advance(3 * DAY_MS)
-    drop(world, lambda envelope: envelope.kind in {Kind.POLICY_CHANGE, Kind.POLICY_RELAY})
+    drop(world, lambda envelope: envelope.kind is Kind.BOARD)
     come_back(world, "node0")
     world.run(ms=15_000)
     assert world.limit() == "50_000sat"
@@ -286,7 +287,7 @@ def test_a_change_that_ended_without_a_connection_is_not_listed_as_pending():
     world.run(ms=20_000)
     drop(world)
     world.run(ms=6_000)
-    assert not world.coordinator.policies.awaited(world.now)
+    assert change_id not in awaited(world.coordinator, world.now)
 
 
 def test_without_a_coordinator_the_cooldown_runs_once_more_across_restarts():

@@ -13,6 +13,7 @@ from assent.cli.commands import run
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.offline import BundleAsk, Outcome
+from cluster.protocol.messages.policies import MAX_WAIT_MS
 from cluster.protocol.requests.drills import proves_alone
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed, PolicyProposed, QuarantineEnded
 
@@ -171,19 +172,16 @@ def test_a_date_far_ahead_keeps_no_later_change_from_being_counted():
 
 
 def test_a_cooldown_does_not_run_while_no_owner_could_cancel():
-    """An earlier change with a later date hides the true one."""
-    world = SafeWorld(safe=SMALL).with_wallet()
-    announces(world, SMALL.replace("10_000sat", "20_000sat"))
-    announces(world, LARGE, -DAY_MS)
-    *_, hidden = world.node("node0").policies.heard.heard.values()
+    """A false date makes the change expire early at the other nodes, which then no longer show it."""
+    world = SafeWorld(safe=SMALL.replace("nodes: [role0]", "cancel: [role0]")).with_wallet()
+    announces(world, LARGE, -MAX_WAIT_MS - DAY_MS // 2)
+    world.later(3 * DAY_MS)
+    [hidden] = world.node("node0").policies.heard.heard.values()
     assert hidden.over
-    world.later(2 * DAY_MS)
-    announces(world, LARGE)
-    world.answer("node0", Answer(hidden.terms.id, True))
-    for is_in_force in (False, True):
-        world.round_trip()
-        assert bool(world.keepers["node2"].visit.node.policies.own.pending) != is_in_force
-        world.later(2 * DAY_MS)
+    bundle = forged(world, unwrap(world.export()).bundle, made_at_ms=hidden.waits_until_ms - DAY_MS)
+    world.visit(wrap(BundleEnvelope(bundle)), older=True)
+    own = world.keepers["node2"].visit.node.policies.own
+    assert (bool(own.find(hidden.terms.id)), own.ages) == (True, {})
 
 
 @pytest.mark.parametrize("restarts", ["never", "before the no", "after the no"])
@@ -204,5 +202,3 @@ def test_a_person_s_no_to_a_looser_policy_waits_for_the_next_visit(restarts):
     world.later(8 * DAY_MS)
     world.round_trip()
     assert not pays(world)
-    world.restart("coord")
-    assert not world.coordinator.policies._vetoes

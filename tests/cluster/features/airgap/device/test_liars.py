@@ -11,6 +11,7 @@ from worlds.spends import STRANGER, payment
 
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.signer import MAX_RESERVED
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import header_of, seal_message, stored_message
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -20,7 +21,7 @@ from cluster.protocol.messages.kinds import (
     PolicyChange,
     SignedMessage,
 )
-from cluster.protocol.messages.offline import BundleAnswer, BundleAsk, ChangeSeen, Outcome, SignedOffline
+from cluster.protocol.messages.offline import BundleAnswer, BundleAsk, Outcome, SignedOffline
 from cluster.protocol.wallets.scheme import Signer
 
 
@@ -60,7 +61,7 @@ def as_if_offline(world, view, bundle, *, is_valid=True, **changed):
     return seal_message(replace(header, kind=Kind.BUNDLE_ANSWER), answer, seat.identity)
 
 
-@pytest.mark.parametrize("lie", ["two words", "expires at once", "ballast"])
+@pytest.mark.parametrize("lie", ["two words", "expires at once"])
 def test_a_node_spoils_no_bundle_by_what_it_reserves(lie):
     world = SafeWorld(policy=needing("role2")).with_wallet()
 
@@ -68,10 +69,6 @@ def test_a_node_spoils_no_bundle_by_what_it_reserves(lie):
         if lie == "two words":
             earlier = {"session_id": NO_ID, "sequence": header_of(said.letter).sequence - 1}
             return [forged(world, said, earlier), forged(world, said, entry=None)]
-        if lie == "ballast":
-            return [
-                forged(world, said, changes=(ChangeSeen(NO_ID, 0, SignedMessage(bytes(99_000), bytes(64))),))
-            ]
         return [with_nonces(world, said, expires_at_ms=world.now.wall_ms + 100)]
 
     view = world.asks()
@@ -151,7 +148,7 @@ def test_long_announcements_leave_space_for_all_else():
 
     def announce(turn):
         for _ in range(2):
-            turn.send(Kind.POLICY_CHANGE, world.key("coord"), change, wallet_id=world.entropy())
+            world.node("node1").board.sign(turn, StatementKind.POLICY_PROPOSAL, world.entropy(), change)
 
     world.perform("node1", world.node("node1").visited(announce, world.now, world.entropy()))
     world.run(ms=100)

@@ -50,7 +50,7 @@ def test_an_approver_sees_the_change_and_consents():
     wallet_id = with_channel_wallet(world)
     change_id = propose_dealer(world, wallet_id)
     ann = world.person("ann")
-    world.perform("ann", ann.refresh_changes(None, world.now, world.entropy()))
+    world.perform("ann", ann.look(set(), world.now, world.entropy()))
     assert world.run(lambda: change_id in ann.changes.views)
     world.perform("ann", ann.answer_change(change_id, True, world.now, world.entropy()))
     assert world.run(lambda: "laptop" in dealers(world, wallet_id), ms=10_000)

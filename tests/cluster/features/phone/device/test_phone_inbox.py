@@ -98,7 +98,7 @@ def test_a_treasurers_consent_to_a_change_is_repeated_until_the_node_has_it(seat
     assert [(one["to"], one["change"]) for one in shown["destinations"]] == [(ACME, "added")]
     with pytest.raises(AuthenticationError):
         phone.asks("answer", id=shown["id"], yes=True)
-    world.hook = lambda envelope: [] if envelope.kind is Kind.POLICY_CONSENT else [envelope]
+    world.hook = lambda envelope: [] if envelope.kind is Kind.BOARD else [envelope]
     phone.asks("answer", id=shown["id"], yes=True, proven=True)
     phone.open()
     world.run(ms=6_000)
