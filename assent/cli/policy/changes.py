@@ -12,6 +12,7 @@ import click
 from assent._device.approving.approvals import hex_prefix, only_match
 from assent._device.policies.reviewing import consent_to, require_consent_wanted, review_change
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.entry_rows import payee_entry
 from assent.cli.owner import owner_signer
 from assent.cli.policy.shown import (
     NO_CHANGES,
@@ -42,6 +43,8 @@ def policy_changes(call: Call) -> None:
         show_changes(call)
         return
     node = Node(datadir)
+    for proposal in node.payees():
+        call.output.talk(f"{payee_entry(proposal)}\n")
     changes = [review_change(node, change).change for change in node.changes()]
     upgraded = node.upgraded_changes()
     text = call.output.amounts("\n\n".join(map(change_shown, (*changes, *upgraded))))
@@ -98,6 +101,13 @@ def policy_cancel(call: Call, *, change_id: str) -> None:
         answer_change(call, change_id, consent=False, skip_prompt=True)
         return
     node = Node(datadir)
+    prefix = hex_prefix(change_id, "assent policy changes", "CHANGE-ID")
+    if any(proposal.id.startswith(prefix) for proposal in node.payees()):
+        from assent.cli.inbox.node import answer
+        from assent.cli.inbox.reply import Reply
+
+        answer(call, Reply(change_id, approves=False))
+        return
     result = node.refuse(_find(node, change_id).id).about
     call.output.give(
         {"id": result.id, "state": result.state}, call.output.styled(f"cancelled: {result.id}", Level.REFUSAL)

@@ -79,3 +79,13 @@ def test_the_policy_of_release_15_adds_a_payee_as_it_did_and_names_its_upgrade(m
     with home.running():
         assert "assent policy upgrade" in says(*ALLOW, exits=5)
         assert [change.own for change in Node(home.datadir).changes()] == [True]
+
+
+def test_the_commands_for_changes_list_and_cancel_a_proposed_payee(make, says):
+    home = make()
+    with home.running():
+        says(*ALLOW, exits=5)
+        [proposal] = Node(home.datadir).payees()
+        assert proposal.id in says("policy", "changes")
+        says("policy", "cancel", proposal.id[:16])
+        assert [it.state for it in Node(home.datadir).find(proposal.id)] == ["cancelled"]
