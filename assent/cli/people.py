@@ -123,6 +123,9 @@ def _print_reply(
     reply, request_id = "approved" if approve else "refused", view.subject.request_id.hex()
     nodes = sorted(roster.name_of(node) for node in view.acknowledged_nodes())
     text = f"{reply} {request_id}; kept by {', '.join(nodes) or 'no node yet'}"
+    unconfirmed = sorted(roster.name_of(node) for node in view.unconfirmed_nodes())
+    if nodes and unconfirmed and not approve:
+        text += f"; not confirmed by {', '.join(unconfirmed)}"
     if view.fault and not nodes:
         text = f"the coordinator says that it did not accept your reply to {request_id}"
     level = Level.APPROVAL if approve else Level.REFUSAL
@@ -132,6 +135,7 @@ def _print_reply(
             "answer": reply,
             "state": view.state,
             "kept_by": nodes,
+            "unconfirmed": unconfirmed,
             "verdicts": verdicts.facts(),
             "approvals": request.approvals,
         },

@@ -35,7 +35,6 @@ _VERDICTS = ("approved by the policy", "needs an approval", "must wait", "refuse
 _ROUTINE = {
     "clock",
     "boot",
-    "kept-reply",
     "tags-signed",
     "device-note",
     "channel-entry",
@@ -53,6 +52,8 @@ _SENTENCES = {
     "wallet-complete": "a new wallet is ready to receive",
     "keygen-failed": "a new wallet's key generation failed",
     "person-said": "an approver answered a request",
+    "rejection": "an approver rejected a request",
+    "rejection-lifted": "an approver took a rejection back",
     "frozen": "a wallet was frozen",
     "thawed": "a wallet was thawed",
     "hour": "the clock was confirmed",

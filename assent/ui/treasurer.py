@@ -235,9 +235,10 @@ class _Link:
                 return self._remove_payee(RemovePayee.from_json(request), is_proven=is_proven)
             case "answer":
                 return self._answer(requests.Decide.from_json(request), is_proven=is_proven)
-            case "pending":  # a receipt shows an answer from the terminal, or from before a restart
-                views = self._views
-                asked = (view for view in views.unanswered() if not view.receipts or views.has_lapsed(view))
+            case "pending":  # a receipt or a vote shows an answer from the terminal, or from before a restart
+                views, me = self._views, self.person.name
+                unrejected = (it for it in views.unanswered() if it.votes.replies().get(me) is not False)
+                asked = (view for view in unrejected if not view.receipts or views.has_lapsed(view))
                 return views.pending(request, list(asked))
             case verb if verb in VERBS:
                 return self._member_changes.ask(ApproverVoter(self.connection), request, is_proven=is_proven)

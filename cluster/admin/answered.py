@@ -18,6 +18,7 @@ from cluster.protocol.records.journal import (
     SignedRecord,
 )
 from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.records.sources import RefusedSpend
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
@@ -31,7 +32,7 @@ __all__ = ["Answered", "Asked"]
 
 _KINDS = frozenset(
     {"request", "judged", "answer", "unlocked-answer", "person-said", "signed", "final", "spent-refused"}
-)
+) | {"rejection"}
 
 
 @dataclass(slots=True)
@@ -158,6 +159,11 @@ class Answered:
                 assert isinstance(reply.body, ApproverReply)
                 self._answered(reply.header.request_id, reply.body.spend_id, yes=reply.body.yes)
                 self.replied_at_ms[reply.body.spend_id] = reply.body.said_at_ms
+            case RejectionRecord():
+                statement, rejected = entry.opened()
+                if statement.author == self.me:
+                    self._answered(statement.subject, rejected.spend_id, yes=False)
+                    self.replied_at_ms[rejected.spend_id] = rejected.said_at_ms
             case SignedRecord():
                 self._signed.add(entry.spend_id)
             case FinalRecord() | RefusedSpend() if entry.request_id in self.requests:

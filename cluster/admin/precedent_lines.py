@@ -90,12 +90,12 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     others = (entry for entry in node.roster.nodes if entry.name != node.roster.name_of(node.me))
     refusing = [e.name for e in others if e.identity in stored or OWNER_NO in codes.get(e.name, ())]
     what = "this payment" if subject.proof is None else "this text"
-    texts = [] if subject.proof is None else known.refused.of_text(subject, wall_ms)
+    texts = {} if subject.proof is None else known.of_text(subject, wall_ms)
     return [
         *screen.removals(known.removed(subject)),
         *(screen.elsewhere(name, what) for name in dict.fromkeys(refusing)),
-        *screen.refusals(known.refused.to_show(subject, wall_ms)),
-        *screen.text_refusals({record.party: record.said_at_ms for record in texts}),
+        *screen.refusals(known.to_show(subject, wall_ms)),
+        *screen.text_refusals(texts),
         *screen.repeats(earlier),
     ]
 
@@ -109,11 +109,11 @@ def _screen_at(node: Node, subject: Subject, codes: Mapping[str, Iterable[str]],
 
 def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tuple[str, ...]:
     """Return the warnings about a draft's refused or removed payees. With no verdict yet, all are from own records."""
-    refused = node.signing.tickets.precedents.refused
-    removal = node.signing.tickets.precedents.removed(draft)
-    if not (known := list(refused.to_show(draft, now.wall_ms))) and removal is None:
+    precedents = node.signing.tickets.precedents
+    removal = precedents.removed(draft)
+    if not (known := precedents.to_show(draft, now.wall_ms)) and removal is None:
         return ()
-    reports = judge.judge(draft, Replies(refusals=refused.concerning(draft)), now).reports
+    reports = judge.judge(draft, Replies(refusals=precedents.refusals_of(draft)), now).reports
     codes = {node.roster.name_of(node.me): reports}
     screen = _screen_at(node, draft, codes, now.wall_ms)
     return (*screen.removals(removal), *screen.refusals(known))

@@ -234,8 +234,10 @@ def _answers_at_approver(person: Person, view: RequestView) -> Approvals:
     if person.is_shown_replies and view.nodes:
         replies = dict.fromkeys(entry.name for entry in roster.people)
     replies |= view.votes.replies()
-    if own := view.body or max(view.receipts.values(), key=lambda receipt: receipt.said_at_ms, default=None):
-        replies[person.name] = own.yes
+    if view.body is not None:
+        replies[person.name] = view.body.yes
+    elif view.receipts and replies[person.name] is None:
+        replies[person.name] = True
     stances = {name: Stance.of(verdict) for name, verdict in verdicts.items() if verdict is not None}
     approvals = _without(_approvals(view.subject, roster, verdicts, replies), uncounted(roster, stances))
     if view.state == StatusState.FINAL:  # its status has no verdicts, so the last ones seen are outdated

@@ -13,7 +13,7 @@ A retiring node is chosen only if the others form no quorum, and never with a no
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Container, Iterator
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.presence import Presence
@@ -39,9 +39,6 @@ class QuorumSelector:
     gate: StopGate
     """Keeps out the nodes that have yet to confirm a stop. The coordinator sets this."""
 
-    is_uninformed: Callable[[Job, bytes, Now], bool]
-    """Returns True for a node that may lack a rejection which covers a request. The coordinator sets this."""
-
     def __init__(self, roster: Roster, presence: Presence) -> None:
         self._roster = roster
         self._presence = presence
@@ -50,11 +47,7 @@ class QuorumSelector:
         """Yield lists of nodes to pick signers from, best first. The first list has the responsive nodes that
         approved the request, and later lists add approving nodes that failed in earlier sessions.
         """
-        approving = [
-            node
-            for node in job.approving(now)
-            if self._may_sign(job, node) and not self.is_uninformed(job, node, now)
-        ]
+        approving = [node for node in job.approving(now) if self._may_sign(job, node)]
         approving = self.gate.informed(
             job, approving, lambda some: self.quorum(job, some, now) is not None, now
         )
@@ -103,9 +96,7 @@ class QuorumSelector:
         nodes = [
             node
             for node in job.approving(now)
-            if node not in without
-            and self._presence.serves(node, now.monotonic_ms)
-            and not self.is_uninformed(job, node, now)
+            if node not in without and self._presence.serves(node, now.monotonic_ms)
         ]
 
         def among(some: list[bytes]) -> tuple[bytes, ...]:

@@ -26,7 +26,6 @@ from cluster.coordinator.postponed import Postponed
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.queries import QueryHandler
 from cluster.coordinator.rebuilding import RebuildingHandler
-from cluster.coordinator.rejections import RejectionKeeper
 from cluster.coordinator.relays import (
     ClockForwarder,
     DryRunForwarder,
@@ -138,12 +137,9 @@ class Coordinator:
         self.wallet_requests = WalletForwarder()
         self.remote_services = RemoteServices()
         self._drills = DrillHolder(roster, self.presence, self.keygen.wallets)
-        self.rejections = RejectionKeeper(roster, self.keygen.wallets, self.signing.look_again)
-        self.signing.choice.is_uninformed = self.rejections.is_uninformed
         self.people = PeopleHandler(
-            roster, self.presence, self.signing.jobs, self.keygen.kept, mailbox, self.rejections.store
+            roster, self.presence, self.signing.jobs, self.keygen.kept, mailbox, self.board
         )
-        self.signing.sessions.send_rejections = self.people.send_rejections
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
         self._queries = QueryHandler(
             roster,
@@ -164,7 +160,6 @@ class Coordinator:
         self.parts: Parts[Coordinator] = Parts(self, features, guard)
         self.payees = self.parts.add(PayeeForwarder(roster, self.me, self.presence))
         self.parts.add(self.board_sync)
-        self.parts.add(self.rejections)
         self.notes = self.parts.add(NoteSync(roster, lambda node: roster.node(node) is not None))
         self._stops = self.parts.add(RequestStops(self.board, self.signing))
         self.desk = PaymentDesk(self.keygen.wallets, self.signing, self._stops, self.heads, records)
@@ -190,8 +185,6 @@ class Coordinator:
         """Return, for each kind of cancellation, a function that says whether a node has yet to read some."""
         return (
             self.payees.has_backlog,
-            self.people.has_backlog,
-            self.rejections.has_backlog,
             self.running_freezes.has_backlog,
             self.members.has_backlog,
         )
@@ -431,7 +424,6 @@ class Coordinator:
     def _note_heard(self, header: Header, turn: Turn) -> None:
         self.members.heard(header, turn.now.monotonic_ms)
         if self.roster.role_of(header.sender) == "node":
-            self.rejections.sync.heard(header, turn.now.monotonic_ms)
             self.notes.heard(header, turn.now.monotonic_ms)
 
     def _receive_leaving(self, message: Message, turn: Turn) -> None:

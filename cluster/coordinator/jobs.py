@@ -29,6 +29,7 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.precedents import KeptReplyRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, Purpose, RequestStore, Trace
 from cluster.protocol.requests.subject import parse_request
@@ -127,6 +128,8 @@ class Jobs(RequestStore[Job, JobTrace]):
     def needs(self, entry: Body) -> bool:
         """Return True if this record is still needed to rebuild the coordinator's requests after a restart."""
         match entry:
+            case KeptReplyRecord():
+                return False
             case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
             case CosigningRecord() | FinalRecord() | ClosedRecord():

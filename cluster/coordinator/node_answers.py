@@ -149,8 +149,6 @@ class NodeAnswers:
             job.backoff(Kind.NONCE_REQUEST, node).reset()
         if verdict.decision is Decision.APPROVE:
             job.approved_at_ms[node] = turn.now.monotonic_ms
-            if job.subject.is_channel_payment:  # it gets no order from this handler
-                self._sessions.send_rejections(job, node, turn)
         else:
             self._sessions.lost(job, node, turn)
         if before is None or (before[0].decision, before[0].codes) != (verdict.decision, verdict.codes):

@@ -1,12 +1,13 @@
-"""Serves approvers: lists the open requests, stores their replies, and relays the replies to every node.
+"""Serves approvers: lists the open requests, stores their approvals, and relays these to every node.
 
 The coordinator decides nothing here. Approvers verify wallets and requests themselves, and nodes trust only an
-approver's signature. A reply is stored before it is relayed, and is resent until each node sends a receipt.
+approver's signature. An approval is stored before it is relayed, and is resent until each node sends a receipt.
+Rejections travel on the board, and are only shown here.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from cluster.coordinator.air_gap import air_gap_of
@@ -17,13 +18,14 @@ from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.coordinator.news import send_proposal
 from cluster.coordinator.node_calls import traffic_of
 from cluster.coordinator.presence import Presence
-from cluster.coordinator.rejections import may_cover
 from cluster.coordinator.send_queues import SendQueues
 from cluster.coordinator.signing_replies import SigningReplies
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, Backoff
-from cluster.protocol.machine.rejection_store import RejectionStore
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import MAX_VOTES, Activity, ActivityEntry
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -39,14 +41,14 @@ from cluster.protocol.messages.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.requests.approvals import check_person_about, read_person
+from cluster.protocol.requests.approvals import check_person_about, read_approval_by_person
+from cluster.protocol.requests.rejections import rejections_of
 from cluster.protocol.roster.roster import Roster
 
 MAX_REPLIES = 16
-"""The maximum number of replies per approver and request. Beyond it, only a change to a rejection is accepted."""
+"""The maximum number of approvals per approver and request."""
 
 MAX_LISTED = 512
 """The maximum number of requests listed: open ones first, then the newest of the others."""
@@ -57,15 +59,13 @@ ENDED_FOR_MS = 10 * 60_000
 LOOK_EVERY_MS = 100
 """The minimum interval between checks for replies to resend, so that they do not run for every message."""
 
+_HEEDING = frozenset({State.OPEN, State.REFUSED})
+"""The states in which the nodes still need an approval."""
+
 
 def _body(reply: Mail) -> ApproverReply:
     assert isinstance(reply.letter.body, ApproverReply)
     return reply.letter.body
-
-
-def _heeds(job: Job, reply: ApproverReply) -> bool:
-    """Return True if the nodes still need a reply. A client must not evade a rejection by withdrawing first."""
-    return job.state in {State.OPEN, State.REFUSED} or (job.state == State.CLOSED and not reply.yes)
 
 
 class PeopleHandler:
@@ -78,7 +78,7 @@ class PeopleHandler:
         jobs: Jobs,
         wallets: Keygens,
         mailbox: Mailbox,
-        rejections: RejectionStore,
+        board: Board,
     ) -> None:
         self._roster = roster
         self._presence = presence
@@ -86,10 +86,11 @@ class PeopleHandler:
         self._wallets = wallets
         self._signing_replies = SigningReplies(presence)
         self._mailbox = mailbox
-        self._rejections = rejections
+        self._board = board
         self._relays = SendQueues()
         self._ended_at_ms: dict[bytes, int] = {}
         self._checked_at_ms: int | None = None
+        board.watch([StatementKind.REJECTION], self._rejected)
 
     @property
     def _replies(self) -> Mapping[bytes, Mapping[bytes, Mail]]:
@@ -131,7 +132,7 @@ class PeopleHandler:
     # Replies from approvers.
 
     def says(self, message: Message, turn: Turn) -> None:
-        """Store and relay an approver's approval or rejection, and respond with the request's status."""
+        """Store and relay an approver's approval, and respond with the request's status."""
         body, person = message.body, message.header.sender
         assert isinstance(body, ApproverReply)
         job = self._jobs.whole.get(message.header.request_id)
@@ -142,7 +143,7 @@ class PeopleHandler:
         if job is None:
             self._signing_replies.reject(message.header, "request-unknown", turn)
             return
-        fault = self._fault(message, body, job, turn)
+        fault = self._fault(message, job, turn)
         if fault:
             self._signing_replies.reject(message.header, fault, turn)
             return
@@ -155,28 +156,32 @@ class PeopleHandler:
         body = message.body
         assert isinstance(body, ApproverReply)
         job = self._jobs.whole.get(message.header.request_id)
-        if job is not None and not self._fault(message, body, job, turn):
+        if job is not None and not self._fault(message, job, turn):
             self._receive(message, body, job, turn)
 
     def _receive(self, message: Message, body: ApproverReply, job: Job, turn: Turn) -> None:
-        """Store and relay an approver's reply if it is their newest. At equal timestamps, a rejection wins."""
+        """Store and relay an approver's approval if it is their newest."""
         old = self._replies.get(job.subject.request_id, {}).get(message.header.sender)
-        if old is None or (body.said_at_ms, not body.yes) > (_body(old).said_at_ms, not _body(old).yes):
+        if old is None or body.said_at_ms > _body(old).said_at_ms:
             turn.store(ApproverReplyRecord(turn.now.wall_ms, message.signed, 0), job.subject.wallet.wallet_id)
-            if self._roster.counts_in(message.header.sender, job.wallet_id):
-                self._rejections.keep(PassedReply(job.request, message.signed), turn)
-            self.send_votes(
-                job, job.client, turn
-            )  # ahead of the outcome, after which the client stops listening
+            # This goes ahead of the outcome, after which the client stops listening.
+            self.send_votes(job, job.client, turn)
             self._relay(job, turn)
 
-    def _fault(self, message: Message, body: ApproverReply, job: Job, turn: Turn) -> str:
+    def _rejected(self, statements: Sequence[Kept], turn: Turn) -> None:
+        """Show a request's client who has rejected it, ahead of the outcome."""
+        for request_id in dict.fromkeys(kept.subject for kept in statements):
+            if (job := self._jobs.whole.get(request_id)) is not None and self.who_rejected(request_id):
+                job.is_rejected = True
+                self.send_votes(job, job.client, turn)
+
+    def _fault(self, message: Message, job: Job, turn: Turn) -> str:
         """Return the error code for a reply that the nodes would reject, or "" if it is valid."""
         subject = job.subject
-        if not _heeds(job, body):
+        if job.state not in _HEEDING:
             return f"request-{job.state}"
         try:
-            read_person(message.signed, self._roster, turn.now.wall_ms)
+            read_approval_by_person(message.signed, self._roster, turn.now.wall_ms)
             check_person_about(
                 message,
                 request_id=subject.request_id,
@@ -187,12 +192,7 @@ class PeopleHandler:
             return bad.code
         old = self._replies.get(subject.request_id, {}).get(message.header.sender)
         is_repeat = old is not None and old.letter.signed == message.signed
-        if (
-            old is not None
-            and old.count >= MAX_REPLIES
-            and (body.yes or not _body(old).yes)
-            and not is_repeat
-        ):
+        if old is not None and old.count >= MAX_REPLIES and not is_repeat:
             return "person-too-often"
         return ""
 
@@ -203,21 +203,25 @@ class PeopleHandler:
 
     def who_replied(self, request_id: bytes) -> frozenset[bytes]:
         """Return the identity keys of the approvers who have replied to a request."""
-        return frozenset(self._replies.get(request_id, {}))
+        return self.who_rejected(request_id).union(self._replies.get(request_id, {}))
 
     def who_rejected(self, request_id: bytes) -> frozenset[bytes]:
-        """Return the identity keys of the approvers whose latest reply to a request is a rejection."""
-        return frozenset(
-            key for key, reply in self._replies.get(request_id, {}).items() if not _body(reply).yes
-        )
+        """Return the identity keys of the approvers who reject a request."""
+        return frozenset(rejections_of(self._board, request_id))
 
     def votes(self, job: Job, request: SignedMessage | None = None) -> ActivityEntry:
         """Return an entry with `request`, and with each node's verdict and each approver's reply on `job`."""
         verdicts = tuple(signed for _, signed in job.verdicts.values())
-        return ActivityEntry(job.request_id, request, verdicts, self._signed_replies(job.request_id), None)
+        return self._entry(job.request_id, request, verdicts)
 
-    def _signed_replies(self, request_id: bytes) -> tuple[SignedMessage, ...]:
-        return tuple(mail.letter.signed for mail in self._replies.get(request_id, {}).values())[:MAX_VOTES]
+    def _entry(
+        self, request_id: bytes, request: SignedMessage | None, verdicts: tuple[SignedMessage, ...]
+    ) -> ActivityEntry:
+        approvals = tuple(mail.letter.signed for mail in self._replies.get(request_id, {}).values())
+        rejections = tuple(kept.signed for kept in rejections_of(self._board, request_id).values())
+        return ActivityEntry(
+            request_id, request, verdicts, approvals[:MAX_VOTES], None, rejections[:MAX_VOTES]
+        )
 
     def send_votes(self, job: Job, addressee: bytes, turn: Turn) -> None:
         """Send a member the verdicts and replies on a request, once it has greeted."""
@@ -229,19 +233,19 @@ class PeopleHandler:
 
     def send_replies(self, request_id: bytes, asker: bytes, turn: Turn) -> None:
         """Send the approvers' replies, if there are any, to a request's client or an approver that asks about it."""
-        if request_id not in self._replies:
+        if not self.who_replied(request_id):
             return
         job, trace = self._jobs.whole.get(request_id), self._jobs.trace(request_id)
         if job is not None and (asker == job.client or self._roster.person(asker) is not None):
             self.send_votes(job, asker, turn)
         elif trace is not None and asker == trace.client and self._presence.has_greeted(asker):
-            entry = ActivityEntry(request_id, None, (), self._signed_replies(request_id), None)
+            entry = self._entry(request_id, None, ())
             turn.send_about(trace, Kind.ACTIVITY, asker, Activity((entry,), more=False))
 
     # Receipts from nodes.
 
     def receipt(self, message: Message, turn: Turn) -> None:
-        """Note that a node has received an approver's latest approval or rejection, so as to stop resending it."""
+        """Note that a node has received an approver's latest approval, so as to stop resending it."""
         body, node = message.body, message.header.sender
         assert isinstance(body, PersonReceipt)
         reply = self._replies.get(message.header.request_id, {}).get(body.person)
@@ -284,52 +288,16 @@ class PeopleHandler:
                 reply.backoffs.pop(node, None)
         self._checked_at_ms = None
 
-    def has_backlog(self, node: bytes) -> bool:
-        """Return True if a node has yet to confirm an approver's rejection of an open request."""
-        for request_id, replies in self._replies.items():
-            job = self._jobs.whole.get(request_id)
-            if job is None or job.state != State.OPEN or node not in job.nodes:
-                continue
-            if node in job.verdicts and job.verdicts[node][0].spend_id != job.subject.spend_id:
-                continue  # the node did not take this request
-            counted = (mail for who, mail in replies.items() if self._roster.counts_in(who, job.wallet_id))
-            if any(not _body(mail).yes and node not in mail.receipts for mail in counted):
-                return True
-        return False
-
     def brief(self, job: Job, node: bytes, turn: Turn) -> None:
-        """Send an air-gapped signer a request, all approvers' replies to it, and other nodes' objections."""
+        """Send an air-gapped signer a request, all approvals of it, and other nodes' objections."""
         self._send(Kind.PROPOSE, Propose(job.request), job, node, turn)
         if (objections := job.objections(turn.now)) is not None:
             self._send(Kind.ACTIVITY, objections, job, node, turn)
         for reply in self._replies.get(job.request_id, {}).values():
             self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
 
-    def send_rejections(self, approved: Job, node: bytes, turn: Turn) -> None:
-        """Send a node that is about to sign the rejections that still wait for it, whatever its windows.
-
-        Those of other requests count too, since a rejection covers its transaction and its payees. This is all
-        that a node gets which does not read `Rejections`.
-        """
-        for request_id, replies in self._replies.items():
-            job = self._jobs.whole.get(request_id)
-            if job is None or not job.is_rejected or node not in job.nodes:
-                continue
-            if node in job.verdicts and job.verdicts[node][0].spend_id != job.subject.spend_id:
-                continue  # the node did not take this request
-            for reply in replies.values():
-                is_due = node not in reply.backoffs or reply.backoffs[node].is_due(turn.now.monotonic_ms)
-                is_unsent = node not in reply.receipts and (
-                    is_due or may_cover(job.request, job.subject.spend_id, approved.subject)
-                )
-                # A proposal would open a closed request at a node that never had it.
-                is_known = node in job.verdicts or job.state != State.CLOSED
-                if is_unsent and is_known and not _body(reply).yes and _heeds(job, _body(reply)):
-                    self._send_reply(node, job, reply, turn)
-
     def _relay(self, job: Job, turn: Turn) -> None:
         replies = self._replies.get(job.request_id, {})
-        job.is_rejected = not all(_body(reply).yes for reply in replies.values())
         for person, reply in replies.items():
             for node in (member.identity for member in job.subject.wallet.charter.members):
                 if self._lacks(node, job, reply, turn):
@@ -359,7 +327,7 @@ class PeopleHandler:
         verdicts, so there the decision goes to the nodes without one too.
         """
         now_ms = turn.now.monotonic_ms
-        if node in reply.receipts or not _heeds(job, _body(reply)) or not self._presence.online(node, now_ms):
+        if node in reply.receipts or job.state not in _HEEDING or not self._presence.online(node, now_ms):
             return False
         if node in reply.backoffs and not reply.backoffs[node].is_due(now_ms):
             return False
@@ -415,5 +383,9 @@ class PeopleHandler:
         """Update the stored replies from one record, either newly written or replayed at start."""
         if isinstance(entry, ApproverReplyRecord):
             message = open_inner(entry.word, Kind.PERSON_SAYS)
-            if not self._roster.has_left(message.header.sender):
-                self._mailbox.put(message, message.header.request_id)
+            assert isinstance(message.body, ApproverReply)
+            request_id, person = message.header.request_id, message.header.sender
+            if message.body.yes and not self._roster.has_left(person):
+                self._mailbox.put(message, request_id)
+            elif person in self._replies.get(request_id, {}):  # a rejection from before the board
+                self._mailbox.drop(Kind.PERSON_SAYS, request_id, person)

@@ -36,8 +36,7 @@ from cluster.protocol.wallets.wallet import Wallet
 _FROM_NODES = {
     Kind.HELLO, Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW,
     Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.HEARTBEAT, Kind.HEAD_ASK, Kind.HEAD_SAID, Kind.PERSON_RECEIPT,
-    Kind.BUNDLE_ASK, Kind.RESERVED, Kind.MEMBERS, Kind.REJECTIONS,
-    Kind.BOARD,
+    Kind.BUNDLE_ASK, Kind.RESERVED, Kind.MEMBERS, Kind.BOARD,
 }  # fmt: skip
 """The kinds accepted from nodes: those needed for signing, clock checks and rollback detection."""
 

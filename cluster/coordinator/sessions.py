@@ -6,7 +6,7 @@ set aside until it replies (see `cluster.coordinator.choice`), and every attempt
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from cluster.coordinator.asking import ProposalFanout
 from cluster.coordinator.choice import QuorumSelector
@@ -45,9 +45,6 @@ SESSION_LIFE_MS = 8_000
 
 class Sessions:
     """Runs the signing sessions of the coordinator's requests."""
-
-    send_rejections: Callable[[Job, bytes, Turn], None]
-    """Sends a node the approvers' rejections that it may lack. The coordinator sets this."""
 
     def __init__(
         self,
@@ -116,9 +113,7 @@ class Sessions:
     def order(self, job: Job, session: Session, node: bytes, turn: Turn) -> None:
         """Send or repeat an order if it is due. Refusals go first each time, since they can be lost or new."""
         is_due = job.backoff(Kind.ORDER, node, session.session_id).is_due(turn.now.monotonic_ms)
-        is_due = is_due and not self._choice.gate.holds_order(job, session, node, turn.now)
-        if is_due and not self._choice.is_uninformed(job, node, turn.now):
-            self.send_rejections(job, node, turn)
+        if is_due and not self._choice.gate.holds_order(job, session, node, turn.now):
             self._replies.send_objections(job, node, turn)
             self._calls.order(job, session, node, turn)
 

@@ -11,6 +11,7 @@ from cluster.protocol.messages.codec import decode, open_inner
 from cluster.protocol.messages.kinds import ApproverReply, Kind
 from cluster.protocol.records.journal import ApproverReplyRecord, WalletRecord
 from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payee_book import PayeeBook
 from cluster.protocol.roster.roster import Roster
@@ -63,5 +64,8 @@ class ApproverRecords:
                 assert isinstance(body, ApproverReply)
                 self.said_ms[body.spend_id] = max(self.said_ms.get(body.spend_id, 0), body.said_at_ms)
                 self.approved |= {body.spend_id} if body.yes else set()
+            case RejectionRecord():
+                _, rejected = entry.opened()
+                self.said_ms[rejected.spend_id] = rejected.said_at_ms
             case _:
                 pass

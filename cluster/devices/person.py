@@ -22,6 +22,7 @@ from cluster.devices.person_requests import RequestView
 from cluster.devices.policy_search import PolicySearch
 from cluster.devices.polling import Polling
 from cluster.devices.service_call import ServiceCall
+from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Turn
@@ -29,6 +30,7 @@ from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.proposing import answer, propose
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.activity import Activity
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, Message, decode, encode, open_inner
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -50,11 +52,13 @@ from cluster.protocol.messages.states import StatusState
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.journal import ApproverReplyRecord, RequestRecord, WalletComplete, WalletRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.requests.policy_changes import ReadTexts
+from cluster.protocol.requests.rejections import sign_rejection, sign_release
 from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.charter import Charter, check_charter
@@ -105,6 +109,7 @@ class Person(Device):
         self.nodes: dict[bytes, NodeView] = {}
         self._calls: dict[bytes, ServiceCall] = {}
         self.policy_search: PolicySearch | None = None
+        self.board.watch([StatementKind.RECEIPT], self._receipted)
         self._follow_shares()
 
     def look(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
@@ -118,38 +123,53 @@ class Person(Device):
         return self._end(turn)
 
     def says(self, request_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
-        """Sign an approval or rejection of a fetched request. Raise ValueError if it expired or our clock is ahead."""
+        """Sign an approval or rejection of a fetched request.
+
+        Raise ValueError if it has expired, if our clock is ahead, or if this device's quota is full.
+        """
         view = self.views[request_id]
         if self.clock_differs_ms > 0:
             # No node would accept the reply, and every later reply would have to carry an even later timestamp.
             raise ValueError("this machine's clock is ahead of the coordinators'; correct it")
-        turn = self._turn(now, entropy)
-        spend_id, wallet_id = view.subject.spend_id, view.subject.wallet.wallet_id
-        said_at_ms = max(now.wall_ms, self.book.said_ms.get(spend_id, 0) + 1)
-        until_ms = min(view.expires_at_ms, said_at_ms + PERSON_LIFE_MS)
-        if until_ms <= said_at_ms:
+        spend_id = view.subject.spend_id
+        body = ApproverReply(spend_id, yes, max(now.wall_ms, self.book.said_ms.get(spend_id, 0) + 1))
+        if view.expires_at_ms <= body.said_at_ms:
             raise ValueError("the request has expired")
-        body = ApproverReply(spend_id, yes, said_at_ms)
+        turn = self._turn(now, entropy)
+        self._undelivered.hurry(request_id)
+        if not yes:
+            self._reject(view, body, turn)
+            return self._end(turn)
+        signed = self._approve(view, body, turn)
+        step = self._end(turn) if view.statements else self._said(turn)
+        replies = (
+            Outgoing(coordinator, signed.letter, signed.signature) for coordinator in self._turning.all
+        )
+        return self._for_admitted(replace(step, send=(*step.send, *replies)))
+
+    def _reject(self, view: RequestView, body: ApproverReply, turn: Turn) -> None:
+        statements = sign_rejection(self.board, view.subject, body.said_at_ms, turn)
+        view.says(None, body, tuple(kept.id for kept in statements), len(self._turning.all))
+        wallet_id = view.subject.wallet.wallet_id
+        if body.spend_id not in self.book.said_ms:  # to recognise the payment if it is signed all the same
+            turn.store(RequestRecord(turn.now.wall_ms, view.letter.signed), wallet_id)
+        turn.store(RejectionRecord(turn.now.wall_ms, statements[0].signed, False), wallet_id)
+
+    def _approve(self, view: RequestView, body: ApproverReply, turn: Turn) -> SignedMessage:
+        releases, wallet_id = sign_release(self.board, view.subject, turn), view.subject.wallet.wallet_id
         signed = self._message_signer.send(
             Kind.PERSON_SAYS,
             self.coordinator,
             body,
             wallet_id=wallet_id,
-            request_id=request_id,
-            expires_at_ms=until_ms,
+            request_id=view.subject.request_id,
+            expires_at_ms=min(view.expires_at_ms, body.said_at_ms + PERSON_LIFE_MS),
         )
-        view.says(signed, body, len(self._turning.all))
-        if spend_id not in (self.book.approved if yes else self.book.said_ms):
-            # Store the whole request, so that a later spend of the same coins can be shown as its replacement, and a
-            # rejected payment is recognised if it is signed all the same.
-            turn.store(RequestRecord(now.wall_ms, view.letter.signed), wallet_id)
-        turn.store(ApproverReplyRecord(now.wall_ms, signed, 0), wallet_id)
-        self._undelivered.hurry(request_id)
-        step = self._said(turn)
-        replies = (
-            Outgoing(coordinator, signed.letter, signed.signature) for coordinator in self._turning.all
-        )
-        return self._for_admitted(replace(step, send=(*step.send, *replies)))
+        view.says(signed, body, tuple(kept.id for kept in releases), len(self._turning.all))
+        if body.spend_id not in self.book.approved:  # to show a later spend of its coins as a replacement
+            turn.store(RequestRecord(turn.now.wall_ms, view.letter.signed), wallet_id)
+        turn.store(ApproverReplyRecord(turn.now.wall_ms, signed, 0), wallet_id)
+        return signed
 
     def poll_proposals(self, now: Now, entropy: bytes) -> Step:
         """Ask for news of the proposed payees, for a screen that stays open."""
@@ -290,7 +310,7 @@ class Person(Device):
         for request_id, view in self.views.items():
             members = view.subject.wallet.charter.members
             view.subject = view.subject.as_in(self.roster)
-            is_unanswered = view.said is None and view.state not in ENDED  # `_repeat` polls the others
+            is_unanswered = view.body is None and view.state not in ENDED  # `_repeat` polls the others
             if is_unanswered and view.subject.wallet.charter.members != members:
                 self._outdated.append(request_id)
         for freeze in self.freezes.views.values():
@@ -308,9 +328,23 @@ class Person(Device):
         for backoff in self._fetches.values():
             backoff.reset()
 
+    def _keeping(self, view: RequestView) -> set[bytes]:
+        """Return the nodes that have signed a receipt for each statement of the latest reply."""
+        receipts = [self.board.receipts(key) for key in view.statements]
+        return set.intersection(*receipts) if receipts else set()
+
+    def _receipted(self, receipts: Sequence[Kept], turn: Turn) -> None:
+        """Ask for the state of the requests. A receipt is shown only with that, as they may have just been signed."""
+        confirmed = {receipt.subject for receipt in receipts}
+        for request_id, view in self.views.items():
+            for coordinator in self._turning.all if confirmed.intersection(view.statements) else ():
+                wallet_id = view.subject.wallet.wallet_id
+                self._query("state", turn, coordinator, wallet_id=wallet_id, request_id=request_id)
+
     def _to_poll(self, now_ms: int) -> list[bytes]:
         """Choose among the answered requests. Rejections and rescues keep their pace until they are delivered."""
-        replies = {key: view.body for key, view in self.views.items() if view.body and not view.over}
+        unsettled = (it for it in self.views.values() if not it.over or it.keeping != self._keeping(it))
+        replies = {view.subject.request_id: view.body for view in unsettled if view.body}
         groups: dict[Polling, list[bytes]] = {self._urgent: [], self._undelivered: [], self._delivered: []}
         for request_id in sorted(replies, key=lambda key: replies[key].said_at_ms):
             view = self.views[request_id]
@@ -323,7 +357,7 @@ class Person(Device):
         return [key for polling, keys in groups.items() for key in polling.choose(keys, now_ms)]
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
-        """Retry pending queries. Return the approvals and rejections that no node has confirmed, for resending."""
+        """Retry pending queries. Return the approvals that no node has confirmed, for resending."""
         self._fetch(turn)
         self.freezes.ask(turn)
         self._ask_for_policies(turn)
@@ -394,8 +428,9 @@ class Person(Device):
                 check_versions(hello)
                 self._ask_for_policies(turn)
             case Status() as status if request_id in self.views:
-                about = (self._message_signer.public, self.roster.cluster_id)
-                self.views[request_id].receive(status, sender, turn.now.wall_ms, *about)
+                view, about = self.views[request_id], (self._message_signer.public, self.roster.cluster_id)
+                view.keeping = self._keeping(view)
+                view.receive(status, sender, turn.now.wall_ms, *about)
             case Activity(entries=[entry]) if request_id in self.views:
                 view = self.views[request_id]
                 view.votes.add(entry, view.subject, self.roster, turn.now.wall_ms)
@@ -449,7 +484,7 @@ class Person(Device):
             if view is not None and entry.state in ENDED:
                 view.state = entry.state
         ended = {*ENDED, StatusState.FINAL}
-        unanswered = [view for view in self.views.values() if view.said is None and view.state not in ended]
+        unanswered = [view for view in self.views.values() if view.body is None and view.state not in ended]
         for view in unanswered[-MAX_REFRESHED:] if was_asked_for else ():
             wallet_id, request_id = view.subject.wallet.wallet_id, view.subject.request_id
             self._query("state", turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)

@@ -19,6 +19,9 @@ class RequestView:
 
     Attributes:
         state: the request's state according to a coordinator, unverified.
+        said: the signed approval. `body` is her latest reply of either kind.
+        statements: the ids of the rejection, or of the release that the approval needed.
+        keeping: the nodes with receipts for all of those, as of the latest status.
         told: the number of coordinators that were sent the decision.
         taken_by: the coordinators that accepted the decision.
         faults: the error code from each coordinator that rejected the decision.
@@ -34,6 +37,8 @@ class RequestView:
     receipts: dict[bytes, PersonReceipt] = field(default_factory=dict)
     said: SignedMessage | None = None
     body: ApproverReply | None = None
+    statements: tuple[bytes, ...] = ()
+    keeping: set[bytes] = field(default_factory=set)
     told: int = 1
     taken_by: set[bytes] = field(default_factory=set)
     faults: dict[bytes, str] = field(default_factory=dict)
@@ -59,13 +64,18 @@ class RequestView:
 
     def acknowledged_nodes(self) -> tuple[bytes, ...]:
         """Return the wallet's present members that have acknowledged the latest reply."""
-        body = self.body
+        if (body := self.body) is None:
+            return ()
+        latest = [node for node, it in self.receipts.items() if it.yes and it.said_at_ms == body.said_at_ms]
+        nodes = latest if body.yes else sorted(self.keeping)
+        members = (node for node in nodes if self.subject.wallet.charter.participant(node) is not None)
+        return tuple(node for node in members if node in self.keeping or not self.statements)
+
+    def unconfirmed_nodes(self) -> tuple[bytes, ...]:
+        """Return the wallet's other members."""
+        confirmed = self.acknowledged_nodes()
         return tuple(
-            node
-            for node, receipt in self.receipts.items()
-            if body is not None
-            and (receipt.said_at_ms, receipt.yes) == (body.said_at_ms, body.yes)
-            and self.subject.wallet.charter.participant(node) is not None
+            it.identity for it in self.subject.wallet.charter.members if it.identity not in confirmed
         )
 
     @property
@@ -74,16 +84,20 @@ class RequestView:
         block signing.
 
         An approval also counts as delivered if every coordinator reports that the request is already signed. A
-        rejection does not, because a coordinator that withholds the rejection could make that report falsely.
+        rejection of a signed request never does, since the nodes' receipts do not say that it came in time.
         """
-        charter, is_approval = self.subject.wallet.charter, self.body is not None and self.body.yes
-        enough = 1 if is_approval else charter.n - charter.t + 1
-        is_signed = self.state == StatusState.FINAL and len(self.ended_at) >= self.told
-        return len(self.acknowledged_nodes()) >= enough or (is_approval and is_signed)
+        charter, confirmed = self.subject.wallet.charter, len(self.acknowledged_nodes())
+        is_signed = self.state == StatusState.FINAL
+        if self.body is not None and self.body.yes:
+            return confirmed >= 1 or (is_signed and len(self.ended_at) >= self.told)
+        return confirmed > charter.n - charter.t and not is_signed
 
-    def says(self, signed: SignedMessage, body: ApproverReply, told: int) -> None:
+    def says(
+        self, signed: SignedMessage | None, body: ApproverReply, statements: tuple[bytes, ...], told: int
+    ) -> None:
         """Note the approver's new decision, and reset its delivery status. `told` coordinators were sent it."""
-        self.said, self.body, self.told = signed, body, told
+        self.said, self.body, self.statements, self.told = signed, body, statements, told
+        self.keeping.clear()
         self.taken_by.clear()
         self.faults.clear()
         self.ended_at.clear()
@@ -95,17 +109,14 @@ class RequestView:
         if status.state == StatusState.REJECTED:
             if self.said is not None and sender not in self.taken_by:
                 self.faults[sender] = next(iter(status.codes), "rejected")
+            elif self.said is None and self.statements:  # a rejection needs no request at the coordinator
+                self.ended_at.add(sender)
             return
         self.state, self.codes = status.state, status.codes
         self.faults.pop(sender, None)
         if self.said is not None:
             self.taken_by.add(sender)
-        # For as long as a coordinator has the verdicts on a closed request, it relays a rejection to those nodes.
-        is_relayed = (
-            self.body is not None and not self.body.yes and any(node.verdict for node in status.nodes)
-        )
-        is_closed = status.state == StatusState.CLOSED and not is_relayed
-        if is_closed or status.state in {StatusState.FINAL, StatusState.EXPIRED}:
+        if status.state in {StatusState.CLOSED, StatusState.FINAL, StatusState.EXPIRED}:
             self.ended_at.add(sender)
         else:
             self.ended_at.discard(sender)

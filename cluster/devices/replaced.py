@@ -10,6 +10,7 @@ from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import ApproverReply, Kind, Request
 from cluster.protocol.records.journal import ApproverReplyRecord, RequestRecord
 from cluster.protocol.records.log import Record
+from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.wallets.wallet import Wallet
@@ -68,4 +69,4 @@ def approved_before(
 def _is_rejection(record: Record) -> bool:
     entry = read(record)
     reply = open_inner(entry.word, Kind.PERSON_SAYS).body if isinstance(entry, ApproverReplyRecord) else None
-    return isinstance(reply, ApproverReply) and not reply.yes
+    return isinstance(entry, RejectionRecord) or (isinstance(reply, ApproverReply) and not reply.yes)

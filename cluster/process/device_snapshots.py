@@ -38,6 +38,7 @@ from cluster.protocol.records.payments import (
     SwapProviderRecord,
     SwapTakenRecord,
 )
+from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.records.snapshots import EVERY, SnapshotRecord
 from cluster.protocol.records.standing import Needs, snapshot_of
 from cluster.protocol.records.table import note
@@ -93,7 +94,7 @@ def _person_needs(entry: Body, _: bytes) -> bool:
         return _is_unexpired(entry)
     if isinstance(entry, PayeeStatement):
         return entry.at_ms > time.time() * 1000 - 2 * LIFE_MS
-    if isinstance(entry, ApproverReplyRecord):
+    if isinstance(entry, ApproverReplyRecord | RejectionRecord):
         return entry.at_ms > time.time() * 1000 - REPLY_RETENTION_MS
     # Past approvals are looked up on demand in the whole log (`cluster.devices.replaced`).
     return not isinstance(entry, RequestRecord | ComplaintRecord | SnapshotRecord)

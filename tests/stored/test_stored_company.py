@@ -73,6 +73,11 @@ def test_a_rejected_payment_is_not_signed(company):
     assert "policy-person-no" in refusal_of(company.sign("rejected", "--note", "a new request"))
 
 
+def test_a_rejection_is_still_listed(company):
+    for node in NODES:
+        assert [reply["name"] for reply in logged(company, node, "rejected")["rejected_by"]] == ["ann"]
+
+
 def test_a_withdrawn_payment_is_not_signed(company):
     assert approve(company, "ben", "withdrawn").code
     with private_chain(company, CLIENT, company.facts["chain_port"]):

@@ -14,6 +14,7 @@ from profiles.shipped import ENTERPRISE, file_of, texts
 from signers.lone_signer import funding_tx
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.policed import PolicedWorld
+from worlds.rejecting import hand, rejection
 from worlds.values import replace
 from worlds.watch import Watch
 from worlds.world import TestIdentity
@@ -38,6 +39,7 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import sign_intent
+from cluster.protocol.requests.precedents import payees_of
 from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.subject import Subject, describe, request_number
 from cluster.protocol.roster.roster import ClientEntry, Roster
@@ -277,13 +279,13 @@ class Siege:
         answer = Answer(subject.request_id, yes, given) if given else Answer(subject.request_id, yes)
         self.world.perform(name, node.answer(answer, self.world.now, self.world.entropy()))
 
-    def person(self, who: str, subject: Subject, *, yes: bool = True) -> SignedMessage:
-        """Return an approver's signed reply to a request."""
+    def person(self, who: str, subject: Subject) -> SignedMessage:
+        """Return an approver's signed approval of a request."""
         now_ms = self.world.now.wall_ms
         return self.message_signer(who).send(
             Kind.PERSON_SAYS,
             self.world.seats["coord"].identity.public,
-            ApproverReply(subject.spend_id, yes, now_ms),
+            ApproverReply(subject.spend_id, True, now_ms),
             wallet_id=self.wallet.wallet_id,
             request_id=subject.request_id,
             expires_at_ms=now_ms + 2 * DAY_MS,
@@ -303,7 +305,12 @@ class Siege:
     def people_say(self, subject: Subject, *who: str, yes: bool = True) -> None:
         """Make these approvers approve or reject a request, and relay their replies to every node."""
         for name in who:
-            self.relay(self.person(name, subject, yes=yes), subject)
+            if yes:
+                self.relay(self.person(name, subject), subject)
+                continue
+            signed = rejection(self.world, name, subject, payees_of(subject))
+            for node in self.names.values():
+                hand(self.world, node, signed)
 
     # Orders.
 

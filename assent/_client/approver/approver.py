@@ -278,7 +278,10 @@ def send_reply(connection: PersonConnection, view: RequestView, progress: Progre
         raise Refused(f"{error}; no reply was sent", code="reply-not-allowed") from None
     reachable = sum(node.reach != "unreachable" for node in view.nodes.values())
     expected = max(1, min(reachable, len(view.subject.wallet.charter.members)))
-    connection.wait(lambda: view.over or len(view.acknowledged_nodes()) >= expected, _RECEIPTS_S)
+    # A statement also counts after its request has ended, and leaves this device only while it runs.
+    connection.wait(
+        lambda: (view.over and not view.statements) or len(view.acknowledged_nodes()) >= expected, _RECEIPTS_S
+    )
     if behind_s := -connection.person.clock_differs_ms // 1000:
         progress(ClocksDiffer(abs(behind_s)))
 
@@ -302,9 +305,7 @@ def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None
             code="reply-too-late",
         )
     needs = "an approval needs 1" if approve else f"a rejection needs {charter.n - charter.t + 1}"
-    missing = [
-        roster.name_of(member.identity) for member in charter.members if member.identity not in receipts
-    ]
+    missing = map(roster.name_of, view.unconfirmed_nodes())
     raise Waiting(
         f"{stored}, and {needs}; the coordinator forwards it to {', '.join(missing)} once they are online "
         "(`assent run` there, or the app on a phone); run this command again to check",

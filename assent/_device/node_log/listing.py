@@ -42,6 +42,7 @@ PROGRESS_EVERY = 25_000
 _ABOUT_REQUESTS = frozenset(
     {
         *("request", "judged", "answer", "unlocked-answer", "person-said", "refusal", "kept-reply"),
+        *("rejection", "rejection-lifted"),
         *("signed", "final", "closed", "channel-booked", "channel-ended", "channel-verdict", "tags-signed"),
     }
 )

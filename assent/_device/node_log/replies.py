@@ -15,12 +15,15 @@ from assent._device.node_log.scratch import Scratch
 from assent._device.node_log.state import NodeState
 from assent._device.node_log.tiers import why_unasked
 from assent._device.node_log.trail import Trail
+from cluster.protocol.board.statements import statement_id
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Decision
 from cluster.protocol.records.journal import AnswerRecord, ApproverReplyRecord
 from cluster.protocol.records.precedents import RefusalRecord
+from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.requests.precedents import BINDS_MS, payments_in
 from cluster.protocol.requests.proof_requests import text_id
+from cluster.protocol.requests.rejections import payee_hash
 from cluster.protocol.roster.roster import PersonEntry
 from policy.budget.clock import ClockReading
 from policy.judging import tags
@@ -45,6 +48,7 @@ class _Said(Struct):
     Attributes:
         freezes: the number of freezes before the approval.
         asked_under: the policy under which the node had asked its owner for the approval.
+        unreleased: the id and the expiry of each rejection that no approval has lifted.
     """
 
     party: bytes
@@ -56,6 +60,12 @@ class _Said(Struct):
     asked_under: PolicyUsed | None = None
     rejected: When | None = None
     is_rejecting: bool = False
+    unreleased: tuple[tuple[bytes, int], ...] = ()
+
+    @property
+    def refuses(self) -> bool:
+        """True while a rejection stands."""
+        return self.is_rejecting or bool(self.unreleased)
 
 
 class Counted(NamedTuple):
@@ -74,6 +84,9 @@ class Replies:
         self._said = scratch.table("said", _Said)
         self._refusals = defaultdict[bytes, dict[tuple[bytes, bool], RefusalRecord]](dict)
         """By party and PSBT, the refusals that may still bind their payees. A node records a limited number."""
+        self._rejections = scratch.table("rejection", RejectionRecord)
+        self._rejected_payees = scratch.table("rejected-payee", bytes)
+        """By approver and hash of a payee, the ids of the standing rejections."""
 
     def add_owner(self, answer: AnswerRecord, trail: Trail) -> None:
         """Take the owner's reply to a request."""
@@ -101,7 +114,31 @@ class Replies:
         said.until_ms = min(said.until_ms, message.header.expires_at_ms)
         said.freezes = sum(at_ms < reply.said_at_ms for at_ms in self._state.frozen_ms[trail.wallet_id])
         said.is_rejecting = said.rejected is not None and said.rejected.stated_ms >= when.stated_ms
+        said.unreleased = tuple(it for it in said.unreleased if reply.said_at_ms < it[1])
         self._said.put(reply.spend_id + party, said)
+
+    def add_statement(self, record: RejectionRecord) -> None:
+        """Take an approver's rejection, which stands until its release."""
+        key, (statement, body) = statement_id(record.signed), record.opened()
+        said = self._of(body.spend_id, statement.author)
+        said.rejected = When(record.at_ms, min(body.said_at_ms, record.at_ms))
+        said.unreleased = (*said.unreleased, (key, statement.until_ms))
+        self._said.put(body.spend_id + statement.author, said)
+        self._rejections.put(key, record)
+        for hashed, _ in body.payments:
+            self._rejected_payees.put(statement.author + hashed + key, key)
+
+    def add_release(self, lifted: RejectionLifted) -> None:
+        """Take the release of a rejection."""
+        if (record := self._rejections.get(lifted.rejection_id)) is None:
+            return
+        statement, body = record.opened()
+        said = self._of(body.spend_id, statement.author)
+        said.unreleased = tuple(it for it in said.unreleased if it[0] != lifted.rejection_id)
+        said.is_rejecting = False
+        self._said.put(body.spend_id + statement.author, said)
+        for hashed, _ in body.payments if lifted.psbt_id == body.psbt_id else ():
+            self._rejected_payees.remove(statement.author + hashed + lifted.rejection_id)
 
     def add_refusal(self, refusal: RefusalRecord) -> None:
         """Take the record of whom a rejected request pays, which has no payments if the rejection is taken back."""
@@ -136,9 +173,7 @@ class Replies:
         valid = [said for said in approving if why[said.party] is None]
         why |= self._why_unused(valid, trail, at_ms, policy_ms)
         approvals = [self._reply(it.party, it.approved, why[it.party]) for it in everybody if it.approved]
-        rejections = (
-            self._reply(it.party, it.rejected) for it in everybody if it.is_rejecting and it.rejected
-        )
+        rejections = (self._reply(it.party, it.rejected) for it in everybody if it.refuses and it.rejected)
         return Counted(
             tuple(reply for reply in approvals if reply.why is None),
             tuple(reply for reply in approvals if reply.why is not None),
@@ -160,7 +195,7 @@ class Replies:
         requester = roster.person_of(trail.client)
         is_approver = said.party != state.me
         faults = {
-            Uncounted.WITHDRAWN: said.is_rejecting,
+            Uncounted.WITHDRAWN: said.refuses,
             Uncounted.OTHER_PSBT: said.psbt_id != trail.psbt_id,
             Uncounted.FROZEN: said.freezes < len(state.frozen_ms[trail.wallet_id])
             and not self._is_rescue(trail),
@@ -181,15 +216,19 @@ class Replies:
             return False
         alike = (it for it in self._refusals[said.party].values() if it.is_proof == (spend.proof is not None))
         refusals = [it for it in alike if at_ms < it.said_at_ms + BINDS_MS]
-        if not refusals:
-            return False
         payees = (
             {payee for payee, _ in payments_in(spend)}
             if spend.proof is None
             else {text_id(trail.wallet_id, spend.proof)}
         )
+        if any(self._has_running(said.party, payee, at_ms) for payee in payees):
+            return True
         refused = {payee for refusal in refusals for payee, _ in refusal.payments}
         return bool(payees) and (bool(payees & refused) or any(it.psbt_id == NO_ID for it in refusals))
+
+    def _has_running(self, party: bytes, payee: bytes, at_ms: int) -> bool:
+        records = map(self._rejections.get, self._rejected_payees.under(party + payee_hash(payee)))
+        return any(record is not None and at_ms < record.opened()[0].until_ms for record in records)
 
     def _is_rescue(self, trail: Trail) -> bool:
         policy = self._state.policy_for(trail.wallet_id)

@@ -36,6 +36,7 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.precedents import KeptReplyRecord, RefusalRecord
+from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.psbt_id import without_signing_fields
 from cluster.protocol.wallets.charter_summary import participant_names
@@ -99,6 +100,16 @@ class Requests:
                 if (trail := self._trails.get(entry.request_id)) is not None:
                     self._advance(trail, entry)
                     self._trails.put(trail.request_id, trail)
+            case ChannelVerdictRecord():
+                self._note_funding(entry)
+            case PaymentsEnded():
+                for request_id, _, left_sats in entry.ends:
+                    self._end_channel_payment(request_id, left_sats)
+            case _:
+                self._take_reply(entry)
+
+    def _take_reply(self, entry: Body) -> None:
+        match entry:
             case ApproverReplyRecord():
                 message = stored_message(entry.word)
                 if (trail := self._trails.get(message.header.request_id)) is not None:
@@ -106,16 +117,17 @@ class Requests:
                     self._list_if_open(trail, entry.at_ms)
             case RefusalRecord() if entry.party != self._state.me:
                 self._replies.add_refusal(entry)
+            case RejectionRecord():
+                self._replies.add_statement(entry)
+                if (trail := self._trails.get(entry.opened()[0].subject)) is not None:
+                    self._list_if_open(trail, entry.at_ms)
+            case RejectionLifted():
+                self._replies.add_release(entry)
             case KeptReplyRecord():
                 message = stored_message(entry.passed.reply)
                 if isinstance(reply := message.body, ApproverReply) and not reply.yes:
                     when = When(entry.at_ms, reply.said_at_ms)
                     self._replies.add_rejection(reply.spend_id, message.header.sender, when)
-            case ChannelVerdictRecord():
-                self._note_funding(entry)
-            case PaymentsEnded():
-                for request_id, _, left_sats in entry.ends:
-                    self._end_channel_payment(request_id, left_sats)
             case _:
                 pass
 

@@ -23,6 +23,8 @@ from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run
 from cluster.features.audit.tiers import ways_to_approve
+from cluster.protocol.board.statements import check_signed, may_write, parse
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
 from cluster.protocol.messages.kinds import Decision, Kind, Order, SignedMessage, Verdict
 from cluster.protocol.records.journal import (
@@ -33,6 +35,7 @@ from cluster.protocol.records.journal import (
     SignedRecord,
 )
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.requests.approvals import check_person_about, conditions_of, read_approval, read_person
 from cluster.protocol.requests.subject import Subject
 from policy.profile.later_nodes import with_later_roles
@@ -88,6 +91,10 @@ def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result
             state.policies[entry.wallet_id] = policy
         case ApproverReplyRecord(word=word, at_ms=at_ms):
             _check_reply(run, chain, entry, word.letter, at_ms, result)
+        case RejectionRecord() as rejection:
+            if fault := _rejection_fault(run, rejection):
+                text = f"stored an invalid rejection by an approver: {fault}"
+                result.findings.append(Finding(chain.name, chain.file, text, entry.height))
         case _:
             pass
 
@@ -103,6 +110,18 @@ def _request_fault(run: Run, request: SignedMessage) -> tuple[bytes, str]:
         return message.header.request_id, subject
     wrong_sender = message.header.sender != subject.client
     return subject.request_id, "the sender is not the request's client" if wrong_sender else ""
+
+
+def _rejection_fault(run: Run, record: RejectionRecord) -> str:
+    """Return why a stored rejection is not one that an approver of this cluster has signed, or ""."""
+    try:
+        statement, _ = parse(record.signed)
+        check_signed(record.signed, statement)
+    except BadMessage as bad:
+        return str(bad)
+    is_rejection = (statement.kind, statement.cluster_id) == (StatementKind.REJECTION, run.roster.cluster_id)
+    is_valid = is_rejection and may_write(run.roster, statement.author, statement.kind)
+    return "" if is_valid else "it is not the rejection of an approver of this cluster"
 
 
 def _check_reply(

@@ -11,6 +11,7 @@ from cluster.protocol.messages.board import NoBody, StatementKind
 from cluster.protocol.messages.closing import Refusal, Refused
 from cluster.protocol.messages.holds import HoldBody
 from cluster.protocol.messages.policies import CHANGE_LIFE_MS, PolicyChange, PolicyEnded
+from cluster.protocol.messages.rejections import Rejected
 
 DAY_MS = 86_400_000
 
@@ -90,7 +91,7 @@ RULES: dict[StatementKind, Rule] = {
     StatementKind.LOWERING: Rule(Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 2 * 1024),
     StatementKind.LOWERING_CONSENT: Rule(Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 1024),
     # Approvers' rejections.
-    StatementKind.REJECTION: Rule(Sort.STOP, NoBody, PEOPLE, NODES, 64 * 1024, 7 * DAY_MS),
+    StatementKind.REJECTION: Rule(Sort.STOP, Rejected, PEOPLE, NODES, 6 * 1024, 7 * DAY_MS),
     # Owners' decisions.
     StatementKind.HOLD: Rule(Sort.STOP, HoldBody, NODES, NODES | PEOPLE, 8 * 1024),
     StatementKind.RELEASE: Rule(Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 8 * 1024),

@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.board import SignedStatement
 from cluster.protocol.messages.signing import Final
 from cluster.protocol.messages.status import AirGap
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Millis, SignedMessage
@@ -28,9 +29,9 @@ class ActivityQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class ActivityEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One request with the nodes' signed verdicts, the approvers' signed replies and, once signed, its transaction.
+    """One request with the nodes' signed verdicts, the approvers' signed approvals and, once signed, its transaction.
 
-    `request` is omitted for a receiver that already has it.
+    `request` is omitted for a receiver that already has it. `rejections` are only shown, and never stored or applied.
     """
 
     request_id: Bytes32
@@ -38,6 +39,7 @@ class ActivityEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     verdicts: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_VOTES)]
     replies: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_VOTES)]
     final: Final | None
+    rejections: Annotated[tuple[SignedStatement, ...], Meta(max_length=MAX_VOTES)] = ()
 
 
 class Activity(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -94,7 +94,6 @@ from cluster.protocol.messages.people import (
     OpenRequest,
     PersonReceipt,
     PersonRelay,
-    Rejections,
     WalletShown,
 )
 from cluster.protocol.messages.policies import (
@@ -213,7 +212,6 @@ class Kind(IntEnum):
     PERSON_RECEIPT = 42
     OPEN_LIST = 43
     WALLET_SHOWN = 44
-    REJECTIONS = 45
     DEVICE_NOTES = 46
     POLICY_CHANGE = 50
     POLICY_CONSENT = 51
@@ -322,7 +320,7 @@ Body = (
     | Gone | Busy | Withdraw | PartlySigned | Cosigned | EarlierRequest | DeviceNotes
     | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
     | KeygenFault | RecoveryAck | KeygenFinal
-    | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown | Rejections
+    | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown
     | PolicyChange | PolicyConsent | PolicyEnded
     | PolicyQuery | PolicyAnswer | PolicyQueryRelay
     | PayeeProposal | PayeeReply | PayeeReport | Payees | PayeeRemoval | AmountsProposal
@@ -537,7 +535,6 @@ KINDS: dict[Kind, KindRule] = {
         PersonRelay, 2 * 1024, "coordinator", "the approver's reply", "the stored receipt"
     ),
     Kind.PERSON_RECEIPT: _rule(PersonReceipt, 1024, "node", "the approver's reply", "replaces the older one"),
-    Kind.REJECTIONS: _rule(Rejections, _LARGE, "node coordinator", "the replies", "another answer"),
     Kind.DEVICE_NOTES: _rule(DeviceNotes, _LARGE, "node coordinator", "the notes", "another answer"),
     Kind.OPEN_LIST: _rule(OpenList, _MEDIUM, "coordinator", "nothing", "replaces the older one"),
     Kind.WALLET_SHOWN: _rule(WalletShown, 108 * 1024, "coordinator", "the acknowledgements", "is ignored"),

@@ -107,7 +107,6 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         statements: the proposals, votes and dealings of changes of members.
         omitted: the links and statements that the coordinator has but left out.
         freezes: the running freezes, of which the recipient only warns.
-        rejections: the approvers' rejections that cover the bundle's payment.
         wants_note: the coordinator lacks a note that the recipient signed under this release.
         others_acks: for each new wallet that waits only for the recipient, the other members' acknowledgements.
     """
@@ -123,7 +122,6 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     statements: Statements = ()
     omitted: Annotated[tuple[Held, ...], Meta(max_length=MAX_INVENTORY)] = ()
     freezes: Passed = ()
-    rejections: Passed = ()
     notes: Annotated[tuple[SignedNote, ...], Meta(max_length=MAX_NODES)] = ()
     wants_note: bool = False
     coin_statements: Annotated[tuple[BundledStatements, ...], Meta(max_length=MAX_ORACLES)] = ()

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.types import Ack, Bytes16, Bytes32, Code, Count, Millis, SignedMessage
+from cluster.protocol.messages.types import Ack, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_LISTED_WALLETS = 64
 """The most wallets in one OpenList message."""
@@ -14,13 +14,9 @@ MAX_LISTED_WALLETS = 64
 MAX_ACKS = 128
 """The most acknowledgements of a wallet, one per member."""
 
-MAX_OFFERED, MAX_PASSED_REPLIES = 1_024, 32
-"""The most ids in each list of a Rejections message, and the most replies in it."""
-
 
 class ApproverReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An approver's approval or rejection of a signing request. A later reply about the transaction overrides
-    it.
+    """An approver's approval of a signing request. Only old records have a rejection, which is now a statement.
 
     `said_at_ms` orders the replies. It is the approver's wall-clock time, and must rise with each reply.
     """
@@ -46,25 +42,10 @@ class PersonReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class PassedReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An approver's signed rejection, or the approval that took it back, with the client's request."""
+    """An approver's signed rejection, or the approval that took it back, with the request. Only old records have it."""
 
     request: SignedMessage
     reply: SignedMessage
-
-
-class Rejections(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One step in passing on the approvers' rejections of the last 7 days.
-
-    The ids in `offered` are answered with those that are `wanted`, and those with the `replies`. `confirmed` has
-    the ids that the sender has stored, or has read and does not keep. A node lists in `ended` all that it keeps
-    of approvers whom its owner has suspended, and a coordinator repeats that node's latest list.
-    """
-
-    offered: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)]
-    wanted: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)]
-    confirmed: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)]
-    replies: Annotated[tuple[PassedReply, ...], Meta(max_length=MAX_PASSED_REPLIES)]
-    ended: Annotated[tuple[Bytes16, ...], Meta(max_length=MAX_OFFERED)] = ()
 
 
 class OpenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -50,6 +50,6 @@ class KeptVerdictRecord(Body, frozen=True):
 
 
 class KeptReplyRecord(Body, frozen=True):
-    """An approver's rejection, or the approval that took it back, which a node or coordinator passes on for 7 days."""
+    """An approver's rejection, or the approval that took it back. It is no longer written (`assent_migrations`)."""
 
     passed: PassedReply

@@ -127,6 +127,7 @@ from cluster.protocol.records.precedents import (
     KeptVerdictRecord,
     RefusalRecord,
 )
+from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.protocol.records.snapshots import DELETION, HistoryDeleted, SnapshotRecord
 from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, RefusedSpend, UnrequestedSpend
@@ -190,6 +191,8 @@ KINDS: dict[str, type[Body]] = {
     "approval": ApprovalRecord,
     **TAG_KINDS,
     "kept-reply": KeptReplyRecord,
+    "rejection": RejectionRecord,
+    "rejection-lifted": RejectionLifted,
     "kept-verdict": KeptVerdictRecord,
     "wait": WaitRecord,
     "wait-unsure": UnsureWaitRecord,

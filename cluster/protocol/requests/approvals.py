@@ -183,6 +183,15 @@ def read_person(signed: SignedMessage, roster: Roster, wall_ms: int) -> Message:
     return message
 
 
+def read_approval_by_person(signed: SignedMessage, roster: Roster, wall_ms: int) -> Message:
+    """Like `read_person`, for a reply that has just arrived. Only stored ones can be rejections."""
+    message = read_person(signed, roster, wall_ms)
+    assert isinstance(message.body, ApproverReply)
+    if not message.body.yes:
+        raise BadMessage("letter-kind", "a rejection must be a statement on the board")
+    return message
+
+
 def check_person_about(message: Message, *, request_id: bytes, wallet_id: bytes, spend_id: bytes) -> None:
     """Raise BadMessage unless an approver's reply refers to exactly this request, wallet and spend."""
     header, body = message.header, message.body

@@ -110,12 +110,16 @@ class Precedent(Struct, frozen=True):
 
 
 class EarlierRefusal(Struct, frozen=True):
-    """A party's refusal that covers these `payees` of a request. `policy_ms` is its time on the policy clock."""
+    """A party's refusal that covers these `payees` of a request. `policy_ms` is its time on the policy clock.
+
+    `is_running` is True for a rejection that the board times, which binds whatever its date.
+    """
 
     identity: bytes
     said_at_ms: int
     policy_ms: int
     payees: frozenset[bytes]
+    is_running: bool = False
 
 
 class PayeeRefused(Struct, frozen=True):

@@ -8,9 +8,12 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from cluster.protocol.board.statements import check_signed, parse
 from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.board import SignedStatement
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import ApproverReply, Decision, SignedMessage, Verdict
+from cluster.protocol.messages.rejections import Rejected
 from cluster.protocol.messages.status import AirGap
 from cluster.protocol.requests.approvals import check_person_about, read_person, read_verdict
 from cluster.protocol.requests.report_codes import wait_in
@@ -70,6 +73,9 @@ class Votes:
         for signed in entry.replies:
             with suppress(BadMessage):
                 self._add_reply(signed, subject, roster, wall_ms)
+        for rejection in entry.rejections:
+            with suppress(BadMessage):
+                self._add_rejection(rejection, subject, roster)
 
     def _add_verdict(self, signed: SignedMessage, subject: Subject, roster: Roster, wall_ms: int) -> None:
         message = read_verdict(signed, subject.wallet.charter, subject.request_id, wall_ms)
@@ -87,6 +93,22 @@ class Votes:
         )
         reply, name = message.body, roster.name_of(message.header.sender)
         assert isinstance(reply, ApproverReply)
+        self._keep(name, reply)
+
+    def _add_rejection(self, signed: SignedStatement, subject: Subject, roster: Roster) -> None:
+        statement, body = parse(signed)
+        about = statement.cluster_id, statement.wallet_id, statement.subject
+        if about != (roster.cluster_id, subject.wallet.wallet_id, subject.request_id):
+            return
+        if (
+            isinstance(body, Rejected)
+            and body.spend_id == subject.spend_id
+            and roster.person(statement.author)
+        ):
+            check_signed(signed, statement)
+            self._keep(roster.name_of(statement.author), ApproverReply(body.spend_id, False, body.said_at_ms))
+
+    def _keep(self, name: str, reply: ApproverReply) -> None:
         old = self._replies.get(name)
         if old is None or (reply.said_at_ms, not reply.yes) > (old.said_at_ms, not old.yes):
             self._replies[name] = reply

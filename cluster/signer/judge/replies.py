@@ -59,7 +59,7 @@ def binding(
     """
     for refusal in refusals:
         # A policy clock that lagged when the refusal arrived must not shorten it by catching up.
-        at_ms = max(refusal.policy_ms - ahead_ms, refusal.said_at_ms)
+        at_ms = now_ms if refusal.is_running else max(refusal.policy_ms - ahead_ms, refusal.said_at_ms)
         person = roster.person(refusal.identity)
         if person is not None and now_ms < at_ms + BINDS_MS and refusal.payees - _bumped(subject, book):
             yield PersonSaid(person.name, person.roles, False, at_ms)

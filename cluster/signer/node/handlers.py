@@ -52,6 +52,7 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.deciding.chain import ChainHandler
 from cluster.signer.node.deciding.dry_runs import DryRunHandler
 from cluster.signer.node.deciding.intake import PROOFS_FEATURE
+from cluster.signer.node.deciding.rejections import RejectionHandler
 from cluster.signer.node.deciding.rescue_gate import RescueGate
 from cluster.signer.node.deciding.swaps import SwapHandler
 from cluster.signer.node.freezes.freezes import FreezeHandler
@@ -64,7 +65,6 @@ from cluster.signer.node.recovery.device_notes import NoteKeeper
 from cluster.signer.node.recovery.holds import HoldKeeper
 from cluster.signer.node.recovery.kept_settings import SettingsKeeper
 from cluster.signer.node.recovery.rebuilding import HoldingHandler
-from cluster.signer.node.signing.rejections import RejectionPasser
 from cluster.signer.node.signing.signing import SigningHandler
 from cluster.signer.node.vault import Vault
 from cluster.signer.node.wallets.drills import DrillHandler
@@ -170,12 +170,11 @@ class Handlers:
         self.routers: list[bytes] = []
         """The coordinators that have greeted this node and carry messages for oracles and channels."""
         self.parts: Parts[Any] = Parts(self, features, guard)
-        self.rejections = self.parts.add(RejectionPasser(roster, wallets, self.signing, self.routers))
-        self.rejections.sync.is_suspended = lambda person: person in judge.suspensions.keys
         self.holds = self.parts.add(
             HoldKeeper(self.board, judge, self.members, self.signing.verdicts.judge_all)
         )
         self.notes = self.parts.add(NoteKeeper(roster, identity, judge.profiles, self.settings, self.routers))
+        self.rejections = self.parts.add(RejectionHandler(roster, self.board, self.signing))
         self.complaints = Complaints(roster)
         self.head = Head()
         self._hello_at_ms: int | None = None

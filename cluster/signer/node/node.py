@@ -416,7 +416,6 @@ class Node(Handlers):
             self._send_hello(sender, turn)  # it reads nothing before that
             self._passer.restarted(sender)
             return None
-        self.rejections.sync.heard(opened.header, turn.now.monotonic_ms)
         self.notes.heard(opened.header, turn.now.monotonic_ms)
         self.board_sync.heard(opened.header, turn.now.monotonic_ms)
         self.members.sync.heard(opened.header, turn.now.monotonic_ms)

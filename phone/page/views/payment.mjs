@@ -99,6 +99,17 @@ function mayStillConfirm({ stage, payment, request, isLive, isByChannel }) {
   return (!payment.final || isLive) && t(wasSigned ? "payment.was-signed" : "payment.not-final");
 }
 
+// A rejection stops a payment only at the devices that have it.
+function confirmations({ request }) {
+  if (request?.said !== false || request.state === "final") return false;
+  const { kept_by: kept, unconfirmed } = request;
+  const lines = [
+    kept.length > 0 && t("payment.refusal-confirmed", { names: names(kept.map(quoted)) }),
+    unconfirmed.length > 0 && t("payment.refusal-unconfirmed", { names: names(unconfirmed.map(quoted)) }),
+  ];
+  return notice(unconfirmed.length > 0 ? "wait" : "info", lines.filter(Boolean).join(" "));
+}
+
 function summary(one, value) {
   const tone = toneOf(one.stage), shown = one.paid.length <= MOST_PAYEES ? one.paid : [];
   return one.sats !== undefined && el("section", { class: `card summary ${tone}` },
@@ -192,6 +203,7 @@ export async function payment(app, args, isOld) {
       alarm,
       app.connection === "down" && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
       dispute || (maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead)),
+      confirmations(one),
       wantsIntent(one) && onComputer([t("intent.command", { first: firstDevice() })]),
       (awaitsAbsent(one) || mustBeCarried(one)) && carrying(app, one),
       offersFreeze(one) && freezeButton(app, one),

@@ -136,7 +136,9 @@ def test_no_takeover_is_said_to_repeat_what_a_stolen_key_did(at):
 @pytest.mark.parametrize(("receipts", "said"), [([], "the coordinator says"), (["home"], "kept by home")])
 def test_a_coordinators_word_does_not_hide_a_nodes_receipt(receipts, said):
     output = Mock()
-    view = Mock(fault="too-late", is_delivered=True, acknowledged_nodes=lambda: receipts)
+    view = Mock(
+        fault="too-late", is_delivered=True, acknowledged_nodes=lambda: receipts, unconfirmed_nodes=tuple
+    )
     people._print_reply(output, Mock(view=view), Mock(name_of=str), Mock(), approve=True)
     assert said in output.styled.call_args.args[0]
     with nullcontext() if receipts else pytest.raises(Refused):

@@ -120,7 +120,8 @@ def test_the_client_has_a_reply_before_any_node_can_act_on_it(yes: bool) -> None
     world.hook = lambda envelope: [sent.append((envelope.kind, envelope.addressee)) or envelope]
     world.says("ann", view.subject.request_id, yes)
     assert world.run(lambda: view.votes.replies() == {"ann": yes})
-    assert sent.index((Kind.ACTIVITY, "client")) < [kind for kind, _ in sent].index(Kind.PERSON_RELAY)
+    to_nodes = [(kind, name) for kind in (Kind.PERSON_RELAY, Kind.BOARD) for name in world.node_names]
+    assert sent.index((Kind.ACTIVITY, "client")) < min(sent.index(it) for it in to_nodes if it in sent)
 
 
 def test_a_client_that_returns_after_the_signature_gets_the_replies_with_it() -> None:

@@ -312,7 +312,7 @@ def company(**more: object) -> PolicedWorld:
 
 def deaf(world: World) -> None:
     """Make the malicious coordinator answer as usual but relay no approver's reply to a node."""
-    kept = {Kind.PERSON_RELAY, Kind.REJECTIONS, Kind.FREEZE_RELAY, Kind.BOARD}
+    kept = {Kind.PERSON_RELAY, Kind.FREEZE_RELAY, Kind.BOARD}
 
     def hook(envelope: Envelope) -> list[Envelope]:
         keeps = envelope.sender == "coord" and envelope.addressee in world.node_names

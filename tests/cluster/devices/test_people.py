@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from worlds.company import BY_ROLE, CANCEL, DAY_MS, TWO, Company
 from worlds.evil import EvilCoordinator, signed_by
+from worlds.rejecting import hand, rejection
 from worlds.repeats import few
 from worlds.wire import Envelope, honest, rough
 from worlds.world import Crash, TestIdentity, World
@@ -421,34 +422,35 @@ def test_a_forged_word_is_a_complaint() -> None:
     assert liar.complaint() == "letter-oversize"
 
 
-def test_an_old_yes_cannot_be_brought_back_after_a_no() -> None:
+def counted(liar: Liar) -> list[bool]:
+    node = liar.world.node("node0")
+    replies = node.signing.tickets.words(node.ticket(liar.company.request_id), liar.world.now.wall_ms)
+    return [word.yes for word in replies.people]
+
+
+def reject(liar: Liar) -> None:
+    hand(liar.world, "node0", rejection(liar.world, "ann", liar.company.view.subject))
+
+
+@pytest.mark.parametrize("said_in_ms", [-1, 60_000])
+def test_an_old_yes_cannot_be_brought_back_after_a_no(said_in_ms: int) -> None:
     liar = Liar()
-    old = liar.word("ann")
-    no = liar.word("ann", yes=False)
+    old = liar.word("ann", said_in_ms=said_in_ms)
     liar.relay(old)
-    liar.relay(no)
+    reject(liar)
     assert liar.decision() is Decision.REFUSE
-    for _ in range(2):
-        liar.relay(old)
-        words = liar.world.node("node0").signing.tickets.people.of(
-            liar.company.view.subject.spend_id,
-            liar.company.view.subject.psbt_id,
-            liar.world.now.wall_ms,
-            begun=False,
-            freezes=0,
-        )
-        assert [word.yes for word in words] == [False]
-        liar.world.restart("node0")
+    liar.relay(old)
+    assert counted(liar) == [False]
+    liar.world.restart("node0")
+    subject = liar.company.ask(note="again").subject
+    liar.coordinator.propose("node0", liar.world.client.signing[subject.request_id].request)
+    assert liar.world.node("node0").ticket(subject.request_id).judgement.codes == ("policy-person-no",)
 
 
-def test_of_two_words_of_one_moment_the_no_counts() -> None:
+def test_a_relayed_reply_is_no_rejection() -> None:
     liar = Liar()
-    yes = liar.word("ann")
-    liar.said -= 1
-    no = liar.word("ann", yes=False)
-    liar.relay(no)
-    liar.relay(yes)
-    assert liar.decision() is Decision.REFUSE
+    assert liar.relay(liar.word("ann", yes=False)) == []
+    assert (liar.complaint(), counted(liar)) == ("letter-kind", [])
 
 
 def test_a_word_held_back_counts_from_when_it_was_said() -> None:
@@ -479,16 +481,9 @@ def test_a_flood_of_replies_is_bounded_and_a_rejection_is_still_heard() -> None:
         liar.relay(liar.word("ann"))
     kept = [read(record) for record in liar.world.seats["node0"].disk if record.kind == "person-said"]
     assert len(kept) == MAX_REPLIES
-    liar.relay(liar.word("ann", yes=False))
+    reject(liar)
     liar.relay(liar.word("ann"))
-    words = liar.world.node("node0").signing.tickets.people.of(
-        liar.company.view.subject.spend_id,
-        liar.company.view.subject.psbt_id,
-        liar.world.now.wall_ms,
-        begun=False,
-        freezes=0,
-    )
-    assert [word.yes for word in words] == [False]
+    assert counted(liar) == [False]
 
 
 def test_a_word_about_a_request_nobody_knows_is_dropped() -> None:

@@ -352,10 +352,12 @@ def test_a_flood_of_words_is_bounded_at_the_coordinator_too() -> None:
     assert status is not None
     assert status.codes == ("person-too-often",)
     assert crowd.kept() == MAX_REPLIES
-    taken = crowd.send(yes=False)
-    assert taken is not None
-    assert taken.state != "rejected"
-    assert crowd.kept() == MAX_REPLIES + 1
+
+
+def test_the_coordinator_takes_no_rejection_but_a_statement() -> None:
+    crowd = Crowd()
+    assert crowd.send(yes=False).codes == ("letter-kind",)
+    assert crowd.kept() == 0
 
 
 def test_nobody_but_a_person_says_such_a_thing() -> None:
@@ -382,7 +384,7 @@ def test_nobody_but_a_person_says_such_a_thing() -> None:
 
 def test_the_very_same_message_may_come_again_and_an_old_one_changes_nothing() -> None:
     crowd = Crowd()
-    crowd.send(yes=False, said_at_ms=crowd.world.now.wall_ms)
+    crowd.send(said_at_ms=crowd.world.now.wall_ms)
     assert crowd.kept() == 1
     crowd.send(said_at_ms=crowd.world.now.wall_ms - 5)
     assert crowd.kept() == 1

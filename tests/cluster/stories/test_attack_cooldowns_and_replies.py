@@ -97,7 +97,7 @@ def test_that_it_is_signed_already_excuses_no_coordinator_that_held_a_rejection_
     world = company.world
     world.person("ann").look(None, world.now, world.entropy())
     assert world.run(lambda: company.request_id in world.person("ann").views)
-    world.hook = lambda envelope: [envelope] if envelope.kind is not Kind.PERSON_RELAY else []
+    world.hook = lambda envelope: [envelope] if envelope.kind not in (Kind.PERSON_RELAY, Kind.BOARD) else []
     world.says("ann", company.request_id, yes)
     world.run(ms=3_000)
     view = world.person("ann").views[company.request_id]

@@ -60,7 +60,6 @@ class OfflineHandler(Part):
             coordinator.members,
             coordinator.running_freezes,
             coordinator.payees,
-            coordinator.rejections,
             coordinator.notes,
             coordinator.board,
         )

@@ -13,7 +13,6 @@ from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.keygens import Stage
 from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.people import PeopleHandler
-from cluster.coordinator.rejections import RejectionKeeper
 from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.quorums import from_pools, possible
@@ -80,7 +79,6 @@ class Packer:
     members: MemberSync
     freezes: FreezeKeeper
     payees: PayeeForwarder
-    rejections: RejectionKeeper
     notes: NoteSync
     board: Board
 
@@ -141,7 +139,7 @@ class Packer:
         )[:MAX_LISTED]
 
     def _common_part(self, bundle_job: BundleJob, wall_ms: int) -> Bundle:
-        """Return a bundle with what even a leaving signer gets: members, freezes, and rejections or notes."""
+        """Return a bundle with what even a leaving signer gets: members, freezes, and notes."""
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         noted = self.notes.by_node.get(node)
         bundle = Bundle(
@@ -153,9 +151,6 @@ class Packer:
         )
         if round_trip is None:
             bundle = replace(bundle, notes=within_limit(self.notes.signed, MAX_NODES))
-        else:
-            rejections = self.rejections.covering(round_trip.job.subject, node, wall_ms)
-            bundle = replace(bundle, rejections=within_limit(rejections, MAX_PASSED))
         room, carried = 400_000 if round_trip is None else 64 * 1024, []
         for kept in sorted(self.board.shared_with(node, wall_ms), key=lambda kept: kept.rule.sort):
             if len(kept.signed.data) <= room:

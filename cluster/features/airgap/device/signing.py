@@ -7,7 +7,6 @@ from functools import partial
 
 from cluster.errors import NonceError, Refused, one_line
 from cluster.features.airgap.device.owner import Owner
-from cluster.features.airgap.device.rejections import heed_rejections
 from cluster.features.airgap.device.round_trip import OfflineRun
 from cluster.features.airgap.device.verified_quorum import VerifiedQuorum, verify_quorums
 from cluster.features.airgap.protocol.bundles import seat_of, share_epoch
@@ -31,7 +30,7 @@ _NEW_POOL = "create a new pool (`assent offline export`, then `assent offline si
 def sign(run: OfflineRun, owner: Owner) -> None:
     """Sign the imported payment if this air-gapped signer's policy and owner approve. Leave the results in `run`."""
     ticket, roster = _ticket(run), run.node.roster
-    heed_rejections(run, ticket)
+    run.do(run.node.rejections.end_by_date)
     brought = run.brought
     quorums = verify_quorums(
         brought.bundle, brought.reserved, ticket.subject, roster, _own_index(run, ticket)

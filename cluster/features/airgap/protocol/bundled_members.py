@@ -22,7 +22,7 @@ ALL_LINKS_BYTES = 16 * 1024
 MAX_BYTES = 128 * 1024
 """The most bytes of links and statements in one bundle or answer. Links come first, and copies of wallets last.
 
-Freezes, rejections and notes each have as much room.
+Freezes and notes each have as much room.
 """
 
 

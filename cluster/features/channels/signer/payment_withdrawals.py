@@ -8,11 +8,8 @@ from __future__ import annotations
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.payment_ends import PaymentEnds
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonReceipt
 from cluster.protocol.records.channel_payments import PaymentBooked
-from cluster.protocol.records.journal import AnswerRecord, ApproverReplyRecord
-from cluster.protocol.requests.approvals import check_person_about
+from cluster.protocol.records.journal import AnswerRecord
 from cluster.protocol.requests.bad_request import SUSPENDED
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.requests.ticket import TicketTrace
@@ -55,9 +52,12 @@ class Withdrawals:
         answer, roster = self._tickets.answers.get(booked.spend_id), self._membership.roster
         if answer is not None and not answer.word.yes:
             return OWNER_NO
+        rejections = self._tickets.precedents.rejections.of_spend(self._membership.wallet_id, booked.spend_id)
+        if any(rejection.record.stops_booking and rejection.is_standing for rejection in rejections):
+            return PERSON_NO
         people = (*roster.people, *roster.former)
         replies = (self._tickets.people.stated(booked.spend_id, person.identity) for person in people)
-        # A reply with a PSBT id came before the booking, so the policy has weighed it.
+        # Records from before the board. A reply with a PSBT id came before the booking, so the policy has weighed it.
         return PERSON_NO if any(reply is not None and not reply.psbt_id for reply in replies) else ""
 
     def _suspension(self, booked: PaymentBooked) -> str:
@@ -76,29 +76,18 @@ class Withdrawals:
             return False
         policy_ms = self._judge.budget_time(turn.now)
         record = AnswerRecord(turn.now.wall_ms, trace.request_id, trace.spend_id, False, policy_ms, False)
-        self._store(record, trace, turn)
+        turn.store(record, trace.wallet_id)
+        for coordinator in turn.coordinators:
+            self._intake.send_ended(trace, coordinator, turn)
         if (subject := self._tickets.precedents.read_ended(trace)) is not None:
             self._refusals.refuse(subject, trace.policy_digest, turn)
             self._tickets.precedents.note_owner(subject, self._membership.me, turn, yes=False)
         return True
 
-    def hear(self, trace: TicketTrace, reply: Message, turn: Turn) -> None:
-        """Store and acknowledge an approver's verified reply, if it is a rejection that counts."""
-        body, person = reply.body, reply.header.sender
-        assert isinstance(body, ApproverReply)
-        if body.yes or not self._waits(trace) or not self._may_reject(person):
-            return
-        check_person_about(
-            reply, request_id=trace.request_id, wallet_id=trace.wallet_id, spend_id=trace.spend_id
-        )
-        if self._tickets.people.is_newer(reply):
-            policy_ms = self._judge.budget_time(turn.now)
-            self._store(ApproverReplyRecord(turn.now.wall_ms, reply.signed, policy_ms), trace, turn)
-        stated = self._tickets.people.stated(trace.spend_id, person)
-        assert stated is not None
-        receipt = PersonReceipt(trace.spend_id, person, stated.word.yes, stated.said_at_ms)
-        for coordinator in turn.coordinators:
-            turn.send_about(trace, Kind.PERSON_RECEIPT, coordinator, receipt)
+    def stopped_by(self, person: bytes, spend_id: bytes) -> list[TicketTrace]:
+        """Return the booked payments that an approver's rejection of a spend would stop now."""
+        traces = (self._tickets.ended.get(key) for key, it in self.open.items() if it.spend_id == spend_id)
+        return [trace for trace in traces if trace and self._waits(trace) and self._may_reject(person)]
 
     def _waits(self, trace: TicketTrace) -> bool:
         booked = self.open.get(trace.request_id)
@@ -114,8 +103,3 @@ class Withdrawals:
             return False
         tiers = (*profile.tiers, *(profile.base.tiers if profile.base else ()))
         return any(heeds(tier.then, person.roles) for tier in tiers)
-
-    def _store(self, record: AnswerRecord | ApproverReplyRecord, trace: TicketTrace, turn: Turn) -> None:
-        turn.store(record, trace.wallet_id)
-        for coordinator in turn.coordinators:
-            self._intake.send_ended(trace, coordinator, turn)

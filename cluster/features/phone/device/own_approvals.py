@@ -113,10 +113,10 @@ class OwnApprovals:
         if not wanted:
             return
         arrived = [ticket for ticket in self.node.node.signing.tickets.live() if ticket.psbt_id in wanted]
-        refused = self.node.node.signing.tickets.precedents.refused
+        precedents = self.node.node.signing.tickets.precedents
         for ticket in arrived:
             # The draft's screen could not show a refusal of its request.
-            if ticket.state is State.OPEN and not refused.of_request(ticket.request_id):
+            if ticket.state is State.OPEN and not precedents.is_refused(ticket.subject):
                 with suppress(StateError):  # it has expired meanwhile
                     await self.node.approve_typed(ticket.request_id)
         await self.drop(lambda kept: any(ticket.psbt_id == kept.psbt_id for ticket in arrived))

@@ -106,7 +106,7 @@ class ApproverViews:
 
     def unanswered(self) -> list[RequestView]:
         """Return the open requests that this approver has not answered, or must approve again."""
-        return [view for view in self._open() if view.said is None or self.has_lapsed(view)]
+        return [view for view in self._open() if view.body is None or self.has_lapsed(view)]
 
     def has_lapsed(self, view: RequestView) -> bool:
         """Return True if the nodes no longer count this approver's approval, and still need one."""
@@ -155,6 +155,7 @@ class ApproverViews:
             "asked_because": [{"why": "lapsed" if has_lapsed else "people"}],
             "said": None if view.body is None or has_lapsed else view.body.yes,
             "kept_by": sorted(self.person.roster.name_of(node) for node in view.acknowledged_nodes()),
+            "unconfirmed": sorted(self.person.roster.name_of(node) for node in view.unconfirmed_nodes()),
         }
         waiting = (other.subject for other in self.person.views.values() if other.state not in _ENDED)
         if proof := proof_of(subject, waiting):

@@ -24,9 +24,9 @@ def bill_codes(judge: Judge, tickets: Tickets, subject: Subject, script: bytes, 
     if judge.book_of(subject.wallet.wallet_id).forgot(invoice.made_s * 1000):
         yield codes.FORGOTTEN
     for payee, sats in payments_in(subject.spend):
-        if tickets.precedents.refused.has_recent(payee, sats, now.wall_ms):
+        if tickets.precedents.has_recent(payee, sats, now.wall_ms):
             yield codes.INVOICE_REFUSED
-        if script and tickets.precedents.refused.has_recent(script, sats, now.wall_ms):
+        if script and tickets.precedents.has_recent(script, sats, now.wall_ms):
             yield codes.ADDRESS_REFUSED
     if any(it.spend_id == subject.spend_id and it.state == State.REFUSED for it in tickets.ended.values()):
         yield codes.INVOICE_REFUSED

@@ -97,7 +97,7 @@ class DryRunHandler:
 
     def _judged(self, subject: Subject, turn: Turn) -> DryRunReply:
         held = self._heads.held(subject.wallet.wallet_id)
-        replies = Replies(refusals=self._tickets.precedents.refused.concerning(subject))
+        replies = Replies(refusals=self._tickets.precedents.refusals_of(subject))
         judgement = held or self._judge.judge(subject, replies, turn.now)
         again = held is None and judgement.decision is not Decision.REFUSE
         again = again and self._judge.fits_again(subject, turn.now)

@@ -1,29 +1,27 @@
-"""A node's handling of approvers' replies, which it accepts only with a valid signature.
+"""A node's handling of approvers' approvals, which it accepts only with a valid signature.
 
-A new reply is stored before it changes a verdict, and is acknowledged with a receipt so that the approver knows
-which nodes have it. The coordinator can withhold a reply, but cannot forge it, alter it or replay an older one.
+A new one is stored before it changes a verdict, and is acknowledged with a receipt so that the approver knows
+which nodes have it. The coordinator can withhold it, but cannot forge it, alter it or replay an older one.
 """
 
 from __future__ import annotations
 
-from cluster.protocol.machine.rejection_store import Rejection
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, open_inner, stored_message
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Kind, PersonReceipt, SignedMessage
-from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.records.journal import ApproverReplyRecord
-from cluster.protocol.requests.approvals import check_person_about, read_person
+from cluster.protocol.requests.approvals import check_person_about, read_approval_by_person
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.deciding.verdicts import Verdicts
 from cluster.signer.node.requests.refused_payees import Said
-from cluster.signer.node.requests.ticket import State, Ticket, TicketTrace
+from cluster.signer.node.requests.ticket import Ticket, TicketTrace
 from cluster.signer.node.requests.tickets import Tickets
 
 
 class People:
-    """Handles the approvals and rejections that approvers (people in the roster) send to this node."""
+    """Handles the approvals that approvers (people in the roster) send to this node."""
 
     def __init__(self, roster: Roster, judge: Judge, tickets: Tickets, verdicts: Verdicts) -> None:
         self._roster = roster
@@ -32,14 +30,12 @@ class People:
         self._verdicts = verdicts
 
     def receive(self, message: Message, signed_reply: SignedMessage, turn: Turn) -> None:
-        """Verify, store and acknowledge an approver's reply to a request. Raises BadMessage if it is invalid."""
+        """Verify, store and acknowledge an approver's approval of a request. Raises BadMessage if it is invalid."""
         if self._roster.has_left(open_inner(signed_reply, Kind.PERSON_SAYS).header.sender):
             return  # the coordinator may not know that yet
-        reply = read_person(signed_reply, self._roster, turn.now.wall_ms)
+        reply = read_approval_by_person(signed_reply, self._roster, turn.now.wall_ms)
         if (ended := self._tickets.trace(message.header.request_id)) is not None:
-            self._receive_late(ended, reply, message.header.sender, turn)
-            if booked := self._tickets.booked.get(ended.wallet_id):
-                booked.hear(ended, reply, turn)
+            self._receive_late(ended, reply, turn)
             return
         ticket = self._tickets.of(message)
         subject = ticket.subject
@@ -50,39 +46,19 @@ class People:
             spend_id=subject.spend_id,
         )
         if not self._roster.counts_in(reply.header.sender, subject.wallet.wallet_id):
-            return  # a member of other wallets only must not stop this one's payments
+            return  # a member of other wallets only has no say in this one's payments
         if self._tickets.people.is_newer(reply):
-            if self._tickets.precedents.rejections.is_taken_back(reply):
-                return
             self._store_reply(ticket, reply, turn)
         self._acknowledge(ticket, reply.header.sender, message.header.sender, turn)
 
     def _store_reply(self, ticket: Ticket, reply: Message, turn: Turn) -> None:
         subject, said = ticket.subject, self._said(reply, turn)
         turn.store(ApproverReplyRecord(turn.now.wall_ms, reply.signed, said.policy_ms), ticket.wallet_id)
-        self._keep(reply, turn)
-        self._apply(subject, turn, said)
+        self._apply(subject, said, turn)
 
-    def _keep(self, reply: Message, turn: Turn) -> None:
-        """Store a reply with its request, to be passed on, if it is a rejection or takes one back."""
-        precedents, request_id = self._tickets.precedents, reply.header.request_id
-        ticket = self._tickets.whole.get(request_id)
-        request = precedents.stored_request(request_id) if ticket is None else ticket.request
-        if request is not None:
-            precedents.rejections.keep(PassedReply(request, reply.signed), turn)
-
-    def apply_passed(self, subject: Subject, kept: Rejection, turn: Turn) -> None:
-        """Apply a rejection of `subject` that was passed on, and any later approval that this node knows of."""
-        stated = self._tickets.people.stated(subject.spend_id, kept.person)
-        if stated is not None and stated.word.yes:
-            self._keep(stated.letter, turn)
-        replies = self._tickets.precedents.rejections.by_topic[kept.refusal.topic].replies
-        self._apply(subject, turn, *(self._said(stored_message(it.passed.reply), turn) for it in replies))
-
-    def _apply(self, subject: Subject, turn: Turn, *replies: Said) -> None:
-        """Note what replies mean for the request's payees, and judge the requests that they concern again."""
-        are_news = [self._tickets.precedents.note_reply(subject, said, turn) for said in replies]
-        if any(are_news):
+    def _apply(self, subject: Subject, said: Said, turn: Turn) -> None:
+        """Take back her refusal of the payees, if a record from before the board has one, and judge again."""
+        if self._tickets.precedents.note_reply(subject, said, turn):
             self._verdicts.again_for_payees(subject, turn)
         for other in self._tickets.live():
             if other.subject.spend_id == subject.spend_id:
@@ -96,8 +72,8 @@ class People:
         policy_ms = max(0, self._judge.budget_time(turn.now) - age_ms)
         return Said(reply.header.sender, body.yes, body.said_at_ms, policy_ms)
 
-    def _receive_late(self, ended: TicketTrace, reply: Message, coordinator: bytes, turn: Turn) -> None:
-        """Apply a reply to an ended request to its payees, or ending the request first would evade a rejection."""
+    def _receive_late(self, ended: TicketTrace, reply: Message, turn: Turn) -> None:
+        """Take an approval of an ended request, which can only take back a refusal from before the board."""
         said, precedents = self._said(reply, turn), self._tickets.precedents
         if ended.spend_id == NO_ID or not self._roster.counts_in(said.party, ended.wallet_id):
             return
@@ -105,16 +81,9 @@ class People:
             reply, request_id=ended.request_id, wallet_id=ended.wallet_id, spend_id=ended.spend_id
         )
         held = precedents.refused.of_spend(said.party, ended.spend_id)
-        is_news = all(old.said_at_ms < said.at_ms for old in held) and (bool(held) or not said.yes)
+        is_news = bool(held) and all(old.said_at_ms < said.at_ms for old in held)
         if is_news and self._tickets.people.is_newer(reply) and (subject := precedents.read_ended(ended)):
-            self._keep(reply, turn)
-            self._apply(subject, turn, said)
-        # A receipt for a request that is signed or booked would pass for a promise that it is stopped.
-        if not said.yes and ended.state in (State.REFUSED, State.CLOSED):
-            receipt = PersonReceipt(ended.spend_id, said.party, False, said.at_ms)
-            held = precedents.refused.of_spend(said.party, ended.spend_id)
-            if any(old.payments and old.said_at_ms == said.at_ms for old in held):
-                turn.send_about(ended, Kind.PERSON_RECEIPT, coordinator, receipt)
+            self._apply(subject, said, turn)
 
     def _acknowledge(self, ticket: Ticket, person: bytes, coordinator: bytes, turn: Turn) -> None:
         stated = self._tickets.people.stated(ticket.subject.spend_id, person)

@@ -39,7 +39,6 @@ _NODE_RELAY_KINDS = frozenset(
         Kind.ACTIVITY,
         Kind.MEMBERS,
         Kind.BOARD,
-        Kind.REJECTIONS,
     }
 )
 """Kinds that only relay other members' signed messages, which a rescue coordinator may also send."""

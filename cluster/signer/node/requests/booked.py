@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import Message
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.signer.node.requests.ticket import TicketTrace
 
@@ -24,5 +23,5 @@ class BookedPayments(Protocol):
     def reject(self, trace: TicketTrace, turn: Turn) -> bool:
         """Store the owner's rejection of a request. Return False if it is too late for that."""
 
-    def hear(self, trace: TicketTrace, reply: Message, turn: Turn) -> None:
-        """Store and acknowledge an approver's verified reply, if it is a rejection that counts."""
+    def stopped_by(self, person: bytes, spend_id: bytes) -> list[TicketTrace]:
+        """Return the booked payments that an approver's rejection of a spend would stop now."""

@@ -1,8 +1,8 @@
-"""Each approver's latest approval or rejection of each spend, and how long it is valid.
+"""Each approver's latest approval of each spend, and how long it is valid.
 
-Replies are ordered by their signed timestamp, so a relay cannot reinstate an older one. A rejection covers the
-spend until the same approver approves. An approval covers only the PSBT that was shown, and expires with its
-message or its request, whichever is first.
+Approvals are ordered by their signed timestamp, so a relay cannot reinstate an older one. One covers only the PSBT
+that was shown, and expires with its message or its request, whichever is first. A rejection is here only if it was
+stored before the board. It covers the spend until the same approver approves.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from cluster.protocol.messages.kinds import ApproverReply, SignedMessage
 from cluster.signer.judge.judgement import PersonReply
 
 MAX_REPLIES = 64
-"""The most replies per approver and spend, since each is stored. After that, only a rejection is accepted."""
+"""The most replies per approver and spend, since each is stored."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,19 +72,11 @@ class PeopleReplies:
         }
 
     def is_newer(self, message: Message) -> bool:
-        """Return True if this reply should replace the approver's stored one. On equal timestamps a rejection
-        wins.
-
-        After `MAX_REPLIES` replies, only a change from approval to rejection is accepted.
-        """
+        """Return True if this approval should replace the approver's stored reply."""
         body = message.body
         assert isinstance(body, ApproverReply)
         old = self.stated(body.spend_id, message.header.sender)
-        if old is None:
-            return True
-        if old.count >= MAX_REPLIES and (body.yes or not old.word.yes):
-            return False
-        return (body.said_at_ms, not body.yes) > (old.said_at_ms, not old.word.yes)
+        return old is None or (body.said_at_ms > old.said_at_ms and old.count < MAX_REPLIES)
 
     def keep(
         self, message: Message, policy_ms: int, request_until_ms: int, freezes: int, psbt_id: bytes
@@ -106,8 +98,8 @@ class PeopleReplies:
         )
 
     def letters(self, spend_id: bytes, request_id: bytes) -> tuple[SignedMessage, ...]:
-        """Return each approver's latest signed reply about a spend, if it was given for this request."""
-        stated = self._stated.get(spend_id, {}).values()
+        """Return each approver's latest signed approval of a spend, if it was given for this request."""
+        stated = (reply for reply in self._stated.get(spend_id, {}).values() if reply.word.yes)
         return tuple(reply.letter.signed for reply in stated if reply.letter.header.request_id == request_id)
 
     def of(

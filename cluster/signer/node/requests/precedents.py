@@ -4,22 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from itertools import chain, islice
+from typing import TYPE_CHECKING
 
-from cluster.protocol.machine.rejection_store import RejectionStore
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import header_of, stored_message
-from cluster.protocol.messages.kinds import ApproverReply, SignedMessage
+from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import RequestRecord, SignedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog, payment_mark, request_mark
-from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
+from cluster.protocol.records.precedents import ApprovalRecord, KeptReplyRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.precedents import (
     REPEAT_MS,
     EarlierRefusal,
+    PayeeRefused,
     PayeeRemoved,
     Precedent,
     coins_in,
@@ -33,6 +34,10 @@ from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.requests.refused_payees import RefusedPayees, Said
+from cluster.signer.node.requests.rejections import Rejections
+
+if TYPE_CHECKING:
+    from assent_migrations.kept_rejections import KeptRejections
 
 _MAX_LOOKED_AT = 32
 """How many earlier payments of the same amount to the same payee are looked at for one request."""
@@ -48,16 +53,19 @@ class Precedents:
         self.refused = RefusedPayees()
         self.removed: Callable[[Subject], PayeeRemoved | None] = lambda subject: None
         """Finds a removed payee of a request. The handler of proposals sets it when it loads."""
-        self.rejections = RejectionStore()
-        self.unreadable: set[bytes] = set()
-        """The topics of the rejections whose request this node cannot parse. They cover every payee, or text."""
-        self.bundled: dict[bytes, tuple[EarlierRefusal, ...]] = {}
-        """At an air-gapped signer, the refusals that the present bundle brings, by the id of its request."""
+        self.rejections = Rejections()
+        self.kept: KeptRejections | None = None
         self._recent: dict[tuple[bytes, int], list[_Paying]] = {}
 
     def apply(self, entry: Body) -> None:
         """Note a new or replayed record."""
         self.rejections.apply(entry)
+        if isinstance(entry, KeptReplyRecord) and self.kept is None:
+            from assent_migrations.kept_rejections import KeptRejections
+
+            self.kept = KeptRejections(self._wallets)
+        if self.kept is not None:
+            self.kept.apply(entry)
         match entry:
             case RefusalRecord():
                 self.refused.apply(entry)
@@ -114,21 +122,33 @@ class Precedents:
 
     def refusals_of(self, subject: Subject) -> tuple[EarlierRefusal, ...]:
         """Return the refusals of a request's payees, and those of its very transaction, which may pay nobody."""
-        refusals = [*self.refused.concerning(subject), *self.bundled.get(subject.request_id, ())]
-        for topic, kept in self.rejections.by_topic.items():
-            body = kept.refusal.body
-            is_same = body.spend_id == subject.spend_id
-            is_alike = kept.refusal.is_proof == (subject.proof is not None)
-            if kept.approval is None and (is_same or (is_alike and topic in self.unreadable)):
-                refusals.append(refusal_of_all(subject, kept.person, body))
-        return tuple(refusals)
+        kept = () if self.kept is None else self.kept.refusals_of(subject)
+        return (*self.refused.concerning(subject), *self.rejections.binding(subject), *kept)
 
     def has_rejected(self, person: bytes, spend_id: bytes, since_ms: int) -> bool:
-        """Return True if an approver has rejected a spend at or after `since_ms`, and has not taken that back."""
+        """Return True if a record from before the board has an approver's rejection of a spend since `since_ms`."""
         times = [record.said_at_ms for record in self.refused.of_spend(person, spend_id) if record.payments]
-        standing = (kept for kept in self.rejections.of_spend(spend_id) if kept.approval is None)
-        times += [kept.refusal.body.said_at_ms for kept in standing if kept.person == person]
+        times += () if self.kept is None else self.kept.times(person, spend_id)
         return any(at_ms >= since_ms for at_ms in times)
+
+    def is_refused(self, subject: Subject) -> bool:
+        """Return True if an owner has refused this very request, or an approver its spend."""
+        rejections = self.rejections.of_spend(subject.wallet.wallet_id, subject.spend_id)
+        return any(it.is_standing for it in rejections) or bool(self.refused.of_request(subject.request_id))
+
+    def has_recent(self, payee: bytes, sats: int, wall_ms: int) -> bool:
+        """Return True if somebody has refused this amount to this payee in the last 7 days."""
+        return self.rejections.has_running(payee, sats) or self.refused.has_recent(payee, sats, wall_ms)
+
+    def to_show(self, subject: Subject, wall_ms: int) -> list[PayeeRefused]:
+        """Return the recent refusals of other requests that paid a payee of this one."""
+        return [*self.refused.to_show(subject, wall_ms), *self.rejections.to_show(subject, wall_ms)]
+
+    def of_text(self, subject: Subject, wall_ms: int) -> dict[bytes, int]:
+        """Return when each party has last refused the text of a proof in another recent request."""
+        times = [(record.said_at_ms, record.party) for record in self.refused.of_text(subject, wall_ms)]
+        times += ((it.shown_ms, it.person) for it in self.rejections.recent(subject, wall_ms))
+        return {party: at_ms for at_ms, party in sorted(times)}
 
     def may_concern(self, answered: Subject, other: Subject) -> bool:
         """Return True if a reply to one request may have changed which refusals cover the other."""
@@ -145,7 +165,7 @@ class Precedents:
     def codes(self, subject: Subject, wall_ms: int) -> tuple[str, ...]:
         """Return the verdict codes that warn other devices' owners of a repeat, and of refused or removed payees."""
         signed = (earlier for earlier in self.repeated(subject, wall_ms) if earlier.how == "signed")
-        refusals = most_telling(self.refused.to_show(subject, wall_ms), MAX_REFUSALS_TOLD)
+        refusals = most_telling(self.to_show(subject, wall_ms), MAX_REFUSALS_TOLD)
         repeats = (repeat_code(one.request_id) for one in islice(signed, 1))
         removals = [] if (removal := self.removed(subject)) is None else [removal_code(removal)]
         return (*repeats, *removals, *map(refusal_code, refusals))
@@ -164,13 +184,6 @@ class Precedents:
         if not isinstance(entry, PaymentBooked):
             return False
         return not self._judge.with_payments().may_have_paid(entry.payment_hash, entry.request_id)
-
-
-def refusal_of_all(subject: Subject, person: bytes, rejection: ApproverReply) -> EarlierRefusal:
-    """Return a refusal of every payee of a request, or of its transaction if the rejection names that."""
-    is_same = rejection.spend_id == subject.spend_id
-    covered = frozenset([subject.spend_id]) if is_same else payees_of(subject)
-    return EarlierRefusal(person, rejection.said_at_ms, 0, covered)
 
 
 def _precedent(entry: _Paying) -> Precedent:

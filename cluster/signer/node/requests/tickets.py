@@ -50,7 +50,8 @@ from cluster.protocol.records.past import (
     transfer_mark,
     transfer_of,
 )
-from cluster.protocol.records.precedents import ApprovalRecord, RefusalRecord
+from cluster.protocol.records.precedents import ApprovalRecord, KeptReplyRecord, RefusalRecord
+from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.tags import TagsSigned
 from cluster.protocol.requests.bad_request import BadRequest
@@ -211,6 +212,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         people = tuple(
             one for one in people if not one.yes or not self._has_rejected_since(spend_id, one.identity)
         )
+        if rejections := self._rejections_of(ticket):
+            people = (*(one for one in people if one.identity not in rejections), *rejections.values())
         refusals = self.precedents.refusals_of(ticket.subject)
         if ticket.subject.proof is not None:
             people = tuple(one for one in people if not self._is_outdated(one, spend_id, refusals))
@@ -229,8 +232,22 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         open_until_ms = ticket.expires_at_ms if is_waiting else 0
         return Replies(owner, people, wait, peers, refusals, open_until_ms, may_ripen, self.is_behind())
 
+    def _rejections_of(self, ticket: Ticket) -> dict[bytes, PersonReply]:
+        """Return the rejections that refuse a request, by approver. No approval beats one without its release.
+
+        Only once it has expired does a later approval suffice, since her device may no longer know it.
+        """
+        spend_id, refusing = ticket.subject.spend_id, {}
+        for rejection in self.precedents.rejections.of_spend(ticket.wallet_id, spend_id):
+            stated = self.people.stated(spend_id, rejection.person)
+            is_later = stated is not None and stated.said_at_ms >= rejection.statement.until_ms
+            is_approved = is_later and stated is not None and stated.psbt_id == ticket.psbt_id
+            if rejection.is_standing and ticket.psbt_id not in rejection.approved and not is_approved:
+                refusing[rejection.person] = PersonReply(rejection.person, False, rejection.record.at_ms)
+        return refusing
+
     def _has_rejected_since(self, spend_id: bytes, person: bytes) -> bool:
-        """Return True if an approver's latest reply is a late or passed-on rejection, which `people` lacks."""
+        """Return True if an approver's latest reply is an old record's rejection, which `people` lacks."""
         stated = self.people.stated(spend_id, person)
         return stated is not None and self.precedents.has_rejected(person, spend_id, stated.said_at_ms)
 
@@ -286,10 +303,12 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         retained |= {
             spend_id for spend_id, reply in self.answers.items() if reply.active_rejection is not None
         }
-        retained |= self.people.refused | self._waits.spend_ids
+        retained |= self.people.refused | self.precedents.rejections.spend_ids | self._waits.spend_ids
         notified = {request_id for request_id, _ in list(self._notified)[-MAX_NOTICES:]}
         retained |= {self._spend_of(item) for i, item in self.ended.items() if i in notified}
         self.chosen = frozenset(i for i, item in self.ended.items() if self._spend_of(item) not in retained)
+        requested = {item.judged.spend_id for item in self.whole.values() if item.judged is not None}
+        self.precedents.rejections.choose(requested.union(map(self._spend_of, self.ended.values())), wall_ms)
 
     def _spend_of(self, trace: TicketTrace) -> bytes:
         """Return the id of the spend (transaction) that an ended request asked for."""
@@ -306,6 +325,10 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 return self.refusals.is_first(entry) or self.keeps(entry.request_id)
             case RefusalRecord() | ApprovalRecord() | TagsSigned():
                 return isinstance(entry, RefusalRecord) and self._needs_refusal(entry)
+            case RejectionRecord() | RejectionLifted():
+                return self.precedents.rejections.needs(entry)
+            case KeptReplyRecord():
+                return self.precedents.kept is not None and self.precedents.kept.needs(entry)
             case SessionRecord() if self.commitments.needs(entry):
                 return True
             case (

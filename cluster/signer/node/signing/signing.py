@@ -131,7 +131,9 @@ class SigningHandler:
     def votes(self, ticket: Ticket, wall_ms: int) -> Votes:
         """Return the votes on a request that coordinators have shown, with the replies that this node has stored."""
         replies = self.tickets.people.letters(ticket.subject.spend_id, ticket.request_id)
-        stored = ActivityEntry(ticket.request_id, None, (), replies, None)
+        rejections = self.tickets.precedents.rejections.of_spend(ticket.wallet_id, ticket.subject.spend_id)
+        standing = {it.person: it.record.signed for it in rejections if it.is_standing}
+        stored = ActivityEntry(ticket.request_id, None, (), replies, None, tuple(standing.values()))
         ticket.votes.add(stored, ticket.subject, self._roster, wall_ms)
         return ticket.votes
 

@@ -152,6 +152,8 @@ export default {
   "payment.bump.lead": "The money is on its way, but the network has not confirmed it yet.",
   "payment.away": { one: "{names} is not connected. Switch it on or, if it is air-gapped, carry the payment to it.", other: "{names} are not connected. Switch them on, or carry the payment to one that is air-gapped." },
   "payment.keep-open": "Keep this app open until it is signed.",
+  "payment.refusal-confirmed": "Your refusal is confirmed by {names}.",
+  "payment.refusal-unconfirmed": "It is not yet confirmed by {names}.",
   "payment.undelivered": "Your answer is still being delivered, so keep this app open.",
   "payment.may-freeze": "If you do not know who asked for it, freeze the wallet.",
   "payment.number": "If another device asks for a number, type this one there",

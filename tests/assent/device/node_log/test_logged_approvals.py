@@ -245,3 +245,11 @@ def test_a_proof_has_its_text_its_addresses_and_the_approvers_of_the_rule_for_pr
     entry = firm.entry
     assert (entry.kind, entry.proof_text, entry.txid, entry.sats) == ("proof", "Audit\n2026", None, None)
     assert entry.proof_addresses == tuple(map(firm.wallet.public.address, PATHS))
+
+
+def test_a_rejection_is_listed_until_its_release(tmp_path):
+    firm = Firm().asks().reply("ann").reply("ann", yes=False)
+    assert firm.logged(tmp_path) == ("refused", [], {"ann": "withdrawn"})
+    assert [reply.name for reply in firm.entry.rejected_by] == ["ann"]
+    assert firm.reply("ann").asks().reply("bob").logged(tmp_path) == ("signed", ["ann", "bob"], {})
+    assert not firm.entry.rejected_by

@@ -13,7 +13,9 @@ from worlds import audited_company
 from worlds.audit_plants import CULPRIT, QUORUM, storing
 from worlds.audited_company import BTC, SUPPLIER, AuditedCompany, audit_of_logs
 from worlds.audited_worlds import log_of
+from worlds.damage import altered
 from worlds.members import DAY_MS
+from worlds.spends import STRANGER, payment
 from worlds.suppliers import COOLDOWN_MS, OTHER, PEOPLE
 
 from cluster.features.audit import Report, Unreadable
@@ -394,3 +396,18 @@ def test_a_replaced_treasurers_approval_does_not_count(tmp_path) -> None:
             word = seal_message(header, reply.body, world.seats["ben"].identity)
             disk[at] = note(replace(body, word=word), disk[at].wallet_id)
     assert lacks_approvals(world.audited())
+
+
+def test_a_forged_rejection_is_found(tmp_path) -> None:
+    world = AuditedCompany(tmp_path)
+    wallet = world.client.book.by_id[world.wallet.wallet_id]
+    view = world.request(wallet, payment(wallet, script=STRANGER))
+    world.settle(300)
+    world.says("ann", view.subject.request_id, False)
+    world.settle(3_000)
+    assert world.audited().proven
+    disk = world.seats[CULPRIT].disk
+    [at] = (at for at, record in enumerate(disk) if record.kind == "rejection")
+    body = read(disk[at])
+    disk[at] = note(replace(body, signed=replace(body.signed, signature=altered(body.signed.signature, 0))))
+    assert ("N6", CULPRIT) in blamed(world.audited())

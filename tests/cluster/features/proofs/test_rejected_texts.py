@@ -113,9 +113,8 @@ def test_an_owners_refusal_covers_the_text_even_if_the_policy_asks_no_owner(worl
     assert is_signed(world, first)
 
 
-def test_too_many_refused_texts_cover_every_text_but_no_payment(monkeypatch):
+def test_many_refused_texts_cover_no_other_text_and_no_payment(monkeypatch):
     monkeypatch.setattr(precedents, "MAX_REFUSED_PROOFS", 2)
-    monkeypatch.setattr(precedents, "MAX_REFUSALS", 2)
     policy = BY_TREASURERS.replace("then: approve", "then: {ask: {people: {treasurer: 2}}}")
     world = PolicedWorld(policy, people=PEOPLE)
     world.wallet = world.make_wallet()
@@ -129,18 +128,7 @@ def test_too_many_refused_texts_cover_every_text_but_no_payment(monkeypatch):
         say(world, ask(world, text=f"text {number}"), "ann", yes=False)
     say(world, proof := ask(world), "bob", "cy")
     say(world, paid := pay("first"), "bob", "cy")
-    assert is_signed(world, paid) and not is_signed(world, proof)
-    say(world, pay("second"), "ann", yes=False)
-    kept = world.coordinator.rejections.store.by_topic.values()
-    assert [it.refusal.is_proof for it in kept] == [True, True, True, False]
-
-
-def test_a_refused_text_that_a_node_cannot_read_stops_no_payment(world):
-    say(world, ask(world), "ann", yes=False)
-    known = world.node("node0").signing.tickets.precedents
-    known.unreadable.update(known.rejections.by_topic)
-    assert known.refusals_of(ask(world, text="another").subject)
-    assert not known.refusals_of(world.request(world.wallet, payment(world.wallet)).subject)
+    assert is_signed(world, paid) and is_signed(world, proof)
 
 
 def test_owners_refusals_of_texts_displace_none_of_payments():

@@ -168,16 +168,16 @@ def test_a_stream_of_new_requests_does_not_stop_the_repeat_of_a_lost_one():
     assert lost.final
 
 
-def test_an_approvers_replies_cost_a_few_messages_each_and_only_a_rejection_keeps_its_pace():
+def test_an_approvers_approvals_cost_a_few_messages_each_and_do_not_hold_up_her_rejection():
     world = BacklogWorld(TREASURER, people={"ann": ("treasurer",)})
     *approved, rejected = world.fill(30)
     world.loses = lambda envelope: envelope.kind is Kind.PERSON_RELAY
     for view in (*approved, rejected):
         world.says("ann", view.subject.request_id, view is not rejected)
-    assert len(world.times(Kind.PERSON_SAYS)) == 30
+    assert len(world.times(Kind.PERSON_SAYS)) == 29
+    assert world.run(lambda: rejected.state == "refused", ms=2_000)
     world.run(ms=60_000)
     for kind, addressee in ((Kind.PERSON_SAYS, "coord"), (Kind.PERSON_RELAY, "node0")):
-        assert len(world.times(kind, to=addressee, about=rejected)) >= 20
         assert len(world.times(kind, to=addressee, about=approved[0])) <= 7
 
 
@@ -189,7 +189,7 @@ def test_a_rejection_reaches_a_signer_ahead_of_any_order_after_a_restart(false_r
     view = world.ask()
     others += [world.request(world.wallet, view.subject.psbt), *(world.ask(note="rescue") for _ in range(8))]
     world.run(ms=1_000)
-    world.loses = lambda envelope: envelope.kind is Kind.PERSON_RELAY
+    world.loses = lambda envelope: envelope.kind is Kind.BOARD and envelope.addressee in world.node_names
     world.says("ann", view.subject.request_id, False)
     world.run(ms=1_000)
     world.stop("coord")

@@ -151,14 +151,11 @@ class Stage:
         assert world.run(lambda: bool(search.answers))
 
     def pass_a_rejection(self, wallet: Wallet) -> None:
-        """Have a rejection reach the nodes only by being passed on."""
-        hook = self.world.hook
+        """Have a rejection reach the nodes."""
         self.world.run(ms=100)
-        self.world.hook = lambda e: [] if e.kind is Kind.PERSON_RELAY else hook(e)
         view = self.world.request(wallet, payment(wallet, label="rejected"))
         self.world.says("ann", view.subject.request_id, False)
         self.world.run(ms=100)
-        self.world.hook = hook
 
     def change_members(self) -> None:
         """Spread a roster link, and a proposal that stays open."""

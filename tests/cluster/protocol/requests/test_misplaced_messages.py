@@ -1,5 +1,7 @@
 """A valid reply, order or partial signature is refused where it does not belong."""
 
+from types import SimpleNamespace
+
 import pytest
 from worlds.channel_keys import make_channel_wallet
 from worlds.forging import Forger
@@ -11,16 +13,15 @@ from worlds.swaps import invoice
 from worlds.world import World
 
 from cluster.errors import PeerError
-from cluster.protocol.machine.rejection_store import open_reply
 from cluster.protocol.members.effective import effective_roster
 from cluster.protocol.members.exchange import Offer, accept
-from cluster.protocol.messages.codec import BadMessage, MessageSigner
-from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Kind, Request, SignerPart
+from cluster.protocol.messages.kinds import NO_ID, Request, SignerPart
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.requests.payment_orders import MAGIC, PaymentOrder, read_order, write_order
+from cluster.protocol.requests.rejections import is_by_approver
 from cluster.protocol.requests.subject import Signed, check_parts, describe, joined
 from cluster.protocol.wallets.charter import LeafPlan
 
@@ -29,12 +30,6 @@ def code_of(error, call, *arguments):
     with pytest.raises(error) as refused:
         call(*arguments)
     return refused.value.code
-
-
-def rejection(world, author, wallet_id=NO_ID):
-    signer = MessageSigner(world.seats[author].identity, world.roster.cluster_id, bytes(16))
-    reply = ApproverReply(NO_ID, False, 0)
-    return signer.send(Kind.PERSON_SAYS, NO_ID, reply, expires_at_ms=1, wallet_id=wallet_id)
 
 
 def test_a_new_approvers_rejection_counts_only_in_the_wallets_whose_threshold_admitted_them():
@@ -48,9 +43,8 @@ def test_a_new_approvers_rejection_counts_only_in_the_wallets_whose_threshold_ad
         roster_store, Offer((two_nodes.link(proposal, roster_store.history.current),)), 0, roster_store.apply
     )
     roster = effective_roster(roster_store.history, [warm, cold], roster_store.me)
-    assert open_reply(rejection(world, "cara", warm.wallet_id), roster, 0).header.sender == world.key("cara")
-    misplaced = rejection(world, "cara", cold.wallet_id)
-    assert code_of(BadMessage, open_reply, misplaced, roster, 0) == "person-stranger"
+    statements = (SimpleNamespace(author=world.key("cara"), wallet_id=it.wallet_id) for it in (warm, cold))
+    assert [is_by_approver(roster, statement) for statement in statements] == [True, False]
 
 
 def test_an_order_to_pay_an_invoice_is_no_draft_and_has_no_transaction():

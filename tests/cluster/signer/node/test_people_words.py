@@ -44,16 +44,18 @@ WORDS = st.lists(
 
 @given(st.data())
 def test_only_the_newest_of_each_person_counts_in_whatever_order_they_come(data: st.DataObject) -> None:
-    words = data.draw(WORDS)
+    words = [(*word[:3], True) for word in data.draw(WORDS)]
     memory = kept(data.draw(st.permutations(words + words)))
     for index, spend in enumerate(SPENDS):
-        newest: dict[bytes, tuple[int, bool]] = {}
-        for person, about, said_at_ms, yes in words:
-            if about == index:
-                who = (ANN, BOB)[person].public
-                newest[who] = max(newest.get(who, (0, False)), (said_at_ms, not yes))
-        found = {word.identity: word.yes for word in memory.of(spend, PSBT_ID, 0, begun=False, freezes=0)}
-        assert found == {who: not no for who, (_, no) in newest.items()}
+        newest = {(ANN, BOB)[who].public: at for who, about, at, _ in sorted(words) if about == index}
+        found = memory.of(spend, PSBT_ID, 0, begun=False, freezes=0)
+        assert {word.identity: word.at_ms for word in found} == newest
+
+
+def test_only_a_later_approval_ends_a_rejection_from_before_the_board() -> None:
+    for said_at_ms in (4, 5, 6):
+        memory = kept([(0, 0, 5, False), (0, 0, said_at_ms, True)])
+        assert bool(memory.refused) is (said_at_ms <= 5)
 
 
 @given(st.data(), st.integers(0, 600))
@@ -73,10 +75,6 @@ def test_an_approval_ends_with_its_message_or_its_request() -> None:
         assert not memory.of(SPENDS[0], PSBT_ID, until_ms + 1, begun=False, freezes=0)
 
 
-def test_a_full_memory_hears_one_no_more() -> None:
+def test_a_full_memory_takes_no_more_approvals() -> None:
     memory = kept([(0, 0, at, True) for at in range(1, MAX_REPLIES + 1)])
     assert not memory.is_newer(message((0, 0, 999, True)))
-    assert memory.is_newer(message((0, 0, 999, False)))
-    memory.keep(message((0, 0, 999, False)), 0, UNTIL_MS, 0, PSBT_ID)
-    assert not memory.is_newer(message((0, 0, 9999, False)))
-    assert not memory.is_newer(message((0, 0, 9999, True)))

@@ -133,7 +133,7 @@ def test_a_persons_no_outlives_a_snapshot_though_the_request_was_never_judged(sn
     world, request_id, wallet = unjudged(HEAD + "    then: {wait: {delay: 2h, cancel: [board]}}\n")
     world.says("bob", request_id, False)
     world.run(ms=3_000)
-    assert world.node("node0").signing.tickets.people.refused
+    assert world.node("node0").signing.tickets.precedents.rejections.spend_ids
     later(world, snapshot=snapshot)
     again = world.request(wallet, payment(wallet, script=STRANGER), "again").subject.request_id
     assert world.run(lambda: world.node("node0").ticket(again) is not None)

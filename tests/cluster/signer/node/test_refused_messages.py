@@ -24,7 +24,6 @@ from worlds.world import World
 from cluster.features.phone.device.vault import LentVault
 from cluster.features.proofs.feature import PROOFS
 from cluster.main.node_features import NODE_FEATURES
-from cluster.protocol.machine.rejection_store import check_passed
 from cluster.protocol.messages.activity import Activity, ActivityEntry
 from cluster.protocol.messages.codec import BadMessage, MessageSigner, encode, stored_message
 from cluster.protocol.messages.drills import MAX_ROUNDS, DrillOrder, DrillPropose, DrillRequest
@@ -52,7 +51,6 @@ from cluster.protocol.messages.kinds import (
     SwapsRelay,
 )
 from cluster.protocol.messages.payees import Payees
-from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.messages.policy_queries import PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.statements import read_beat, read_statement
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, NONCE_LIFE_MS, NONCE_MARGIN_MS, VERDICT_LIFE_MS
@@ -479,29 +477,6 @@ def test_a_relayed_message_must_be_from_the_right_member_of_this_cluster(scene, 
     inner, relay = relayed(scene, what)
     with refuses(scene.world, "node0", code):
         assert scene.evil.tell("node0", *relay(forged(scene.world, inner, **change))) == []
-
-
-@pytest.mark.parametrize(
-    ("code", "reply", "asked"),
-    [
-        ("person-stranger", {"by": "client"}, {}),
-        ("letter-cluster", ELSEWHERE, {}),
-        ("person-clock", {"said_at_ms": World.start_ms + 1}, {}),
-        ("request-stranger", {}, {"by": "coord"}),
-        ("person-request", {}, {"note": "another"}),
-        ("person-request", {"spend_id": OTHER_ID}, {}),
-    ],
-)
-def test_a_rejection_that_is_passed_on_must_be_an_approvers_for_that_request(scene, code, reply, asked):
-    world, spend_id = scene.world, body(scene.entries[0].verdict).spend_id
-    rejection = written(
-        scene, "ann", Kind.PERSON_SAYS, ApproverReply(spend_id, False, World.start_ms), **scene.ids
-    )
-    check_passed(PassedReply(scene.request, rejection), world.roster, World.start_ms)
-    wrong = PassedReply(forged(world, scene.request, **asked), forged(world, rejection, **reply))
-    with pytest.raises(BadMessage) as refused:
-        check_passed(wrong, world.roster, World.start_ms)
-    assert refused.value.code == code
 
 
 @pytest.mark.parametrize("change", [{"by": "node2"}, ELSEWHERE])

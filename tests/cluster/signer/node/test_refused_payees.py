@@ -15,7 +15,6 @@ from assent.cli.offline.prompts import OwnerPrompts
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.signer.node.owner_commands import Answer, Suspend
-from cluster.signer.node.requests import refused_payees
 from taproot import Network, WalletPath, script_to_address
 
 ADDRESS = script_to_address(STRANGER, Network.REGTEST)
@@ -32,7 +31,7 @@ REDRAFTS = {
 
 
 def records(office, name="node0"):
-    return sum(record.kind == "refusal" for record in office.world.seats[name].disk)
+    return sum(record.kind == "rejection" for record in office.world.seats[name].disk)
 
 
 def holding_back(world):
@@ -42,7 +41,7 @@ def holding_back(world):
     def hook(envelope):
         sender = world.seats[envelope.sender].identity.public
         kind = open_message(envelope.letter, envelope.signature, sender).header.kind
-        if kind not in (Kind.PERSON_RELAY, Kind.REJECTIONS):
+        if kind not in (Kind.PERSON_RELAY, Kind.BOARD):
             return [envelope]
         held.append(envelope)
         return []
@@ -260,8 +259,9 @@ def test_a_rejection_of_an_ended_request_ends_her_approval_of_the_same_transacti
     office.approve(first, "ann", yes=False)
     assert world.person("ann").views[first.subject.request_id].is_delivered
     assert not office.approve(again, "bob")
-    assert not office.approve(again, "tom")
-    assert office.approve(again, "ann")
+    assert again.state == "refused"
+    office.approve(again, "ann")
+    assert office.pay().final is not None
 
 
 def test_a_client_cannot_evade_it_by_withdrawing_the_request_first():
@@ -308,28 +308,29 @@ def test_only_a_true_bump_of_a_signed_payment_goes_without_her(paid, coins, is_b
     assert office.approve(office.pay(*paid, coins=coins, fee_sats=900), "bob", "tom") is is_bump
 
 
-def test_one_refusal_too_many_covers_every_payee_but_no_cancellation_or_rescue(monkeypatch):
-    monkeypatch.setattr("cluster.protocol.requests.precedents.MAX_REFUSALS", 2)
-    rescue = f'\nrescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}\n'
-    office = Office(READY.replace("then: approve", ASKS_TWO) + rescue)
+def test_many_rejections_push_none_out_and_cover_no_other_payee(monkeypatch):
+    monkeypatch.setattr("cluster.signer.node.requests.rejections.MAX_REFUSALS", 2)
+    office = Office()
     office.refused()
     for number in range(1, 6):
         office.refused((b"\x00\x14" + bytes([number]) * 20, 5_000), coins=str(number))
-    assert records(office) == 3
     office.restart(archives=True)
-    for script, coins in ((STRANGER, "b"), (OTHER, "c")):
-        assert office.awaited(office.pay((script, 5_000), coins=coins)) == {"ann"}
-    assert office.approve(office.pay((office.wallet.public.script(OWN), 5_000), coins="d"), "bob", "tom")
+    assert office.awaited(office.pay(coins="b")) == {"ann"}
+    assert office.awaited(office.pay((OTHER, 5_000), coins="c")) == set()
+
+
+def test_it_holds_up_no_cancellation_or_rescue():
+    rescue = f'\nrescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}\n'
+    office = Office(READY.replace("then: approve", ASKS_TWO) + rescue)
+    office.refused((STRANGER, 5_000), (RESCUE, 5_000))
+    assert office.approve(office.pay((office.wallet.public.script(OWN), 5_000)), "bob", "tom")
     assert office.approve(office.pay(psbt=sweep(office.wallet, RESCUE)), "bob", "tom")
-    office.later(7 * DAY_MS)
-    office.refused((OTHER, 6_000), coins="e")
-    assert office.awaited(office.pay(coins="f")) == set(), "an old refusal has made room"
 
 
-def test_changing_her_mind_again_and_again_stores_little_and_leaves_the_refusal():
+@pytest.mark.parametrize(("replies", "awaited"), [(9, {"ann"}), (10, set())])
+def test_her_last_word_counts_however_often_she_changes_her_mind(replies, awaited):
     office = Office()
     first = office.pay()
-    for turn in range(10):
+    for turn in range(replies):
         office.approve(first, "ann", yes=bool(turn % 2))
-    assert records(office) == refused_payees.MAX_CHANGES + 1
-    assert office.awaited(office.pay(coins="b")) == {"ann"}
+    assert office.awaited(office.pay(coins="b")) == awaited

@@ -406,7 +406,7 @@ def test_a_delay_does_not_end_at_a_node_that_lacks_a_cancellation(is_cancelled):
     world.wait(HOUR_MS)
     judgement = world.node("node0").ticket(request_id).judgement
     assert (judgement.decision, judgement.reports) == (Decision.WAIT, (CATCHING_UP,))
-    drop(world, lambda envelope: envelope.kind is Kind.PERSON_RELAY)
+    drop(world, lambda envelope: is_cancelled and envelope.kind is Kind.BOARD)
     world.settle(25_000)
     assert (view.final is None) == is_cancelled
 

@@ -1,10 +1,9 @@
 """A payment's bundle brings the approvers' rejections of its payees. Here only the signer's policy heeds them."""
 
 import pytest
-from worlds.air_gapped import DAY_MS, SafeWorld, forged, needing
+from worlds.air_gapped import DAY_MS, SafeWorld, needing
 from worlds.refusing import OTHER, PEOPLE, READY, Office, draft
 from worlds.spends import RESCUE, STRANGER, sweep
-from worlds.values import replace
 
 from cluster.features.airgap.device.members import without_bundle
 from cluster.signer.node.owner_commands import Suspend
@@ -91,45 +90,17 @@ def test_it_holds_up_neither_a_higher_fee_nor_a_rescue():
     assert firm.signs(firm.approved(psbt=sweep(firm.wallet, RESCUE)))
 
 
-def test_a_bundle_grows_by_one_short_reply_and_only_for_a_refused_payee():
+def test_a_bundle_grows_by_short_statements_until_the_signer_has_them():
     firm = Vaulted()
-    views = firm.pay(), firm.pay((OTHER, 5_000)), None
-    before = [len(firm.world.export(view)) for view in views]
+    view = firm.approved((OTHER, 5_000))
+    before = len(firm.world.export(view))
     for coins in ("cdefghij", "klmnopqr", "stuvwxyz"):
         firm.refused(coins=coins)
-    growth = [len(firm.world.export(view)) - size for view, size in zip(views, before, strict=True)]
-    assert 500 < growth[0] < 1_500
-    assert max(growth[1:]) < 100
+    assert 500 < len(firm.world.export(view)) - before < 2_000
 
 
-@pytest.mark.parametrize(
-    "limit", [None, "coordinator.rejections._MAX_PARSED_BYTES", "protocol.requests.precedents.MAX_REFUSALS"]
-)
-def test_a_batch_to_other_payees_needs_her_only_if_her_rejections_exceed_a_limit(limit, monkeypatch):
+def test_a_batch_to_other_payees_does_not_need_her():
     firm = Vaulted()
     firm.refused()
-    if limit:
-        monkeypatch.setattr(f"cluster.{limit}", 0)
     batch = draft(firm.wallet, *((OTHER[:-1] + bytes([n]), 2_000) for n in range(17)), fee_sats=2_000)
-    assert firm.signs(firm.approved(psbt=batch)) is (limit is None)
-
-
-def test_only_an_approvers_own_rejection_of_the_last_week_counts(monkeypatch):
-    firm = Vaulted()
-    world = firm.world
-    firm.refused()
-    [kept] = world.coordinator.rejections.store.by_topic.values()
-    true, now_ms = kept.refusal.passed.reply, world.now.wall_ms
-    replies = [
-        replace(true, signature=bytes(64)),
-        replace(true, letter=b"damaged"),
-        forged(world, true, by="client"),
-        forged(world, true, {"cluster_id": bytes(32)}),
-        forged(world, true, said_at_ms=now_ms + DAY_MS),
-        forged(world, true, said_at_ms=now_ms - 7 * DAY_MS),
-        forged(world, true, yes=True),
-    ]
-    monkeypatch.setattr(world.coordinator.rejections, "covering", lambda *_: replies)
-    assert firm.signs(firm.approved())
-    replies.append(true)
-    assert not firm.signs(firm.approved(coins="c"))
+    assert firm.signs(firm.approved(psbt=batch))

@@ -8,9 +8,11 @@ from worlds.channel_gate import GateWorld
 from worlds.channel_members import HOST, OTHER
 from worlds.paying_members import DAY_MS, Payers, node_key, policy
 from worlds.policed import PolicedWorld
+from worlds.rejecting import hand, rejection
 
 from cluster.features.channels.protocol.payment_orders import AskLapsed
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Kind, PersonRelay
+from cluster.protocol.requests.precedents import payees_of
 from cluster.protocol.requests.report_codes import people_in, repeat_in
 from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Suspend, Thaw
 from cluster.signer.node.signing.orders import SIGNER_DOUBTED
@@ -95,6 +97,12 @@ def company(monkeypatch):
 
 def says(world, name, order, *, yes):
     spend_id = world.approval(order, 0)[Kind.VERDICT].body.spend_id
+    if not yes:
+        tickets = world.nodes.node("node0").signing.tickets
+        ticket, trace = tickets.whole.get(order.payment.id), tickets.trace(order.payment.id)
+        subject = ticket.subject if ticket else tickets.precedents.read_ended(trace)
+        hand(world.nodes, "node0", rejection(world.nodes, name, subject, payees_of(subject)))
+        return
     ids = {"wallet_id": world.wallet_id, "request_id": order.payment.id}
     body = ApproverReply(spend_id, yes, world.nodes.now.wall_ms)
     reply = world.nodes.signed(name, Kind.PERSON_SAYS, HOST, body, DAY_MS, **ids)

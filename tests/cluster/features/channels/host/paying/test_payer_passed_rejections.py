@@ -39,15 +39,12 @@ def test_members_that_missed_a_rejection_do_not_pay_the_next_invoice_of_that_nod
     for order in (refused, again):
         world.reach(order, Progress.UNDECIDED)
 
-    def is_relay(sent):
-        return sent.kind is Kind.PERSON_RELAY and refused[0] in sent.letter
-
-    world.hook = lambda sent: [] if is_relay(sent) or sent.kind is Kind.REJECTIONS else [sent]
+    world.hook = lambda sent: [] if sent.kind is Kind.BOARD and sent.addressee in world.node_names else [sent]
     world.says("ann", refused[0], False)
     world.says("bob", again[0], True)
     world.run(ms=4_000)
     assert world.booked() == {0}
-    world.hook = lambda sent: [] if is_relay(sent) else [sent]
+    world.hook = lambda sent: [sent]
     world.run(ms=12_000)
     assert world.booked() == {0}
     world.says("ann", again[0], True)
