@@ -283,7 +283,6 @@ class _Link:
         try:
             for _ in connection.rounds(until=lambda: self.has_freeze_waiting):
                 connection.send(person.look(None, now(), os.urandom(32)))
-                connection.send(person.poll_proposals(now(), os.urandom(32)))
                 # Once the coordinator is known to be away, the page must not wait for it again and again.
                 connection.wait(
                     lambda: self.has_freeze_waiting or self._is_loaded(), 0.2 if self._fault else _LOOK_S
@@ -307,8 +306,7 @@ class _Link:
 
     def _is_loaded(self) -> bool:
         person = self.person
-        has_payees = person.is_refused or person.payees.is_loaded(person.coordinator)
-        return person.is_loaded and person.has_proposals and has_payees
+        return person.is_loaded and person.has_proposals
 
     def _answer(self, decision: requests.Decide, *, is_proven: bool) -> Facts:
         if decision.yes and not is_proven:

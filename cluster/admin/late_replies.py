@@ -9,8 +9,8 @@ from cluster.admin.payee_views import payee_shown, title_of
 from cluster.admin.pending import AmountsProposed, PayeeProposed, RemovalProposed
 from cluster.errors import StateError
 from cluster.protocol.messages.payees import PayeeState
-from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_book import PayeeBook
+from cluster.protocol.requests.payee_names import AddedPayee, payees_named
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 
@@ -21,6 +21,7 @@ _ENDS: dict[str, str] = {
     PayeeState.CANCELLED: "was cancelled",
     PayeeState.EXPIRED: "has expired",
     PayeeState.NOT_TAKEN: "was not taken by the nodes",
+    PayeeState.UPGRADED: "was ended by the upgrade",
     PayeeState.REMOVED: "took effect, and has been undone since",
 }
 
@@ -34,7 +35,8 @@ def require_open(payee: PayeeProposed, *, consent: bool) -> None:
     """Raise StateError if a reply could change nothing, because the proposal has ended. Call it before asking."""
     if not consent and "cancel" not in payee.can:
         check_refusal(payee, is_sent=False)
-    if consent and isinstance(payee, RemovalProposed) and "consent" in payee.can:
+    is_stop = isinstance(payee, RemovalProposed) or (isinstance(payee, AmountsProposed) and payee.is_lowering)
+    if consent and is_stop and "consent" in payee.can:
         return  # it may be in force at most nodes, and wait for a second party at one
     is_over = not payee.is_asked if consent else payee.state == PayeeState.EXPIRED and not payee.can
     if is_over and payee.state != PayeeState.PENDING:
@@ -70,21 +72,29 @@ def _typed(payee: PayeeProposed) -> str:
 
 def why_unnamed(book: PayeeBook, name: str, charter: Charter, roster: Roster, wall_ms: int) -> str:
     """Say why the latest proposal of a payee with this name cannot be paid by it, or return "" if there is none."""
-    named = [it for it in book.named(name) if it.wallet_id in {NO_WALLET, charter.wallet_id}]
-    if not named:
-        return ""
-    dossier = max(named, key=lambda it: (it.state(wall_ms) == PayeeState.PENDING, it.proposal.made_at_ms))
+    proposed = [it for it in book.named(name) if it.concerns(charter.wallet_id)]
+    dossier = max(
+        proposed, key=lambda it: (it.state(wall_ms) == PayeeState.PENDING, it.made_at_ms), default=None
+    )
+    added = [it for it in payees_named(book.board, name) if it.concerns(charter.wallet_id)]
+    if dossier is None or (added and dossier.state(wall_ms) in {PayeeState.IN_FORCE, PayeeState.REMOVED}):
+        return _why_not_added(added, charter, roster) if added else ""
     payee = payee_shown(dossier, roster, None, wall_ms)
     head = f"{payee.name} cannot be paid by name: the payee that {payee.proposer} proposed as {payee.id[:16]}"
-    if payee.state == PayeeState.IN_FORCE and len(added := in_force_at(payee)) < charter.t:
-        return f"{head} is in force only at {', '.join(added)}, and {charter.t} nodes must have it"
-    if payee.state == PayeeState.IN_FORCE:
-        return f"{head} is no single address, or its address has another label here; pay to the address"
-    if payee.state == PayeeState.REMOVED:
-        return f"{head} was added, and has been removed since; propose it again with `assent policy allow`"
     if payee.state != PayeeState.PENDING:
         return f"{head} {_ENDS.get(payee.state, 'has ended')}; propose it again with `assent policy allow`"
     waits = [f"the consent of {', and '.join(payee.missing)}"] if payee.missing else []
     if (payee.takes_effect_at_ms or 0) > wall_ms + 60_000:
         waits.append(f"its cooldown, until {local_date(payee.takes_effect_at_ms or 0)}")
     return f"{head} still waits for {', and for '.join(waits) or 'the nodes to add it'}"
+
+
+def _why_not_added(added: list[AddedPayee], charter: Charter, roster: Roster) -> str:
+    payee = max(reversed(added), key=lambda it: len(it.listed_at))
+    head = f"{payee.name} cannot be paid by name: the payee"
+    if len(payee.listed_at) >= charter.t:
+        return f"{head} is no single address, or its address has another label here; pay to the address"
+    if payee.dropped_at:
+        return f"{head} was added, and has been removed since; propose it again with `assent policy allow`"
+    nodes = ", ".join(node.name for node in roster.nodes if node.identity in payee.listed_at)
+    return f"{head} is in force only at {nodes}, and {charter.t} nodes must have it"

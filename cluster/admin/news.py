@@ -11,16 +11,15 @@ from cluster.admin.news_requests import GetNews, News, NewsItem
 from cluster.admin.proposal_news import ended_policy, open_proposals, payee_item, policy_item, wallet_name
 from cluster.protocol.board.announced_changes import announcement
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ChangeHeard, ChangeProposed
 from cluster.protocol.records.freezes import FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
 from cluster.protocol.records.log import NO_WALLET, Body, Record
 from cluster.protocol.records.members import ProposalSeen, Resumed, Suspended
-from cluster.protocol.records.payees import PayeeStatement
+from cluster.protocol.records.payees import PayeeStatement, ProposalEnded
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.payee_proposals import PROPOSAL_KINDS
 from cluster.protocol.requests.policy_changes import Terms
 from cluster.signer.node.node import Node
 from policy.judging.tags import awaits_news
@@ -47,6 +46,8 @@ _KINDS = frozenset(
         "change-heard",
         "change-read",
         "change-ended",
+        "statement",
+        "proposal-ended",
         "payee-statement",
     }
 )
@@ -97,9 +98,8 @@ def _logged(node: Node, record: Record, now: Now) -> NewsItem | None:
             return policy_item(node, announced_in(entry)[0], entry.at_ms, now)
         case ChangeEnded():
             return ended_policy(entry, wallet)
-        case PayeeStatement(proposal_id=proposal_id, letter=letter):
-            is_proposal = header_of(letter.letter).kind in PROPOSAL_KINDS
-            return payee_item(node, proposal_id, entry.at_ms if is_proposal else 0, now)
+        case StatementKept() | ProposalEnded() | PayeeStatement():
+            return payee_item(node, entry, now)
     kind, text = _restriction(node, entry, wallet)
     when = local_date(entry.at_ms, with_zone=True)
     return NewsItem(kind, _mark(record), wallet, entry.at_ms, f"On {when}, {text}. See: assent status")

@@ -9,9 +9,8 @@ from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import looks_like_payee, read_policy_payee
 from cluster.protocol.inputs.proposed_payees import is_descriptor
 from cluster.protocol.messages.payees import PayeeState
-from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.payee_names import added_payees, payees_named
 from cluster.protocol.roster.roster import Roster
 from policy.profile.wording import shown
 from taproot import Network, payee_text
@@ -27,17 +26,18 @@ def find_payee(
     `commented` has the addresses beside which this node's policy has the name as a comment.
     """
     typed, network = typed.strip(), Network(roster.network)
-    named = [
-        it for it in book.named(typed) if NO_WALLET in {wallet_id, it.wallet_id} or it.wallet_id == wallet_id
+    named = [payee for payee in payees_named(book.board, typed) if payee.concerns(wallet_id)]
+    proposed = [
+        it for it in book.named(typed) if it.concerns(wallet_id) and it.state(wall_ms) == PayeeState.PENDING
     ]
-    # One node can report any proposal in force, so its word counts only if no two nodes list such a payee.
-    added = [it for it in named if it.is_lasting(roster)] or [it for it in named if it.changed_at()]
+    # One node can sign any name, so its word counts only if no two nodes list such a payee.
+    added = [it for it in named if len(it.listed_at) >= 2] or [it for it in named if it.listed_at]
     listed = [address for it in added for address in it.addresses] + list(commented)
     # Anybody can propose a payee under another's name, so such a proposal counts only if no node lists one.
-    waiting = [address for it in named if it.state(wall_ms) == PayeeState.PENDING for address in it.addresses]
-    gone = [it.addresses for it in named if it.nodes_in(PayeeState.REMOVED)]
-    if addresses := listed or waiting or list(gone[-1] if gone else ()):
-        return PayeeFound(list(dict.fromkeys(addresses)), named[-1].name if named else "")
+    waiting = [address for it in proposed for address in it.addresses]
+    if addresses := listed or waiting or list(named[-1].addresses if named else ()):
+        names = [it.name for it in named] or [it.name for it in proposed] or [""]
+        return PayeeFound(list(dict.fromkeys(addresses)), names[-1])
     if is_descriptor(typed):
         address = typed
     else:
@@ -51,5 +51,5 @@ def find_payee(
                 "which `assent policy show` lists on a node",
                 code="unknown-payee",
             ) from None
-    names = (it.name for it in reversed(book.about([address], Action.ADD)) if it.changed_at())
-    return PayeeFound([address], next(names, ""))
+    known = (it for it in reversed(added_payees(book.board)) if address in it.addresses and it.listed_at)
+    return PayeeFound([address], next((payee.name for payee in known), ""))

@@ -18,11 +18,12 @@ from cluster.admin.payee_requests import (
     RemovePayee,
 )
 from cluster.admin.pending import PayeeProposed
+from cluster.admin.status_replies import Alarm
 from cluster.admin.verbs import Controlled, Proof, Result, Verb, query
 from cluster.errors import PeerError, StateError
 from cluster.protocol.machine.step import Now
 from cluster.signer.node.node import Node
-from cluster.signer.node.policies.payees.payee_gate import PayeeGate
+from cluster.signer.node.policies.payees.payee_gate import PayeeGate, PolicyPast
 
 if TYPE_CHECKING:
     from cluster.signer.node.policies.payees.payees import PayeeHandler
@@ -31,7 +32,7 @@ __all__ = ["PAYEES", "payees_shown"]
 
 
 def _load(node: Node) -> PayeeGate:
-    node.policies.payee_gate = PayeeGate(partial(_load_handler, node))
+    node.policies.payee_gate = PayeeGate(node.board, partial(_load_handler, node))
     node.policies.own.with_edits = partial(_with_edits, node)
     return node.policies.payee_gate
 
@@ -45,12 +46,12 @@ def _with_edits(node: Node, old: str, waiting: str, active: str) -> str:
     return with_edits(old, waiting, active)
 
 
-def _load_handler(node: Node) -> PayeeHandler:
+def _load_handler(node: Node, past: PolicyPast) -> PayeeHandler:
     with node.parts.guard():
         # Imported late, and all together: whatever shows a proposal is loaded before the node stores one.
         import cluster.admin.late_replies
         import cluster.admin.payee_drafting  # noqa: F401
-        from cluster.io.settings.amount_edits import with_parts
+        from cluster.io.settings.amount_edits import own_parts, with_parts
         from cluster.io.settings.payees import with_payee, without_payee, without_scripts
         from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
         from cluster.signer.node.policies.payees.payee_texts import PolicyEditor
@@ -59,10 +60,12 @@ def _load_handler(node: Node) -> PayeeHandler:
     surroundings = Surroundings(
         node.roster,
         node.me,
+        node.board,
         node.judge,
         node.keygen.wallets,
         node.policies.own,
-        PolicyEditor(with_payee, without_payee, without_scripts, with_parts),
+        past,
+        PolicyEditor(with_payee, without_payee, without_scripts, with_parts, own_parts),
         lambda: node.heads.settled,
         node.signing.verdicts.judge_all,
     )
@@ -91,21 +94,21 @@ def _propose(
     handler, made = _opened(node), []
     from cluster.admin.payee_drafting import draft_of  # loaded with the handler
 
-    # A removal must work here during an incident. It reaches the others once a coordinator is back.
-    if not handler.sync.links and not isinstance(request, RemovePayee):
+    draft = draft_of(node, request)
+    # A stop must work here during an incident. It reaches the others once a coordinator is back.
+    if not node.routers and not draft.is_stop:
         here = "policy allow ADDRESS --here" if isinstance(request, ProposePayee) else "policy set"
         raise PeerError(
             "no coordinator of this release has greeted this node; start one, "
             f"or change only this node with `assent {here}`",
             code="coordinator-too-old",
         )
-    draft = draft_of(node, request)
     step = node.visited(lambda turn: made.append(handler.propose(draft, turn)), now, entropy)
     return payees_shown(node, now.wall_ms, made[0].id.hex())[0], step
 
 
 def _find(node: Node, request: FindPayee, now: Now) -> PayeeFound:
-    book = _opened(node).sync.book
+    book = _opened(node).book
     from cluster.admin.payee_drafting import find_at_node  # loaded with the handler
 
     return find_at_node(node, book, request, now.wall_ms)
@@ -116,11 +119,20 @@ def _names(node: Node, request: GetPayeeNames, now: Now) -> PayeeNames:
     if handler is None:
         return PayeeNames({})
     from cluster.admin.late_replies import why_unnamed  # loaded with the handler
+    from cluster.protocol.requests.payee_names import added_names
 
-    book = handler.sync.book
     return PayeeNames(
-        book.added_names(charter), why_unnamed(book, request.about, charter, node.roster, now.wall_ms)
+        added_names(node.board, charter),
+        why_unnamed(handler.book, request.about, charter, node.roster, now.wall_ms),
     )
+
+
+def _alarms(node: Node, now: Now) -> list[Alarm]:
+    if node.policies.payees is None:
+        return []
+    from cluster.admin.payee_views import lifted_alarms  # loaded with the handler
+
+    return lifted_alarms(node)
 
 
 def _verbs(node: Node) -> list[Verb]:
@@ -134,4 +146,4 @@ def _verbs(node: Node) -> list[Verb]:
     ]
 
 
-PAYEES = Controlled[Node]("payees", _load, verbs=_verbs)
+PAYEES = Controlled[Node]("payees", _load, verbs=_verbs, alarms=_alarms)

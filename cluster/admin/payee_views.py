@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
@@ -9,10 +10,13 @@ from msgspec.structs import asdict, replace
 
 from cluster.admin.dates import local_date
 from cluster.admin.pending import AmountShown, AmountsProposed, PayeeAtNode, PayeeProposed, RemovalProposed
-from cluster.protocol.messages.payees import AmountsProposal, PayeeState
+from cluster.admin.status_replies import Alarm
+from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.requests.amount_changes import AmountChange, amount_warnings
-from cluster.protocol.requests.payee_book import Dossier, PayeeBook
+from cluster.protocol.requests.payee_book import PayeeBook
+from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.requests.payee_words import (
     addresses_shown,
@@ -21,10 +25,11 @@ from cluster.protocol.requests.payee_words import (
     describe_standing,
     missing_at,
     node_lines,
-    removed_before,
     shape_of,
+    stopped_before,
     tiers_of,
     title,
+    unnamed_lines,
 )
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -35,7 +40,9 @@ if TYPE_CHECKING:
 
 __all__ = [
     "amount_shown",
+    "current_at_approver",
     "is_open",
+    "lifted_alarms",
     "title_of",
     "payee_at_approver",
     "payee_shown",
@@ -45,6 +52,8 @@ __all__ = [
 
 MAX_SHOWN = 48
 """The most proposals in a node's reply. Those that wait for its owner come first."""
+
+_MAX_ALARMS = 8
 
 
 def is_open(payee: PayeeProposed) -> bool:
@@ -73,7 +82,7 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
     if prefix is not None:
         found = [it for it in handler.dossiers.values() if it.id.hex().startswith(prefix)]
     else:
-        asked = [it for it in handler.dossiers.values() if handler.is_asked(it, wall_ms)]
+        asked = handler.asked(wall_ms)
         elsewhere = [it for it in handler.dossiers.values() if _open_at(it, node.roster, wall_ms, listless)]
         found = list({it.id: it for it in (*asked, *handler.pending(), *reversed(elsewhere))}.values())
     wallets = node.keygen.wallets.values()
@@ -84,7 +93,8 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
             can=handler.rights(dossier, wall_ms),
             is_asked=handler.is_asked(dossier, wall_ms),
             lines=handler.lines(dossier, wall_ms, local_date),
-            warnings=_warnings(dossier, handler.sync.book, node.roster, wallets),
+            warnings=[*_warnings(dossier, handler.book, wallets), *handler.own_amounts(dossier)],
+            unnamed=unnamed_lines(dossier, handler.book, local_date),
             timed_by=handler.timed_by(dossier),
             open_at=_open_at(dossier, node.roster, wall_ms, listless),
         )
@@ -94,8 +104,14 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
 
 def shown_at_approver(person: Person, wall_ms: int) -> list[PayeeProposed]:
     """Return the open proposals that an approver's device has fetched, oldest first."""
-    unexpired = (it for it in person.payees.book.dossiers.values() if it.proposal.expires_at_ms > wall_ms)
-    return list(filter(is_open, (payee_at_approver(person, dossier, wall_ms) for dossier in unexpired)))
+    current = current_at_approver(person, wall_ms)
+    return list(filter(is_open, (payee_at_approver(person, dossier, wall_ms) for dossier in current)))
+
+
+def current_at_approver(person: Person, wall_ms: int) -> list[Dossier]:
+    """Return the proposals of the last 30 days, and the older stops that a node reports as pending."""
+    dossiers = person.payees.book.dossiers.values()
+    return [it for it in dossiers if it.expires_at_ms > wall_ms or (it.is_stop and it.waiting())]
 
 
 def payee_at_approver(person: Person, dossier: Dossier, wall_ms: int) -> PayeeProposed:
@@ -107,14 +123,36 @@ def payee_at_approver(person: Person, dossier: Dossier, wall_ms: int) -> PayeePr
     shown = payee_shown(
         dossier, roster, None if dossier.wallet_id == NO_WALLET else name, wall_ms, person.wallets.values()
     )
-    warnings = _warnings(dossier, person.payees.book, roster, person.wallets.values())
-    return replace(shown, can=can, is_asked=is_asked, lines=[*shown.lines, *warnings], warnings=warnings)
+    warnings = _warnings(dossier, person.payees.book, person.wallets.values())
+    lines, unnamed = [*shown.lines, *warnings], unnamed_lines(dossier, person.payees.book, local_date)
+    return replace(shown, can=can, is_asked=is_asked, lines=lines, warnings=warnings, unnamed=unnamed)
 
 
-def _warnings(dossier: Dossier, book: PayeeBook, roster: Roster, wallets: Collection[Wallet]) -> list[str]:
-    if isinstance(dossier.proposal, AmountsProposal):
-        return amount_warnings(dossier.proposal.parts, shape_of(dossier.wallet_id, wallets))
-    return removed_before(dossier, book, roster, local_date)
+def _warnings(dossier: Dossier, book: PayeeBook, wallets: Collection[Wallet]) -> list[str]:
+    stops = stopped_before(dossier, book, local_date)
+    return [*amount_warnings(dossier.parts, shape_of(dossier.wallet_id, wallets)), *stops]
+
+
+def lifted_alarms(node: Node) -> list[Alarm]:
+    """Return an alarm for each stop that this node obeys and the others have lifted, with the command that mends it."""
+    handler = node.policies.payees
+    assert handler is not None
+    advice = dict.fromkeys(_mending(stop, handler.wallet_name(stop)) for stop in handler.lifted_elsewhere())
+    return [Alarm("stop-lifted", node.roster.name_of(node.me), text) for text in advice][:_MAX_ALARMS]
+
+
+def _mending(stop: Dossier, wallet: str | None) -> str:
+    option = "" if wallet is None else f" --wallet {shlex.quote(wallet)}"
+    if stop.kind is Action.REMOVE:
+        commands = (f"`assent policy allow {shlex.quote(address)}{option}`" for address in stop.addresses)
+        return (
+            f"it has removed a payee that the others list again; to follow them, run {' and '.join(commands)}"
+        )
+    pairs = " ".join(f"{change.name}=AMOUNT" for change in amounts_shown(stop))
+    return (
+        "it has lowered an amount that the others have raised again; to follow them, run "
+        f"`assent policy amounts {pairs}{option}` here"
+    )
 
 
 def payee_shown(
@@ -129,6 +167,7 @@ def payee_shown(
         nodes.append(
             PayeeAtNode(node.name, state, missing_at(dossier, node.identity, roster), due_ms or None, why)
         )
+    is_old_stop = dossier.is_stop and dossier.expires_at_ms <= wall_ms  # no screen may take it for expired
     shown = PayeeProposed(
         id=dossier.id.hex(),
         wallet=wallet,
@@ -136,7 +175,7 @@ def payee_shown(
         proposer=roster.name_of(dossier.proposer),
         name=dossier.name,
         addresses=addresses_shown(dossier),
-        expires_at_ms=dossier.proposal.expires_at_ms,
+        expires_at_ms=wall_ms + LIFE_MS if is_old_stop else dossier.expires_at_ms,
         consents=sorted(map(roster.name_of, dossier.said(yes=True))),
         missing=list(dict.fromkeys(text for node in nodes for text in node.missing)),
         takes_effect_at_ms=max((node.takes_effect_at_ms or 0 for node in nodes), default=0) or None,
@@ -145,7 +184,7 @@ def payee_shown(
         is_asked=False,
         lines=describe_payee(dossier, roster, wallet, wall_ms, local_date, wallets),
         standing=describe_standing(dossier, roster, wall_ms, local_date),
-        made_at_ms=dossier.proposal.made_at_ms,
+        made_at_ms=dossier.made_at_ms,
         refusals=sorted(map(roster.name_of, dossier.said(yes=False))),
         tiers=tiers_of(dossier),
         at_nodes=list(node_lines(dossier, roster, wall_ms, local_date)),
@@ -153,7 +192,9 @@ def payee_shown(
     )
     if dossier.kind is Action.AMOUNTS:
         return AmountsProposed(
-            **asdict(shown), amounts=list(map(amount_shown, amounts_shown(dossier, wallets)))
+            **asdict(shown),
+            amounts=list(map(amount_shown, amounts_shown(dossier, wallets))),
+            is_lowering=dossier.is_lowering,
         )
     if dossier.kind is Action.REMOVE:
         unconfirmed = [node.node for node in nodes if node.state != PayeeState.IN_FORCE]
@@ -165,8 +206,8 @@ def payee_shown(
 
 def _open_at(dossier: Dossier, roster: Roster, wall_ms: int, listless: Collection[bytes] = ()) -> list[str]:
     """Name the nodes whose part is open. A silent one without a list of payees, as a spare, has none in an addition."""
-    if dossier.proposal.expires_at_ms <= wall_ms:
-        return []
+    if dossier.expires_at_ms <= wall_ms:
+        return [it.name for it in roster.nodes if dossier.is_stop and it.identity in dossier.waiting()]
     exempt = set(listless).difference(dossier.reports) if dossier.kind is Action.ADD else set()
     return [it.name for it in roster.nodes if dossier.is_open_at(it.identity) and it.identity not in exempt]
 

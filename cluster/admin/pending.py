@@ -291,6 +291,7 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     `warnings` name an earlier removal, or amounts that do not fit together. An added payee can be paid under `tiers`.
     `timed_by` names the other nodes that have timed the cooldown for this one, if it now asks its owner.
     `open_at` names the nodes whose part is open: it waits there, or they have signed nothing about it.
+    `unnamed` describes the removals or lowerings that have ended it at a node, because it did not name them.
     """
 
     proposer: str
@@ -312,6 +313,7 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     at_nodes: list[str] = []
     timed_by: list[str] = []
     open_at: list[str] = []
+    unnamed: list[str] = []
 
 
 class RemovalProposed(PayeeProposed, frozen=True, kw_only=True, tag="payee-removal"):
@@ -340,9 +342,13 @@ class AmountShown(Struct, frozen=True):
 
 
 class AmountsProposed(PayeeProposed, frozen=True, kw_only=True, tag="amounts"):
-    """A proposal to change `amounts`, and nothing else, in the policies of all nodes. It has no name or addresses."""
+    """A proposal to change `amounts`, and nothing else, in the policies of all nodes. It has no name or addresses.
+
+    If it `is_lowering`, it needs no cooldown and never expires.
+    """
 
     amounts: list[AmountShown]
+    is_lowering: bool = False
 
 
 Proposed = PayeeProposed | RemovalProposed | AmountsProposed

@@ -9,8 +9,11 @@ from cluster.admin.news_requests import NewsItem, Outcome
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeEnded
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.payees import PayeeStatement, ProposalEnded
+from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_proposals import UNCHANGED
 from cluster.protocol.requests.payee_words import REASONS, headline, missing_at
 from cluster.protocol.requests.policy_changes import Terms
@@ -21,7 +24,7 @@ __all__ = ["ended_policy", "open_proposals", "payee_item", "policy_item", "walle
 
 _MAX_HEADLINE_CHARS = 600
 _MAX_OPEN = 1_024
-_DROPPED = frozenset({PayeeState.CANCELLED, PayeeState.EXPIRED, PayeeState.NOT_TAKEN})
+_DROPPED = frozenset({PayeeState.CANCELLED, PayeeState.EXPIRED, PayeeState.NOT_TAKEN, PayeeState.UPGRADED})
 _REVIEW = "To review it, run: assent pending"
 
 
@@ -36,9 +39,10 @@ def open_proposals(node: Node, now: Now) -> Iterator[NewsItem]:
     """Yield an item for each proposal and each looser policy that waits."""
     yield from _open_policies(node, now)
     if (payees := node.policies.payees) is not None:
-        waiting = (it for it in payees.dossiers.values() if it.state(now.wall_ms) == PayeeState.PENDING)
-        for proposal_id in list(dict.fromkeys(it.id for it in (*payees.pending(), *waiting)))[:_MAX_OPEN]:
-            yield from filter(None, [payee_item(node, proposal_id, 0, now)])
+        current = (it for it in payees.dossiers.values() if it.statement is not None)
+        waiting = (it for it in current if it.state(now.wall_ms) == PayeeState.PENDING)
+        for dossier in list(dict.fromkeys((*payees.pending(), *waiting)))[:_MAX_OPEN]:
+            yield _payee_item(node, dossier, 0, now)
 
 
 def _open_policies(node: Node, now: Now) -> Iterator[NewsItem]:
@@ -88,17 +92,33 @@ def _wanted_policy(node: Node, terms: Terms) -> str:
     )
 
 
-def payee_item(node: Node, proposal_id: bytes, at_ms: int, now: Now) -> NewsItem | None:
-    """Return the item of a proposal in its present state, or None if the node has forgotten it.
+def payee_item(
+    node: Node, entry: StatementKept | ProposalEnded | PayeeStatement, now: Now
+) -> NewsItem | None:
+    """Return the item of the proposal that a record begins or ends, or None if there is none or it is forgotten."""
+    if (handler := node.policies.payees) is None:
+        return None
+    if isinstance(entry, StatementKept):
+        dossier, is_new = handler.decisions.recall(entry), True
+    else:
+        dossier, is_new = handler.dossiers.get(entry.proposal_id), False
+    if isinstance(entry, PayeeStatement):
+        from assent_migrations.payees import is_proposal
+
+        is_new = is_proposal(entry)
+    return None if dossier is None else _payee_item(node, dossier, entry.at_ms if is_new else 0, now)
+
+
+def _payee_item(node: Node, dossier: Dossier, at_ms: int, now: Now) -> NewsItem:
+    """Return the item of a proposal in its present state.
 
     The payee's name is left out, since the proposer chooses it and a notification must not lend it credibility.
     """
-    handler = node.policies.payees
-    if handler is None or (dossier := handler.dossiers.get(proposal_id)) is None:
-        return None
+    handler, proposal_id = node.policies.payees, dossier.id
+    assert handler is not None
     wallet, short_id = handler.wallet_name(dossier), proposal_id.hex()[:16]
     state = handler.state_of(dossier)
-    if state in _DROPPED:  # the other nodes may still take it
+    if state in _DROPPED and state != PayeeState.UPGRADED:  # the other nodes may still take it
         state = dossier.state(now.wall_ms)
     own = dossier.reports.get(node.me)
     due_ms = own.due_ms if own is not None and own.state == PayeeState.PENDING and own.due_ms else None
@@ -116,6 +136,7 @@ def payee_item(node: Node, proposal_id: bytes, at_ms: int, now: Now) -> NewsItem
         elif state == PayeeState.IN_FORCE:
             standing = "It is in force at this node. Each other node decides for itself."
         why = f" Here, {REASONS[own.why]}." if own is not None and own.why in REASONS else ""
+        why = " Propose it again." if state == PayeeState.UPGRADED else why
         missed = f"{proposal} does not take effect ({state}).{why}"
     what = headline(dossier, node.roster, wallet)
     what = what if len(what) <= _MAX_HEADLINE_CHARS else f"{what[:_MAX_HEADLINE_CHARS]}..."

@@ -13,6 +13,8 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Answer
 from cluster.protocol.messages.kinds import NO_ID, Decision, SignedMessage
+from cluster.protocol.messages.payees import PayeeState
+from cluster.protocol.requests.payee_words import ASKS_NOW
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
 if TYPE_CHECKING:
@@ -38,7 +40,7 @@ _OVERRULED = b"overruled"
 def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[bytes]]:
     """Map each pending request, proposed wallet and change of policy or members to those who have yet to reply."""
     persons = frozenset(person.identity for person in coordinator.roster.people)
-    pending = {**dict(_policy_changes(coordinator, now)), **coordinator.payees.awaited(now.wall_ms)}
+    pending = {**dict(_policy_changes(coordinator, now)), **_proposals(coordinator, now.wall_ms)}
     for keygen in coordinator.keygen.makings.values():
         if keygen.stage == Stage.PROPOSED and keygen.expires_at_ms > now.wall_ms:
             members = frozenset(member.identity for member in keygen.charter.members)
@@ -129,3 +131,21 @@ def _waits_for_people(job: Job) -> bool:
         verdict.decision is Decision.WAIT or not PEOPLE.isdisjoint(verdict.codes)
         for verdict, _ in job.verdicts.values()
     )
+
+
+def _proposals(coordinator: Coordinator, wall_ms: int) -> dict[bytes, frozenset[bytes]]:
+    """Map each recent proposal to all nodes to the nodes and approvers whose reply it needs."""
+    roster, awaited = coordinator.roster, {}
+    parties = [entry.identity for entry in (*roster.nodes, *roster.people)]
+    for dossier in (it for it in coordinator.payees.dossiers.values() if it.expires_at_ms > wall_ms):
+        unheard = (node.identity for node in roster.nodes if node.identity not in dossier.reports)
+        lacking = (who for who in parties if dossier.awaits(who, roster, wall_ms))
+        is_over = dossier.state(wall_ms) == PayeeState.CANCELLED
+        awaited[dossier.id] = frozenset(() if is_over else (*unheard, *lacking))
+        # A phone learns that its cooldown is over only while it runs, so the other nodes' ends must wake it.
+        is_due = bool(dossier.nodes_in(PayeeState.IN_FORCE))
+        asking = {node: report for node, report in dossier.reports.items() if report.needs_owner}
+        awaited[dossier.id + b"again"] = frozenset(
+            it for it in asking if is_due or asking[it].why in ASKS_NOW
+        )
+    return awaited

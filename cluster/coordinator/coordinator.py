@@ -19,7 +19,6 @@ from cluster.coordinator.gathering import Gathering
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.mailbox import Mailbox
-from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.payments import PaymentDesk
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.postponed import Postponed
@@ -82,6 +81,7 @@ from cluster.protocol.records.log import Body, Head
 from cluster.protocol.records.past import RecordLog
 from cluster.protocol.records.standing import snapshot_of
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.payee_book import PayeeBook
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.scheme_table import SCHEMES
 
@@ -158,7 +158,7 @@ class Coordinator:
         self._rest = HandlerScheduler()
         self._known_wallets = 0
         self.parts: Parts[Coordinator] = Parts(self, features, guard)
-        self.payees = self.parts.add(PayeeForwarder(roster, self.me, self.presence))
+        self.payees = PayeeBook(self.board)
         self.parts.add(self.board_sync)
         self.notes = self.parts.add(NoteSync(roster, lambda node: roster.node(node) is not None))
         self._stops = self.parts.add(RequestStops(self.board, self.signing))
@@ -184,7 +184,6 @@ class Coordinator:
     def _backlogs(self) -> tuple[Callable[[bytes], bool], ...]:
         """Return, for each kind of cancellation, a function that says whether a node has yet to read some."""
         return (
-            self.payees.has_backlog,
             self.running_freezes.has_backlog,
             self.members.has_backlog,
         )

@@ -13,7 +13,6 @@ from cluster.protocol.records.journal import ApproverReplyRecord, WalletRecord
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.payee_book import PayeeBook
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import as_in
@@ -28,13 +27,11 @@ class ApproverRecords:
         wallets: the wallets by id, without their used address indexes.
         said_ms: the time of the latest reply to each spend, by spend id. The next reply must be later.
         approved: the ids of the approved spends.
-        payees: the proposed payees that it made or answered, and those fetched since the start.
     """
 
     wallets: dict[bytes, Wallet] = field(default_factory=dict)
     said_ms: dict[bytes, int] = field(default_factory=dict)
     approved: set[bytes] = field(default_factory=set)
-    payees: PayeeBook = field(default_factory=PayeeBook, compare=False)
 
     @classmethod
     def of(cls, records: Iterable[Record]) -> ApproverRecords:
@@ -53,7 +50,6 @@ class ApproverRecords:
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the approver's stored wallets and replies from one record of its log."""
-        self.payees.apply(entry)
         match entry:
             case WalletRecord():
                 charter = decode(entry.charter, Charter)

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 
 from cluster.devices.failover import Failover
 from cluster.devices.greetings import Greetings
-from cluster.devices.payee_exchange import PayeeExchange
 from cluster.errors import one_line
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.receipts import lacks_receipts
@@ -97,7 +96,6 @@ class Device(ABC):
         self._board_pause = Backoff()
         self.board.watch(RECEIPTED, lambda stored, turn: self._board_pause.reset())
         self._greetings = Greetings(self.members.gate)
-        self.payees = PayeeExchange(me, self._greetings)
 
     @property
     def next_roster(self) -> Roster | None:
@@ -178,15 +176,18 @@ class Device(ABC):
             self.board_sync.receive(message, turn)
         elif message.header.kind is Kind.MEMBERS:
             self.members.carry(message, turn)
-        elif message.header.kind is Kind.PAYEES:
-            self.payees.carry(message, self.roster, turn)
         else:
             self._handle(message, turn)
 
-    def refresh_payees(self, now: Now, entropy: bytes) -> Step:
-        """Ask the coordinators for the proposed payees. They arrive in `payees`."""
-        self.payees.look()
-        return self._end(self._turn(now, entropy))
+    @property
+    def has_proposals(self) -> bool:
+        """True once the current coordinator has sent every statement that this device reads, also proposals."""
+        return self.board_sync.has_sent_all(self.coordinator)
+
+    @property
+    def greeters(self) -> set[bytes]:
+        """The coordinators that have greeted."""
+        return set(self._greetings.boot_ids())
 
     def clocks_apart(self, now: Now) -> ClockSkew:
         """Compare this device's clock with those of its peers, and return which clocks, if any, are wrong."""
@@ -303,7 +304,6 @@ class Device(ABC):
         if self._turning.turns(now_ms, stalls=self._stalls()):
             self._turn_away(turn)
         self.members.send(turn)
-        self.payees.send(turn)
         again: tuple[Outgoing, ...] = ()
         if self._said_at_ms is None or now_ms - self._said_at_ms >= REPEAT_MS:
             self._said_at_ms = now_ms

@@ -18,6 +18,7 @@ from cluster.devices.client_views import ENDED, NodeView, check_versions
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.person_changes import PolicyChangeViews
 from cluster.devices.person_freezes import FreezeRequests, FreezeView
+from cluster.devices.person_payees import PersonPayees
 from cluster.devices.person_requests import RequestView
 from cluster.devices.policy_search import PolicySearch
 from cluster.devices.polling import Polling
@@ -89,7 +90,8 @@ class Person(Device):
     def __init__(self, *, book: ApproverRecords, read_texts: ReadTexts, **enrolled: Unpack[Enrolled]) -> None:
         """Create an approver. `book` holds the wallets and past decisions loaded from the approver's record log."""
         super().__init__(**enrolled)
-        self.book, self.payees.book = book, book.payees
+        self.book = book
+        self.payees = PersonPayees(self.board)
         self._identity = enrolled["identity"]
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
         self._fetches: dict[tuple[str, bytes, bytes], Backoff] = {}
@@ -170,12 +172,6 @@ class Person(Device):
             turn.store(RequestRecord(turn.now.wall_ms, view.letter.signed), wallet_id)
         turn.store(ApproverReplyRecord(turn.now.wall_ms, signed, 0), wallet_id)
         return signed
-
-    def poll_proposals(self, now: Now, entropy: bytes) -> Step:
-        """Ask for news of the proposed payees, for a screen that stays open."""
-        turn = self._turn(now, entropy)
-        self.payees.look()
-        return self._end(turn)
 
     def answer_change(
         self, change_id: bytes, yes: bool, now: Now, entropy: bytes, payees: PayeeLists = ()
@@ -278,11 +274,6 @@ class Person(Device):
     def is_loaded(self) -> bool:
         """True once every listed wallet and every wanted request has been downloaded or rejected as invalid."""
         return self.listed is not None and not self._missing_wallets() and not self._missing_requests()
-
-    @property
-    def has_proposals(self) -> bool:
-        """True once the current coordinator has sent all its statements, and so every proposal."""
-        return self.board_sync.has_sent_all(self.coordinator)
 
     @property
     def clock_differs_ms(self) -> int:

@@ -20,7 +20,7 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord, MissedSpend, PaymentReleased
-from cluster.protocol.records.payees import LIFE_MS, PayeeStatement
+from cluster.protocol.records.payees import PayeeStatement
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
@@ -92,12 +92,10 @@ def _client_needs(entry: Body, _: bytes) -> bool:
 def _person_needs(entry: Body, _: bytes) -> bool:
     if isinstance(entry, StatementKept):
         return _is_unexpired(entry)
-    if isinstance(entry, PayeeStatement):
-        return entry.at_ms > time.time() * 1000 - 2 * LIFE_MS
     if isinstance(entry, ApproverReplyRecord | RejectionRecord):
         return entry.at_ms > time.time() * 1000 - REPLY_RETENTION_MS
     # Past approvals are looked up on demand in the whole log (`cluster.devices.replaced`).
-    return not isinstance(entry, RequestRecord | ComplaintRecord | SnapshotRecord)
+    return not isinstance(entry, RequestRecord | ComplaintRecord | SnapshotRecord | PayeeStatement)
 
 
 NEEDED: dict[str, Needs] = {"client": _client_needs, "viewer": _client_needs, "person": _person_needs}

@@ -34,11 +34,11 @@
 "cluster/signer/node/policies/own_changes.py cancel: pending is None": >-
   `knows` and `answer` in policies/policies.py, and `_own_changes` in payees/payee_removals.py, pass on only the id of
   a pending change.
-"cluster/signer/node/policies/payees/payee_gate.py receive: error.code != RESTART_NEEDED": >-
+"cluster/signer/node/policies/payees/payee_gate.py tick: error.code != RESTART_NEEDED": >-
   `opened` only imports modules and builds objects in memory, so its one StateError is that of `guarded` in
   cluster/process/late_imports.py, which has this code.
-"cluster/signer/node/policies/payees/payee_rule.py _texts_with: (texts := self._amounts.edit(dossier, place).texts) is None": >-
-  `_assess_amounts` in the same file first ends or holds back a proposal whose edit has no texts.
+"cluster/signer/node/policies/payees/payee_rule.py _texts_with: (texts := self._edit(dossier, place).texts) is None": >-
+  `_assess_amounts` and `_assess_lowering` in the same file first end or hold back a proposal whose edit has no texts.
 "cluster/signer/node/policies/payees/payee_texts.py with_proposed: after is None": >-
   The loop around it in `with_proposed` is empty if `after` is None, so it only narrows the type.
 "cluster/signer/node/wallets/drills.py _check_signers: not frozenset(ids) <= route.nodes": >-

@@ -165,7 +165,7 @@ def test_the_limits_form_proposes_its_amounts_to_all_devices(handler, looked):
     assert "Raised from 200 000 sat to 600 000 sat" in " ".join(phone.text.split())
     looked(phone, "amounts-proposed")
     [dossier] = at.world.node("home").policies.payees.dossiers.values()
-    [part] = dossier.proposal.parts
+    [part] = dossier.parts
     assert [row.new for row in part.rows if row.new] == ["600000"]
 
 

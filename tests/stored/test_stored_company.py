@@ -10,7 +10,6 @@ from stored.stored_cluster import records_of
 from stored.stored_statements import private_chain, running
 from worlds.http_api import ApiClient
 from worlds.ports import free_port
-from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.errors import Refused
@@ -126,14 +125,9 @@ def test_changes_wait_for_the_rest_of_their_cooldown(company):
         assert company.policy_of(node) == (company.root / f"{node}.policy.yaml").read_text()
 
 
-def test_changes_take_effect_unless_they_were_vetoed(company):
+def test_vetoed_changes_never_take_effect(company):
     company.let_pass(hours=9)
     payees = company.facts["payees"]
-    for node in ("home", "office"):
-        for text in (payees["acme"], "sent_up_to: 3_000_000sat"):
-            eventually(lambda node=node, text=text: text in company.policy_of(node), pause_s=0.5)
-    assert company.sign("to-acme").need()["transaction"]
-    assert company.sign("larger").need()["transaction"]
     assert "pending" not in states_of_changes(company, "office")
     assert "sent: 0.2btc" in company.policy_of("office")
     assert not any(payees["vetoed"] in company.policy_of(node) for node in NODES)
@@ -148,6 +142,17 @@ def test_a_pending_policy_has_ended_and_its_owner_is_told(company):
         change["node"]: change["state"] for change in company.told("home", "policy", "changes")["changes"]
     }
     assert states == {"office": "cancelled", "shop": "upgraded"}
+
+
+def test_a_waiting_payee_and_waiting_amounts_have_ended_as_upgraded(company):
+    changes = company.facts["changes"]
+    for node in NODES:
+        policy = company.policy_of(node)
+        assert company.facts["payees"]["acme"] not in policy and "3_000_000sat" not in policy
+        entries = company.told(node, "node", "log")["entries"]
+        ends = {entry.get("id"): entry["summary"] for entry in entries if "summary" in entry}
+        assert ends[changes["vetoed-payee"]].endswith("cancelled by cara")
+        assert all(ends[changes[name]].endswith("ended by the upgrade") for name in ("payee", "amounts"))
 
 
 def test_only_the_freeze_of_another_node_ends_by_itself(company):

@@ -2,24 +2,30 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
-from worlds.evil import admit
 from worlds.members import MemberWorld
 from worlds.spends import payment
 
+from cluster.admin.node_facts import heads_facts
 from cluster.admin.payee_views import payee_at_approver
 from cluster.admin.pending import PayeeProposed
 from cluster.io.settings.named_amounts import typed_parts
-from cluster.protocol.messages.codec import MessageSigner
-from cluster.protocol.messages.kinds import NO_ID, Body, Kind, SignedMessage
-from cluster.protocol.messages.payees import PackedDossier, PayeeProposal, PayeeReply, Payees, Proposal
-from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.board.statements import statement_id
+from cluster.protocol.board.table import RULES
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.board import NEVER, NoBody, SignedStatement, Statement, StatementKind
+from cluster.protocol.messages.codec import MessageSigner, encode
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.payees import ProposedAmounts, ProposedPayee
+from cluster.protocol.records.log import NO_WALLET, Head
 from cluster.protocol.records.payees import LIFE_MS
-from cluster.protocol.requests.amount_changes import WalletShape
-from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.amount_changes import WalletShape, is_lowering
+from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_drafts import Draft
-from cluster.protocol.requests.payee_proposals import Action, message_kind, proposal_id
+from cluster.protocol.requests.payee_names import added_names
+from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.node.owner_commands import Answer
 from taproot import Network, address_to_script, script_to_address
 
@@ -95,9 +101,13 @@ class Proposing:
         """Run a new command on a device, which fetches the proposals, and return the device."""
         self.restart(who)
         device = self.seats[who].machine
-        self.perform(who, device.refresh_payees(self.now, self.entropy()))
-        assert self.run(lambda: device.payees.is_loaded(device.coordinator), ms=20_000)
+        assert self.run(lambda: device.has_proposals, ms=20_000)
         return device
+
+    def names(self, who: str = "client") -> dict[str, str]:
+        """Return the names that `assent pay` learns on a device or at a node."""
+        machine = self.node(who) if who in self.node_names else self.fetch(who)
+        return added_names(machine.board, self.wallet.charter)
 
     def seen_by(self, who: str, payee_id: bytes) -> PayeeProposed:
         person = self.fetch(who)
@@ -121,8 +131,23 @@ class Proposing:
             if script in self.node(it).policies.profiles.profile_for(NO_WALLET).listed_scripts
         }
 
+    def usual(self, *nodes: str) -> list[int]:
+        """Return the largest payment of the first tier at these nodes, or at all."""
+        profiles = (
+            self.node(name).policies.profiles.profile_for(NO_WALLET) for name in nodes or self.node_names
+        )
+        return [
+            next(it.value for it in profile.tiers[0].clauses if it.key == "sent_up_to")
+            for profile in profiles
+        ]
+
     def text(self, node: str = "node0") -> str:
         return self.node(node).policies.profiles.kept[NO_WALLET].text
+
+    def lifted(self, node: str) -> list[str]:
+        """Return the advice of `status` about the stops that only this node still obeys."""
+        alarms = heads_facts(self.node(node), self.now).alarms
+        return [alarm.do for alarm in alarms if alarm.code == "stop-lifted"]
 
     def asked(self, node: str) -> list[bytes]:
         return [question.subject for question in self.node(node).questions(self.now)]
@@ -149,35 +174,66 @@ class SupplierWorld(Proposing, MemberWorld):
         view = self.request(self.wallet, psbt)
         return self.run(lambda: view.final is not None, ms=8_000)
 
-    def signed(
-        self, author: str, kind: Kind, body: Body, request_id: bytes = NO_ID, to: bytes = NO_ID
-    ) -> SignedMessage:
-        signer = MessageSigner(self.seats[author].identity, self.roster.cluster_id, self.entropy()[:16])
-        return signer.send(kind, to, body, request_id=request_id, expires_at_ms=self.now.wall_ms + 60_000)
-
-    def made_up(self, author: str, *consenting: str, **fields) -> tuple[bytes, PackedDossier]:
-        """Return the id and the dossier of a proposal that no device has checked."""
-        now_ms = self.now.wall_ms
+    def signed(self, author, kind, subject, body=NoBody(), **fields) -> SignedStatement:  # noqa: B008
+        """Return a statement that no device has checked or stored."""
+        signed_ms, life_ms = fields.pop("signed_ms", self.now.wall_ms), RULES[kind].life_ms
         usual = {
-            "addresses": (ACME,),
-            "name": "acme",
-            "made_at_ms": now_ms,
-            "expires_at_ms": now_ms + LIFE_MS,
+            "cluster_id": self.roster.cluster_id,
+            "wallet_id": NO_ID,
+            "until_ms": NEVER if life_ms is None else signed_ms + 2 * LIFE_MS,
+            "after": (),
+            "salt": self.entropy()[:16],
         }
-        return self.packed(author, PayeeProposal(**{**usual, "nonce": self.entropy(), **fields}), *consenting)
+        statement = Statement(
+            author=self.key(author),
+            kind=kind,
+            subject=subject,
+            body=encode(body),
+            signed_ms=signed_ms,
+            **usual | fields,
+        )
+        signer = MessageSigner(self.seats[author].identity, self.roster.cluster_id, bytes(16))
+        return Turn(self.now, self.entropy(), Head(), signer).sign_statement(statement)
 
-    def packed(self, author: str, body: Proposal, *consenting: str) -> tuple[bytes, PackedDossier]:
-        payee_id = proposal_id(self.roster.cluster_id, NO_ID, self.key(author), body)
-        replies = tuple(self.signed(who, Kind.PAYEE_REPLY, PayeeReply(True), payee_id) for who in consenting)
-        return payee_id, PackedDossier(self.signed(author, message_kind(body), body, payee_id), replies)
+    def made_up(self, author: str, *consenting: str, addresses=(ACME,), name="acme", **fields):
+        """Return the id and the statements of a proposed payee with its consents."""
+        body = ProposedPayee(addresses, name)
+        return self.packed(author, StatementKind.PAYEE_PROPOSAL, body, *consenting, **fields)
 
-    def push(self, *dossiers: PackedDossier, to: tuple[str, ...] = ()) -> None:
-        """Make the coordinator hand these dossiers to some nodes, or to all."""
+    def made_up_removal(self, author: str, *consenting: str, addresses=(ACME,), **fields):
+        return self.packed(author, StatementKind.REMOVAL, ProposedPayee(addresses, ""), *consenting, **fields)
+
+    def made_up_amounts(self, author: str, parts, *consenting: str, **fields):
+        kind = StatementKind.LOWERING if is_lowering(parts) else StatementKind.AMOUNTS_PROPOSAL
+        return self.packed(author, kind, ProposedAmounts(parts), *consenting, **fields)
+
+    def packed(self, author, kind, body, *consenting: str, **fields) -> tuple[bytes, list[SignedStatement]]:
+        proposal = self.signed(author, kind, NO_ID, body, **fields)
+        key = statement_id(proposal)
+        consent = StatementKind.CONSENT if RULES[kind].life_ms else StatementKind.LOWERING_CONSENT
+        return key, [proposal, *(self.signed(who, consent, key) for who in consenting)]
+
+    def replay_of(self, payee_id: bytes, node: str = "node0") -> list[SignedStatement]:
+        """Return a proposal and its consents, as a coordinator can keep them."""
+        board = self.node(node).board
+        consents = board.on(StatementKind.CONSENT, payee_id) + board.on(
+            StatementKind.LOWERING_CONSENT, payee_id
+        )
+        return [kept.signed for kept in (board.get(payee_id), *consents)]
+
+    def push(self, *batches: list[SignedStatement], to: tuple[str, ...] = ()) -> None:
+        """Hand these statements to some nodes, or to all."""
+        statements = [signed for batch in batches for signed in batch]
         for name in to or self.node_names:
-            sent = self.signed("coord", Kind.PAYEES, Payees((), (), dossiers, False), to=self.key(name))
-            admit(self.node(name), self.key("coord"))
-            step = self.node(name).receive(
-                self.key("coord"), sent.letter, sent.signature, self.now, self.entropy()
-            )
-            self.perform(name, step)
+            node = self.node(name)
+            self.perform(name, node.visited(partial(node.board.take, statements), self.now, self.entropy()))
         self.settle()
+
+    def withhold(self, *ids: bytes) -> set[bytes]:
+        """Make the coordinator drop the statements with these ids and those about them. The set can be changed."""
+        board, withheld = self.coordinator.board, set(ids)
+        is_wanted = board._is_wanted
+        board._is_wanted = lambda it, key, now: (
+            withheld.isdisjoint({key, it.subject}) and is_wanted(it, key, now)
+        )
+        return withheld

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
 from typing import Any
 
 from worlds.watch import WatchedJudge
@@ -64,7 +63,8 @@ def counted(judge: PolicyJudge, wallet_id: bytes) -> tuple[Booked, ...]:
 def lasting(node: Node, now_ms: int) -> dict[str, Any]:
     """Return the state that must survive a restart, without volatile state such as nonces and connections."""
     tickets, judge, policies = node.signing.tickets, node.judge.inner, node.policies
-    payees = policies.payees or SimpleNamespace(timed={}, dossiers={})
+    payees = policies.payee_gate.opened()
+    proposals = [it for it in payees.dossiers.values() if it.until_ms > now_ms]
     return {
         "head": node.head,
         "lineage": (node.heads.lineage, node.heads.deeds, node.heads._rebuilt),
@@ -110,7 +110,7 @@ def lasting(node: Node, now_ms: int) -> dict[str, Any]:
         "grants": (judge.grants._active, judge.grants._seen_ids),
         "shadow": (judge.shadow._records, judge.shadow._recorded, judge.shadow._differences),
         "own changes": (policies.own.pending, policies.own.ended),
-        "payees": (payees.timed, {i: (one.replies, payees.state_of(one)) for i, one in payees.dossiers.items()}),
+        "payees": {it.id: (it.replies, payees.timed.get(it.id), payees.decisions.ends.get(it.id)) for it in proposals},
         "heard changes": {
             change_id: (one.terms, one.heard_at_ms, one.since, one.answered, one.ended)
             for change_id, one in policies.heard.heard.items()

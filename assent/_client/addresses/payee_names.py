@@ -6,7 +6,6 @@ never joins one that another payee has, since people pay by label. A label on a 
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
@@ -20,6 +19,8 @@ from cluster.io.walletdb.labels import Labels
 from cluster.process.device_connection import now
 from cluster.protocol.inputs.proposed_payees import check_name
 from cluster.protocol.inputs.text import name_key
+from cluster.protocol.requests.payee_book import PayeeBook
+from cluster.protocol.requests.payee_names import added_names
 from cluster.protocol.wallets.charter import Charter
 from policy.profile.wording import shown
 
@@ -106,7 +107,7 @@ def check_at_cluster(
     """
     if named:
         with suppress(AuthenticationError, PeerError):
-            _check(named, _fetch(client).payees.book.added_names(charter), labels, is_local=is_local)
+            _check(named, added_names(_fetch(client).board, charter), labels, is_local=is_local)
 
 
 def _check(
@@ -147,17 +148,16 @@ def _why_not_at_own_node(datadir: DataDir, charter: Charter, name: str) -> str:
 
 
 def learn_from_cluster(client: ClientSession, charter: Charter, labels: Labels) -> WhyNot:
-    """Fetch the proposals from a coordinator, and label their payees. Raise PeerError if none can be reached."""
+    """Fetch the names from a coordinator, and label their payees. Raise PeerError if none can be reached."""
     device = _fetch(client)
-    _store(device.payees.book.added_names(charter), labels)
-    return lambda name: why_unnamed(device.payees.book, name, charter, device.roster, now().wall_ms)
+    _store(added_names(device.board, charter), labels)
+    return lambda name: why_unnamed(PayeeBook(device.board), name, charter, device.roster, now().wall_ms)
 
 
 def _fetch(client: ClientSession) -> Client:
     with client.line() as connection:
         device = connection.client
-        connection.send(device.refresh_payees(now(), os.urandom(32)))
-        connection.wait(lambda: device.payees.is_loaded(device.coordinator), _LOOK_S)
+        connection.wait(lambda: device.has_proposals, _LOOK_S)
     return device
 
 

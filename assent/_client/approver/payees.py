@@ -6,7 +6,6 @@ The device verifies the proposer's signature and every node's report itself.
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Sequence
 
 from assent._client.approver.approver import LOOK_S
@@ -20,7 +19,7 @@ from cluster.admin.pending import PayeeProposed, RemovalProposed
 from cluster.errors import PeerError, StateError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 
@@ -38,7 +37,6 @@ RECEIPT_S = 10.0
 """Seconds to wait for the first node to confirm a proposal or a reply."""
 
 _OTHERS_S = 2.0
-_POLL_S = 0.2
 
 
 def list_payees(connection: PersonConnection) -> list[PayeeProposed]:
@@ -148,25 +146,15 @@ def _fetch(connection: PersonConnection) -> None:
         if not person.has_listed:  # the list brings the wallets, whose names a proposal is shown with
             connection.send(person.look(set(), now(), os.urandom(32)))
             connection.wait(lambda: person.is_loaded, LOOK_S)
-        has_answer |= _refresh(connection, LOOK_S)
+        has_answer |= connection.wait(lambda: person.has_proposals, LOOK_S)
     if not has_answer:
         raise PeerError(connection.silence, code="coordinator-unreachable")
 
 
-def _refresh(connection: PersonConnection, timeout_s: float) -> bool:
-    person = connection.person
-    connection.send(person.refresh_payees(now(), os.urandom(32)))
-    return connection.wait(lambda: person.payees.is_loaded(person.coordinator), timeout_s)
-
-
 def _await_receipts(connection: PersonConnection, dossier: Dossier) -> bool:
     """Wait until every node has confirmed this device's statement, or one has for a while. Return True if any has."""
-    payees, deadline = connection.person.payees, time.monotonic() + RECEIPT_S
-    while len(confirming := payees.confirming(dossier)) < len(connection.person.roster.nodes):
-        if confirming:
-            deadline = min(deadline, time.monotonic() + _OTHERS_S)
-        if time.monotonic() >= deadline:
-            break
-        connection.wait(lambda: False, _POLL_S)
-        _refresh(connection, _OTHERS_S)
-    return bool(confirming)
+    payees, nodes = connection.person.payees, connection.person.roster.nodes
+    if not connection.wait(lambda: bool(payees.confirming(dossier)), RECEIPT_S):
+        return False
+    connection.wait(lambda: len(payees.confirming(dossier)) >= len(nodes), _OTHERS_S)
+    return True

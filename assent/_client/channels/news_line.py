@@ -75,7 +75,7 @@ class NewsLine:
 
     def former_hosts(self) -> set[bytes]:
         """Return the other coordinators that have greeted, if the host has ever changed."""
-        others = self.connection.client.payees.carriers.keys() - {self.host.identity}
+        others = self.connection.client.greeters - {self.host.identity}
         return others if known_change(self.connection, self.wallet) else set()
 
     def send(self, asks: PaymentAsks | FetchInvoice, to: bytes = b"") -> HostCall:

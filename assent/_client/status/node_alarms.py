@@ -20,6 +20,7 @@ _HAPPENED = {
     "chain-stands-still": "has had no new block for hours",
     "oracle-conflict": "has proof that one of its oracles lied",
     "policy-outdated": "was restored with an older policy than it last had, and asks its owner about every payment",
+    "stop-lifted": "obeys a removal or a lower amount that the other nodes have lifted",
     "restart-needed": "could not load the code that a wallet needs, and must be restarted",
 }
 

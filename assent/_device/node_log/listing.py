@@ -51,7 +51,8 @@ _ABOUT_CHANGES = frozenset(
         *("roster", "roster-link", "roster-split", "member-statement", "charter", "wallet", "shares-kept"),
         *("policy", "policy-lists", "change-proposed", "change-lists"),
         *("consent", "change-consented", "change-ended"),
-        *("payee-statement", "payee-timed", "grant", "grant-revoked", "spent-unheard", "spent-refused"),
+        *("statement", "proposal-ended", "payee-statement", "payee-timed"),
+        *("grant", "grant-revoked", "spent-unheard", "spent-refused"),
         *("frozen", "freeze-heard", "thawed", "suspended", "resumed"),
         *("recovered", "node-joined", "seat-taken", "quarantine", "lineage"),
     }

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 
 from msgspec import Struct
@@ -10,23 +11,20 @@ from msgspec import Struct
 from assent._device.node_log.entries import Change, utc_time
 from assent._device.node_log.scratch import Scratch
 from assent._device.node_log.state import NodeState, PastPolicy
-from cluster.protocol.messages.codec import stored_message
+from cluster.protocol.board.statements import parse, statement_id
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changed_parts import ChangedPart
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.payees import (
-    AmountsProposal,
-    PayeeProposal,
-    PayeeRemoval,
-    PayeeReply,
-    PayeeReport,
-    PayeeState,
-)
+from cluster.protocol.messages.payees import PayeeReport, PayeeState, ProposedAmounts, ProposedPayee
 from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeConsented, ChangeEnded, ChangeProposed, ConsentRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
+from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded
 from cluster.protocol.requests.amount_changes import amount_changes
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.payee_proposals import ACTIONS, Action
 from cluster.protocol.requests.payee_words import amount_line
 from cluster.protocol.requests.policy_changes import Terms
 from policy.comparing.edits import edits
@@ -35,6 +33,8 @@ __all__ = ["PolicyChanges"]
 
 MAX_DESTINATIONS = 100
 """The most added or removed destinations that one entry names. A payee file can have 100,000."""
+
+_REPLIES = {StatementKind.CONSENT, StatementKind.LOWERING_CONSENT, StatementKind.CANCELLATION}
 
 
 class _Proposal(Struct):
@@ -74,7 +74,11 @@ class PolicyChanges:
             case ChangeEnded():
                 return self._ended(number, entry.at_ms, entry.change_id, entry.code, entry.by)
             case PayeeStatement():
-                return self._statement(number, entry)
+                return self._old_statement(number, entry)
+            case StatementKept():
+                self._kept(entry)
+            case ProposalEnded():
+                return self._ended(number, entry.at_ms, entry.proposal_id, entry.state, entry.by or NO_ID)
             case PayeeTimed():
                 proposal = self._proposals.get(entry.proposal_id)
                 # A node writes this record directly before the policy that a removal leads to.
@@ -96,38 +100,51 @@ class PolicyChanges:
             proposal.agreed = list(dict.fromkeys([*proposal.agreed, party])) if yes else others
             self._proposals.put(proposal_id, proposal)
 
-    def _statement(self, number: int, entry: PayeeStatement) -> Change | None:
-        message = stored_message(entry.letter)
-        body, sender, wallet_id = message.body, message.header.sender, message.header.wallet_id
-        match body:
-            case PayeeProposal() | PayeeRemoval():
-                verb, kind = (
-                    ("add", "payee-added") if isinstance(body, PayeeProposal) else ("remove", "payee-removed")
-                )
-                what = f"{verb} the payee “{body.name}”" if body.name else f"{verb} a payee"
-                self._proposals.put(
-                    entry.proposal_id, _Proposal(kind, what, wallet_id, [sender], body.addresses)
-                )
-            case AmountsProposal():
-                lines = tuple(map(amount_line, amount_changes(body.parts)))
-                proposal = _Proposal("limits", "change the limits", wallet_id, [sender], lines)
-                self._proposals.put(entry.proposal_id, proposal)
-            case PayeeReply():
-                self._reply(entry.proposal_id, sender, yes=body.yes)
-            case PayeeReport() if sender == self._state.me and body.state != PayeeState.PENDING:
-                return self._ended(number, entry.at_ms, entry.proposal_id, body.state, body.by or NO_ID)
-            case _:
-                pass
+    def _kept(self, entry: StatementKept) -> None:
+        (statement, body), key = parse(entry.signed), statement_id(entry.signed)
+        if statement.kind in _REPLIES:
+            if self._proposals.get(statement.subject) is None:  # its proposal may come later
+                self._proposals.put(statement.subject, _Proposal("", "", NO_ID, []))
+            self._reply(
+                statement.subject, statement.author, yes=statement.kind is not StatementKind.CANCELLATION
+            )
+        elif isinstance(body, ProposedPayee):
+            proposal = _of_payee(ACTIONS[statement.kind], body.addresses, body.name)
+            self._put(key, proposal, statement.wallet_id, statement.author)
+        elif isinstance(body, ProposedAmounts):
+            with suppress(ValueError):  # a node ignores invalid amounts
+                self._put(key, _of_amounts(body.parts), statement.wallet_id, statement.author)
+
+    def _put(self, key: bytes, proposal: _Proposal, wallet_id: bytes, proposer: bytes) -> None:
+        early = self._proposals.get(key)
+        proposal.wallet_id = wallet_id
+        proposal.agreed = list(dict.fromkeys([proposer, *(early.agreed if early else ())]))
+        self._proposals.put(key, proposal)
+
+    def _old_statement(self, number: int, entry: PayeeStatement) -> Change | None:
+        from assent_migrations.payees import read_statement
+
+        author, said = read_statement(entry)
+        if isinstance(said, bool):
+            self._reply(entry.proposal_id, author, yes=said)
+        elif not isinstance(said, PayeeReport):
+            proposal = (
+                _of_amounts(said.parts) if said.parts else _of_payee(said.kind, said.addresses, said.name)
+            )
+            self._put(said.id, proposal, said.wallet_id, author)
+        elif author == self._state.me:
+            return self._ended(number, entry.at_ms, entry.proposal_id, said.state, said.by or NO_ID)
         return None
 
     def _ended(self, number: int, at_ms: int, proposal_id: bytes, end: str, by: bytes) -> Change | None:
         proposal = self._proposals.get(proposal_id)
-        if proposal is None:  # a change of another node's policy
+        if proposal is None or not proposal.kind:  # a change of another node's policy
             return None
         is_in_force = end == PayeeState.IN_FORCE
         if is_in_force and proposal.kind != "payee-removed":
             self._cause = at_ms, proposal_id
         words = "was undone" if end == PayeeState.REMOVED else f"was {end.replace('-', ' ')}"
+        words = "was ended by the upgrade" if end == PayeeState.UPGRADED else words
         if by != NO_ID and end == PayeeState.CANCELLED:
             words += f" by {self._state.roster.name_of(by)}"
         return Change(
@@ -161,6 +178,15 @@ class PolicyChanges:
             id=proposal_id.hex() or None,
             policy=new.used,
         )
+
+
+def _of_payee(action: Action, addresses: tuple[str, ...], name: str) -> _Proposal:
+    verb, kind = ("add", "payee-added") if action is Action.ADD else ("remove", "payee-removed")
+    return _Proposal(kind, f"{verb} the payee “{name}”" if name else f"{verb} a payee", NO_ID, [], addresses)
+
+
+def _of_amounts(parts: Sequence[ChangedPart]) -> _Proposal:
+    return _Proposal("limits", "change the limits", NO_ID, [], tuple(map(amount_line, amount_changes(parts))))
 
 
 def _differences(old: PastPolicy | None, new: PastPolicy) -> Iterator[str]:

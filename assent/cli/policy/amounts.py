@@ -7,6 +7,7 @@ import click
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.entry_rows import lacking_at
 from assent.cli.owner import confirm, owner_signer
+from assent.cli.policy.past_stops import past_stops
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.limit_replies import AmountsShown
@@ -28,9 +29,9 @@ def policy_amounts(call: Call, *, pairs: tuple[str, ...], wallet: str, yes: bool
 
     Run the command once, on a node. The others consent with `assent approve`, or on the phone.
 
-    A node takes the proposal only if its policy has the same old tiers, and only after its own consents and cooldown.
-    Its owner must consent too, unless the policy has `change.amounts`. Where that owner consents, lower amounts apply
-    at once. For any other change, use `assent policy set`.
+    A node takes the proposal after its own consents and cooldown. Lower amounts of tiers that approve without asking
+    need no cooldown. The node's owner must consent too, unless the policy has `change.amounts`. Where that owner
+    consents, any tightening applies at once. For any other change, use `assent policy set`.
 
     \b
     Examples:
@@ -52,7 +53,12 @@ def policy_amounts(call: Call, *, pairs: tuple[str, ...], wallet: str, yes: bool
     for warning in amounts.warnings:
         output.talk(output.styled(warning, Level.WARNING))
     confirm(call, "Propose this to all nodes? That is also your consent.", "not proposed", skip=yes)
-    proposal = with_receipts(node, node.propose_amounts(amounts, owner_signer(call, node), wallet=wallet))
+    signer = owner_signer(call, node)
+    proposal = past_stops(
+        call,
+        lambda: with_receipts(node, node.propose_amounts(amounts, signer, wallet=wallet)),
+        skip_prompt=yes,
+    )
     output.talk("\n".join(map(one_line, proposal.standing)))
     if any(it.state in {"pending", "unknown"} for it in proposal.nodes) or proposal.state != "in-force":
         output.give(proposal, proposal.id)

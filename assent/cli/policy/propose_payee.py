@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from assent._client.approver.payees import propose_payee
 from assent._device.policies.allow_payee import Payee, PayeeAllowed
 from assent._device.policies.propose_payee import proposal_waits, propose_at_node
@@ -9,6 +11,7 @@ from assent.cli.call import Call
 from assent.cli.entry_rows import lacking_at
 from assent.cli.owner import confirm, owner_signer
 from assent.cli.people import as_person
+from assent.cli.policy.past_stops import past_stops
 from assent.events import Level
 from assent.node import Node
 
@@ -22,9 +25,11 @@ def propose_to_all(call: Call, payee: Payee, wallet: str, node: Node | None, *, 
     confirm(call, "Propose it to all nodes? That is also your consent.", "not proposed", skip=skip_prompt)
     if node is None:
         with as_person(call) as (connection, _):
-            proposal = propose_payee(connection, [payee.address], payee.note, wallet=wallet)
+            propose = partial(propose_payee, connection, [payee.address], payee.note, wallet=wallet)
+            proposal = past_stops(call, propose, skip_prompt=skip_prompt)
     else:
-        proposal = propose_at_node(node, payee, wallet, owner_signer(call, node))
+        propose = partial(propose_at_node, node, payee, wallet, owner_signer(call, node))
+        proposal = past_stops(call, propose, skip_prompt=skip_prompt)
     call.output.talk("\n".join(proposal.lines))
     result = PayeeAllowed(payee.typed, proposal.state == "in-force", None, [], proposal)
     if not result.in_force:

@@ -9,11 +9,11 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
+from cluster.features.audit.payees import with_amounts
 from cluster.features.audit.record_logs import Entry
 from cluster.features.audit.recoveries import OF_A_RUN
 from cluster.features.audit.run import Run
 from cluster.features.audit.standing import Standing
-from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.carried_edits import with_edits
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.payees import with_payee
@@ -21,13 +21,13 @@ from cluster.protocol.board.statements import check_signed, parse
 from cluster.protocol.inputs.proposed_payees import list_item
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, decode
-from cluster.protocol.messages.payees import AmountsProposal, PayeeProposal
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeListsProposed, ChangeProposed, ConsentRecord
 from cluster.protocol.records.journal import PolicyListsRecord, PolicyRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.carried_changes import carried
-from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_dossier import Dossier
+from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.requests.policy_changes import Terms, missing_consents, rule_of
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
@@ -178,15 +178,14 @@ class Loosenings:
 def _with_proposal(record: PolicyRecord, profile: Profile, applied: Dossier | None) -> Profile:
     """Return a policy with a proposal's payee or amounts, or unchanged if they do not fit it."""
     text, base = record.text, record.base
+    if applied is None or applied.kind is Action.REMOVE:
+        return profile
     try:
-        match None if applied is None else applied.proposal:
-            case AmountsProposal(parts=parts):
-                text, base = with_parts(text, base, parts)
-            case PayeeProposal(addresses=addresses):
-                text = _with_payees(text, profile, addresses)
-                base = base if profile.base is None else _with_payees(base, profile.base, addresses)
-            case _:
-                return profile
+        if applied.kind is Action.AMOUNTS:
+            text, base = with_amounts(applied, record)
+        else:
+            text = _with_payees(text, profile, applied.addresses)
+            base = base if profile.base is None else _with_payees(base, profile.base, applied.addresses)
         return profile_of_texts(text, base, record.payees if isinstance(record, PolicyListsRecord) else ())
     except ValueError:
         return profile

@@ -59,10 +59,10 @@ def _check_node(run: Run, identity: bytes, result: Result) -> None:
     inherited, decided, taken_back = set[bytes](), set[bytes](), set[bytes]()
     for chain in run.chains_of(identity):
         known = _Known(run, identity)
-        steps, payees, policies = Steps(), AddedPayees(identity), Loosenings(run, known)
+        steps, payees, policies = Steps(), AddedPayees(identity, known.roster_store), Loosenings(run, known)
         for entry in chain.entries:
             fault = policies.fault(entry, payees.applied)
-            fault = payees.fault(entry, known.roster_store.roster, known.suspended) or fault
+            fault = payees.fault(entry, known.suspended) or fault
             if fault := steps.fault(entry, known.roster_store) or _fault(run, entry, known) or fault:
                 request_id = entry.body.request_id if isinstance(entry.body, SignedRecord) else b""
                 result.findings.append(Finding(chain.name, chain.file, fault, entry.height, request_id))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import lru_cache
 
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.policy_parts import Part, changed_parts, parts_of
@@ -14,7 +15,7 @@ from cluster.protocol.messages.changed_parts import ChangedPart
 from cluster.protocol.requests.amount_changes import PartsDiffer, check_parts
 from cluster.protocol.requests.part_amounts import UNLIMITED, unit_at
 
-__all__ = ["PartsDiffer", "parts_between", "with_figures", "with_parts"]
+__all__ = ["PartsDiffer", "own_parts", "parts_between", "with_figures", "with_parts"]
 
 _TESTS = re.compile(r"^(?:\r?\n)*(?:#.*\n)*tests:.*\n?(?:(?:\r?\n|#.*\n)*[ -].*\n?)*", re.MULTILINE)
 _NOT_ONLY_AMOUNTS = "the policies differ in more than amounts; use `assent policy set` on each node"
@@ -46,6 +47,17 @@ def with_parts(text: str, base: str, parts: Sequence[ChangedPart]) -> tuple[str,
     if parts_of(new_text, new_base) != expected or not is_rest_equal:
         raise ValueError("cannot change the amounts because of the policy's layout; edit the file by hand")
     return new_text, new_base
+
+
+def own_parts(text: str, base: str, parts: Sequence[ChangedPart]) -> list[ChangedPart]:
+    """Return a policy's own parts of the same names as `parts`, with their new amounts wherever it has those paths."""
+    new = {part.tier: {row.path: row.new for row in part.rows if row.new} for part in parts}
+    return list(dict.fromkeys(own.changed(new[own.tier]) for own in _parts_of(text, base) if own.tier in new))
+
+
+@lru_cache(maxsize=4)
+def _parts_of(text: str, base: str) -> tuple[Part, ...]:
+    return tuple(parts_of(text, base))
 
 
 def parts_between(old_text: str, old_base: str, new_text: str, new_base: str) -> tuple[ChangedPart, ...]:

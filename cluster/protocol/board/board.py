@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from itertools import takewhile
 from typing import Protocol
 
 from msgspec import Struct
@@ -88,6 +89,11 @@ class Board:
     def on(self, kind: StatementKind, subject: bytes) -> list[Kept]:
         """Return the statements of a kind on a subject."""
         return self._listed(("on", kind, subject))
+
+    def since(self, number: int) -> list[Kept]:
+        """Return the statements that were stored after the one with this `number`."""
+        newer = takewhile(lambda kept: kept.number > number, reversed(self._by_id.values()))
+        return list(newer)[::-1]
 
     def naming(self, key: bytes) -> list[Kept]:
         """Return the statements that come `after` the one with this id."""

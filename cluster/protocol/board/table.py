@@ -10,6 +10,7 @@ from msgspec import Struct
 from cluster.protocol.messages.board import NoBody, StatementKind
 from cluster.protocol.messages.closing import Refusal, Refused
 from cluster.protocol.messages.holds import HoldBody
+from cluster.protocol.messages.payees import PayeeName, PayeeReport, ProposedAmounts, ProposedPayee
 from cluster.protocol.messages.policies import CHANGE_LIFE_MS, PolicyChange, PolicyEnded
 from cluster.protocol.messages.rejections import Rejected
 
@@ -79,17 +80,18 @@ RULES: dict[StatementKind, Rule] = {
     StatementKind.CANCELLATION: Rule(
         Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 1024, 60 * DAY_MS, 16_384
     ),
-    StatementKind.REPORT: Rule(Sort.FACT, NoBody, NODES, NODES | PEOPLE, 8 * 1024, follows_subject=True),
+    StatementKind.REPORT: Rule(Sort.FACT, PayeeReport, NODES, NODES | PEOPLE, 8 * 1024, follows_subject=True),
     # Payees and amounts.
     StatementKind.PAYEE_PROPOSAL: Rule(
-        Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 20 * 1024, 60 * DAY_MS
+        Sort.PERMIT, ProposedPayee, NODES | PEOPLE, NODES | PEOPLE, 80 * 1024, 60 * DAY_MS, 256
     ),
     StatementKind.AMOUNTS_PROPOSAL: Rule(
-        Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 40 * 1024, 60 * DAY_MS
+        Sort.PERMIT, ProposedAmounts, NODES | PEOPLE, NODES | PEOPLE, 96 * 1024, 60 * DAY_MS, 256
     ),
-    StatementKind.REMOVAL: Rule(Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 3 * 1024),
-    StatementKind.LOWERING: Rule(Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 2 * 1024),
+    StatementKind.REMOVAL: Rule(Sort.STOP, ProposedPayee, NODES | PEOPLE, NODES | PEOPLE, 3 * 1024),
+    StatementKind.LOWERING: Rule(Sort.STOP, ProposedAmounts, NODES | PEOPLE, NODES | PEOPLE, 20 * 1024),
     StatementKind.LOWERING_CONSENT: Rule(Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 1024),
+    StatementKind.PAYEE_NAME: Rule(Sort.FACT, PayeeName, NODES, NODES | PEOPLE | CLIENTS, 3 * 1024),
     # Approvers' rejections.
     StatementKind.REJECTION: Rule(Sort.STOP, Rejected, PEOPLE, NODES, 6 * 1024, 7 * DAY_MS),
     # Owners' decisions.

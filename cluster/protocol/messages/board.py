@@ -46,6 +46,7 @@ class StatementKind(StrEnum):
     REMOVAL = "removal"
     LOWERING = "lowering"
     LOWERING_CONSENT = "lowering-consent"
+    PAYEE_NAME = "payee-name"
 
     REJECTION = "rejection"
 

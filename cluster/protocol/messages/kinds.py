@@ -80,14 +80,6 @@ from cluster.protocol.messages.oracles import (
     CoinsQuery,
     OracleOffer,
 )
-from cluster.protocol.messages.payees import (
-    AmountsProposal,
-    PayeeProposal,
-    PayeeRemoval,
-    PayeeReply,
-    PayeeReport,
-    Payees,
-)
 from cluster.protocol.messages.people import (
     ApproverReply,
     OpenList,
@@ -127,6 +119,13 @@ from cluster.protocol.messages.signing import (
     Withdraw,
 )
 from cluster.protocol.messages.status import NodeStatus, Status, StatusQuery
+from cluster.protocol.messages.stored_payees import (
+    StoredAddition,
+    StoredAmounts,
+    StoredRemoval,
+    StoredReply,
+    StoredReport,
+)
 from cluster.protocol.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
 from cluster.protocol.messages.tags import EarlierRequest
 from cluster.protocol.messages.types import (
@@ -271,7 +270,6 @@ class Kind(IntEnum):
     PAYEE_PROPOSAL = 140
     PAYEE_REPLY = 141
     PAYEE_REPORT = 142
-    PAYEES = 143
     PAYEE_REMOVAL = 144
     AMOUNTS_PROPOSAL = 145
     MEMBERS = 200
@@ -323,7 +321,7 @@ Body = (
     | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown
     | PolicyChange | PolicyConsent | PolicyEnded
     | PolicyQuery | PolicyAnswer | PolicyQueryRelay
-    | PayeeProposal | PayeeReply | PayeeReport | Payees | PayeeRemoval | AmountsProposal
+    | StoredAddition | StoredReply | StoredReport | StoredRemoval | StoredAmounts
     | ClockAsk | ClockReply | ClockRelay
     | FreezeRequest | FreezeReceipt | FreezeRelay | RunningFreezes
     | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldReply | HeldParts | HeldFinal
@@ -522,14 +520,11 @@ KINDS: dict[Kind, KindRule] = {
     Kind.POLICY_QUERY_RELAY: _rule(
         PolicyQueryRelay, 515 * 1024, "coordinator", "nothing", "as the inner message"
     ),
-    Kind.PAYEE_PROPOSAL: _rule(PayeeProposal, 2 * 1024, "", "the proposal", "is ignored"),
-    Kind.PAYEE_REMOVAL: _rule(PayeeRemoval, 3 * 1024, "", "the removal", "is ignored"),
-    Kind.AMOUNTS_PROPOSAL: _rule(AmountsProposal, 20 * 1024, "", "the proposal", "is ignored"),
-    Kind.PAYEE_REPLY: _rule(PayeeReply, 1024, "", "the reply", "is ignored"),
-    Kind.PAYEE_REPORT: _rule(PayeeReport, 8 * 1024, "", "the end of the proposal", "replaces the older one"),
-    Kind.PAYEES: _rule(
-        Payees, _LARGE, "node coordinator client person", "every statement but receipts", "is ignored"
-    ),
+    Kind.PAYEE_PROPOSAL: _rule(StoredAddition, 2 * 1024, "", "only in old records", "is ignored"),
+    Kind.PAYEE_REMOVAL: _rule(StoredRemoval, 3 * 1024, "", "only in old records", "is ignored"),
+    Kind.AMOUNTS_PROPOSAL: _rule(StoredAmounts, 20 * 1024, "", "only in old records", "is ignored"),
+    Kind.PAYEE_REPLY: _rule(StoredReply, 1024, "", "only in old records", "is ignored"),
+    Kind.PAYEE_REPORT: _rule(StoredReport, 8 * 1024, "", "only in old records", "is ignored"),
     Kind.PERSON_SAYS: _rule(ApproverReply, 1024, "person", "the reply", "the stored state of that request"),
     Kind.PERSON_RELAY: _rule(
         PersonRelay, 2 * 1024, "coordinator", "the approver's reply", "the stored receipt"

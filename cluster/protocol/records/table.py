@@ -120,7 +120,7 @@ from cluster.protocol.records.offline import (
     StatementsWanted,
 )
 from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
-from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
+from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
 from cluster.protocol.records.precedents import (
     ApprovalRecord,
     KeptReplyRecord,
@@ -166,6 +166,8 @@ KINDS: dict[str, type[Body]] = {
     "change-read": ChangeHeard,
     "payee-statement": PayeeStatement,
     "payee-timed": PayeeTimed,
+    "proposal-ended": ProposalEnded,
+    "stops-lifted": StopsLifted,
     "boot": BootRecord,
     "clock": ClockRecord,
     "hour": HourRecord,

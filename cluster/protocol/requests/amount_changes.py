@@ -16,8 +16,11 @@ __all__ = [
     "PartsDiffer",
     "WalletShape",
     "amount_changes",
+    "amount_key",
+    "amount_keys",
     "amount_warnings",
     "check_parts",
+    "is_lowering",
     "value_of",
 ]
 
@@ -64,6 +67,33 @@ def amount_changes(parts: Sequence[ChangedPart], shape: WalletShape | None = Non
 def amount_warnings(parts: Sequence[ChangedPart], shape: WalletShape | None = None) -> list[str]:
     """Return a line for each changed tier whose largest payment is more than its total over time allows."""
     return [warning for part in parts for warning in _warnings(part, shape)]
+
+
+def amount_key(tier: str, path: str) -> str:
+    """Return the key by which a lowering and a raise mean the same amount."""
+    return f"{tier}/{path}"
+
+
+def amount_keys(parts: Sequence[ChangedPart]) -> frozenset[str]:
+    """Return the keys of the amounts that change."""
+    return frozenset(amount_key(part.tier, row.path) for part in parts for row in part.rows if row.new)
+
+
+def is_lowering(parts: Sequence[ChangedPart]) -> bool:
+    """Return True if checked parts only lower what tiers approve without asking.
+
+    A payment above such an amount goes to a later tier. One above a `limits` is refused, whoever approves it.
+    """
+    for part in parts:
+        if not any((row.path, row.old) == ("then", "approve") for row in part.rows):
+            return False
+        for row in (row for row in part.rows if row.new):
+            is_cap = row.path.startswith("when.") and (
+                row.path.endswith("_up_to") or ".velocity." in row.path
+            )
+            if not is_cap or int(row.new) > int(row.old):
+                return False
+    return True
 
 
 def value_of(amount: PartAmount, text: str) -> int | None:

@@ -1,30 +1,18 @@
-"""Rules for a proposal to all nodes: its id and limits, and the consents that a node's policy demands for it."""
+"""Rules for a proposal to all nodes: its limits, and the consents that a node's policy demands for it."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from enum import StrEnum
 
-from msgspec.structs import replace
+from msgspec import Struct
 
 from cluster.protocol.inputs.proposed_payees import check_address, check_name, is_descriptor
-from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.payees import (
-    MAX_PARTIES,
-    SUSPENDED_BYTES,
-    AmountsProposal,
-    Demand,
-    PayeeProposal,
-    PayeeRemoval,
-    PayeeReport,
-    Proposal,
-)
-from cluster.protocol.records.payees import LIFE_MS
-from cluster.protocol.requests.amount_changes import check_parts
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.payees import Demand, PayeeReport, ProposedAmounts, ProposedPayee
+from cluster.protocol.requests.amount_changes import check_parts, is_lowering
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.roster.roster import Roster
-from curve import tagged_hash
 from policy.profile.change_rule import ChangeRule
 from policy.profile.values import People
 from taproot import Network
@@ -39,10 +27,13 @@ MAX_REMOVED_A_DAY = 8
 """The most payees that one party alone removes at a node within 24 hours."""
 
 NEEDS_PARTY = "needs-party"
-"""The code of a receipt if a removal waits for the node's owner, or for a party that may cancel changes there."""
+"""The code of a report if a removal waits for the node's owner, or for a party that may cancel changes there."""
 
 DISALLOWED = "disallowed"
 """The code of a report if a removal has ended an addition."""
+
+NO_PROPOSER = "proposer"
+"""The code of a report if the proposer is suspended, or no longer a member."""
 
 UNCHANGED = "unchanged"
 """The code of a report if the node's policy already lacked the removed payee, or had the new amounts."""
@@ -56,41 +47,22 @@ class Action(StrEnum):
     AMOUNTS = "amounts"
 
 
-_FORMS: dict[type[Proposal], tuple[Action, Kind, str]] = {
-    PayeeProposal: (Action.ADD, Kind.PAYEE_PROPOSAL, "assent/policy/payee"),
-    PayeeRemoval: (Action.REMOVE, Kind.PAYEE_REMOVAL, "assent/policy/payee-removal"),
-    AmountsProposal: (Action.AMOUNTS, Kind.AMOUNTS_PROPOSAL, "assent/policy/amounts"),
+ACTIONS = {
+    StatementKind.PAYEE_PROPOSAL: Action.ADD,
+    StatementKind.REMOVAL: Action.REMOVE,
+    StatementKind.AMOUNTS_PROPOSAL: Action.AMOUNTS,
+    StatementKind.LOWERING: Action.AMOUNTS,
 }
 
-PROPOSAL_KINDS = tuple(kind for _, kind, _ in _FORMS.values())
 
-
-def action_of(proposal: Proposal) -> Action:
-    """Return what a proposal does."""
-    return _FORMS[type(proposal)][0]
-
-
-def message_kind(proposal: Proposal) -> Kind:
-    """Return the kind of the message that carries a proposal."""
-    return _FORMS[type(proposal)][1]
-
-
-def proposal_id(cluster_id: bytes, wallet_id: bytes, proposer: bytes, proposal: Proposal) -> bytes:
-    """Return the id (32 bytes) that replies sign. It covers every field of the proposal."""
-    return tagged_hash(_FORMS[type(proposal)][2], cluster_id, wallet_id, proposer, encode(proposal))
-
-
-def check_proposal(proposal: Proposal, network: str, wall_ms: int) -> None:
-    """Raise ValueError if a proposal's name, addresses, amounts or dates are invalid. It may have expired."""
-    # A date in the future would outlast a node's recovery, after which only newer proposals count.
-    if (
-        proposal.made_at_ms > wall_ms + AHEAD_MS
-        or not 0 < proposal.expires_at_ms - proposal.made_at_ms <= LIFE_MS
-    ):
-        raise ValueError("the proposal is dated in the future, or lasts more than 30 days; check the clock")
-    if isinstance(proposal, AmountsProposal):
+def check_proposal(kind: StatementKind, proposal: Struct, network: str) -> None:
+    """Raise ValueError if a proposal's name, addresses or amounts are invalid."""
+    if isinstance(proposal, ProposedAmounts):
         check_parts(proposal.parts)
+        if kind is StatementKind.LOWERING and not is_lowering(proposal.parts):
+            raise ValueError("a lowering may only lower the amounts that a tier approves without asking")
         return
+    assert isinstance(proposal, ProposedPayee)
     if len(proposal.addresses) > 1 and any(map(is_descriptor, proposal.addresses)):
         raise ValueError("propose a descriptor by itself")  # each is slow to read
     check_name(proposal.name)
@@ -116,7 +88,7 @@ def needs_owner(rule: ChangeRule, roster: Roster, agreed: Collection[bytes]) -> 
 
 
 def rule_in(report: PayeeReport, *, only_lacking: bool = False) -> ChangeRule:
-    """Return who may reply according to a node's receipt, or only whose consent is lacking, for `may_send`."""
+    """Return who may reply according to a node's report, or only whose consent is lacking, for `may_send`."""
     demands = [demand for demand in report.demands if demand.lacking or not only_lacking]
     people = People(tuple((demand.role, demand.lacking) for demand in demands if not demand.of_nodes))
     return ChangeRule(
@@ -124,12 +96,6 @@ def rule_in(report: PayeeReport, *, only_lacking: bool = False) -> ChangeRule:
     )
 
 
-def with_uncounted(report: PayeeReport, suspended: Collection[bytes]) -> PayeeReport:
-    """Return a receipt that also names the suspended parties, so that no screen asks for their consent."""
-    marks = sorted(who[:SUSPENDED_BYTES] for who in suspended)
-    return replace(report, consents=(*report.consents, *marks)[:MAX_PARTIES])
-
-
-def counts_at(report: PayeeReport, who: bytes) -> bool:
-    """Return False if the node that signed a receipt has suspended a party."""
-    return who[:SUSPENDED_BYTES] not in report.consents
+def lacks_consents(report: PayeeReport) -> bool:
+    """Return True if a node reports that somebody must still consent."""
+    return report.needs_owner or any(demand.lacking for demand in report.demands)

@@ -5,18 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor
-from cluster.protocol.messages.payees import AmountsProposal, Demand, PayeeReport, PayeeState
+from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.amount_changes import AmountChange, WalletShape, amount_changes
 from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_book import Dossier, PayeeBook
+from cluster.protocol.requests.payee_book import PayeeBook
+from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_proposals import (
     DISALLOWED,
     MAX_REMOVED_A_DAY,
     NEEDS_PARTY,
+    NO_PROPOSER,
     UNCHANGED,
     Action,
-    counts_at,
     rule_in,
 )
 from cluster.protocol.requests.precedents import labelled
@@ -26,19 +27,25 @@ from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.wording import utc_date
 
 OWN_CHANGE = "own-change"
-"""The code of a receipt if the proposal waits for the end of the owner's own policy change."""
+"""The code of a report if the proposal waits for the end of the owner's own policy change."""
 
 CUT_OFF = "cut-off"
-"""The code of a receipt if the cooldown runs once more, because the node reaches no coordinator."""
+"""The code of a report if the cooldown runs once more, because the node reaches no coordinator."""
 
 ASKS_LATER, LAST_APPROVAL = "asks-later", "last-approval"
 """The codes of a phone or air-gapped signer that will ask its owner after the cooldown, and that does so now."""
 
 STARTS_WAIT = "starts-wait"
-"""The code of a receipt if an addition's cooldown begins only with the consent of the node's owner."""
+"""The code of a report if an addition's cooldown begins only with the consent of the node's owner."""
 
 AT_ONCE, AFTER_EARLIER = "at-once", "after-earlier"
 """The codes for amounts that only tighten, so that the owner may apply them now, and that follow earlier ones."""
+
+ON_CONSENT, OTHER_AMOUNTS = "on-consent", "other-amounts"
+"""The codes for a lowering that lacks only consents, and for amounts that differ here, so that the owner decides."""
+
+PARTLY = "partly"
+"""The code of a report if the node's tier lacks one of a lowering's amounts, and it has taken the others."""
 
 OWNER_ONLY, LOOSENS = "owner-only", "loosens"
 """The codes for a removal that waits for the owner: from another list than `change.payees`, or one that loosens."""
@@ -51,11 +58,18 @@ ASKS_NOW = frozenset({LAST_APPROVAL, STARTS_WAIT, AT_ONCE, NEEDS_PARTY, OWNER_ON
 
 _TITLES = {Action.ADD: "the payee", Action.REMOVE: "the removal", Action.AMOUNTS: "the change of amounts"}
 
+_UNDONE = {
+    Action.ADD: "removed from its policy since",
+    Action.REMOVE: "added to its policy again since",
+    Action.AMOUNTS: "raised again since",
+}
+
+_AWAITS_CONSENTS = "NOT LOWERED yet; it must be online to receive the latest consents"
+
 _REMOVAL_WAITS = {
     OWNER_ONLY: "its owner must approve that there, since the payee is not in the list of `change.payees`",
     LOOSENS: "its owner must approve that there, and it then waits as a looser policy, since other rules use the list",
     AWAITS_POLICY: "it has no policy yet",
-    CATCHING_UP: "it must first learn from a coordinator whether the payee was added again",
 }
 
 REASONS = {
@@ -67,7 +81,8 @@ REASONS = {
     "no-channels": "only channels pay offers, and this policy has none; name the channel wallet with --wallet",
     "long-cooldown": "its cooldown would end after the proposal expires",
     "before-recovery": "it was restored or joined after the proposal; propose it again",
-    "proposer": "the proposer is suspended or no longer a member",
+    NO_PROPOSER: "the proposer is suspended or no longer a member",
+    "wrong-date": "it is dated in the future; check the proposer's clock, and propose it again",
     "crowded": "too many of the proposer's proposals wait for consents; propose it again later",
     "name-taken": "another payee has this name",
     "policy-full": (
@@ -77,7 +92,7 @@ REASONS = {
     "tightened": "its owner has tightened its policy since",
     "differs": "its tier is not the one that the proposal changes; its owner can run `assent policy amounts` there",
     "invalid": "its policy would be invalid with these amounts",
-    "overtaken": "a later proposal has changed the same amounts",
+    "overtaken": "it does not follow another change of the same amounts; propose it again",
     "became-change": "that loosens its policy; it now waits there as a change of its owner",
     "cannot-edit": (
         "a descriptor, a tier itself or the rescue's list names the address; remove the whole descriptor, "
@@ -93,9 +108,9 @@ def title(kind: Action, proposal_id: str) -> str:
 
 def amounts_shown(dossier: Dossier, wallets: Iterable[Wallet] = ()) -> list[AmountChange]:
     """Return every difference of a proposal of amounts. Budgets are each node's part if the `wallets` are alike."""
-    if not isinstance(dossier.proposal, AmountsProposal):
+    if dossier.kind is not Action.AMOUNTS:
         return []
-    return amount_changes(dossier.proposal.parts, shape_of(dossier.wallet_id, wallets))
+    return amount_changes(dossier.parts, shape_of(dossier.wallet_id, wallets))
 
 
 def shape_of(wallet_id: bytes, wallets: Iterable[Wallet]) -> WalletShape | None:
@@ -126,27 +141,30 @@ def missing_at(dossier: Dossier, node: bytes, roster: Roster) -> list[str]:
         names = [
             it.name if roster.person(it.identity) else f"the owner of {it.name}"
             for it in parties
-            if counts_at(report, it.identity) and may_send(rule_in(report), roster, it.identity, yes=False)
+            if dossier.counts_at(node, it.identity)
+            and may_send(rule_in(report), roster, it.identity, yes=False)
         ]
         return [_listed(names, "or") or f"the owner of {roster.name_of(node)}"]
     missing = [
-        _who(demand, dossier, report, roster)
-        for demand in dossier.expected(report, roster).demands
+        _who(demand, dossier, node, roster)
+        for demand in dossier.expected(node, roster).demands
         if demand.lacking
     ]
     needs_owner_now = report.needs_owner and report.why != ASKS_LATER
     return list(dict.fromkeys(missing + [f"the owner of {roster.name_of(node)}"] * needs_owner_now))
 
 
-def _who(demand: Demand, dossier: Dossier, report: PayeeReport, roster: Roster) -> str:
+def _who(demand: Demand, dossier: Dossier, node: bytes, roster: Roster) -> str:
     if demand.of_nodes:
-        names = [it.name for it in roster.nodes if it.role == demand.role and counts_at(report, it.identity)]
+        names = [
+            it.name for it in roster.nodes if it.role == demand.role and dossier.counts_at(node, it.identity)
+        ]
         return f"the owner of {_listed(names, 'or') or 'a node of role ' + demand.role}"
     people = (it for it in roster.people if it.identity not in dossier.replies)
-    names = [it.name for it in people if demand.role in it.roles and counts_at(report, it.identity)]
+    names = [it.name for it in people if demand.role in it.roles and dossier.counts_at(node, it.identity)]
     if len(names) < demand.lacking:
         holders = (it.identity for it in roster.people if demand.role in it.roles)
-        note = "" if all(counts_at(report, it) for it in holders) else " (too many are suspended)"
+        note = "" if all(dossier.counts_at(node, it) for it in holders) else " (too many are suspended)"
         return f"{demand.lacking} more of role {demand.role}{note}"
     if demand.lacking in {1, len(names)}:
         return _listed(names, "or" if demand.lacking == 1 else "and")
@@ -191,41 +209,53 @@ def describe_standing(
         lines += [f"{verb}: {_listed(names)}"] if names else []
     lines += node_lines(dossier, roster, wall_ms, date)
     is_lower = dossier.kind is Action.AMOUNTS and not any(it.is_raised for it in amounts_shown(dossier))
-    if is_lower and any(report.why == "none" for report in dossier.receipts()):
+    if is_lower and any(report.why in {"none", ON_CONSENT} for report in dossier.waiting().values()):
         lines.append(
             "a node's owner who approves it there need not wait, if it only tightens that node's policy"
         )
-    if dossier.state(wall_ms) == PayeeState.PENDING and dossier.kind is not Action.REMOVE:
-        lines.append(
-            f"it expires on {date(dossier.proposal.expires_at_ms)} wherever it is not in force by then"
-        )
+    if dossier.state(wall_ms) == PayeeState.PENDING and not dossier.is_stop:
+        lines.append(f"it expires on {date(dossier.expires_at_ms)} wherever it is not in force by then")
     return lines
 
 
 def _party(dossier: Dossier, who: bytes, roster: Roster) -> str:
     """Name a party that has replied, with the nodes at which that does not count."""
-    nodes = [it for it in dossier.nodes_in(PayeeState.PENDING) if not counts_at(dossier.reports[it], who)]
+    nodes = [it for it in dossier.nodes_in(PayeeState.PENDING) if not dossier.counts_at(it, who)]
     note = f" (suspended at {_listed(sorted(map(roster.name_of, nodes)))})" if nodes else ""
     return roster.name_of(who) + note
 
 
 def tiers_of(dossier: Dossier) -> list[str]:
     """Return the tiers under which the nodes would pay a proposed payee."""
-    return sorted({tier for report in dossier.receipts() for tier in report.tiers})
+    return sorted({tier for report in dossier.waiting().values() for tier in report.tiers})
 
 
-def removed_before(
-    dossier: Dossier, book: PayeeBook, roster: Roster, date: Callable[[int], str]
-) -> list[str]:
-    """Warn those who are asked to add a payee that it was removed earlier."""
-    removals = book.about(dossier.addresses, Action.REMOVE) if dossier.kind is Action.ADD else []
-    return [
-        labelled(
-            "removed", f"{roster.name_of(it.proposer)} removed this payee on {date(it.proposal.made_at_ms)}"
-        )
-        for it in removals
-        if not it.ends(dossier)
-    ][-1:]
+def stopped_before(dossier: Dossier, book: PayeeBook, date: Callable[[int], str]) -> list[str]:
+    """Warn those who are asked for a permit of the latest removal or lowering that it would undo."""
+    stops = (
+        stop
+        for stop in book.stops_on(dossier)
+        if (stop.id in dossier.after or stop.statement is None)
+        and stop.state(dossier.made_at_ms) not in {PayeeState.REMOVED, PayeeState.CANCELLED}
+    )
+    return [_stop_line(stop, book.board.roster(), date) for stop in list(stops)[-1:]]
+
+
+def unnamed_lines(dossier: Dossier, book: PayeeBook, date: Callable[[int], str]) -> list[str]:
+    """Describe the latest stops that nodes have missed in a permit."""
+    ids = {key for report in dossier.reports.values() for key in report.unnamed}
+    known = [stop for stop in book.stops_on(dossier) if stop.id in ids]
+    lines = [_stop_line(stop, book.board.roster(), date) for stop in known[-3:]]
+    if len(known) < len(ids):
+        lines.append("a node has a removal or a lowering that this device has not received")
+    return lines
+
+
+def _stop_line(stop: Dossier, roster: Roster, date: Callable[[int], str]) -> str:
+    who, when = roster.name_of(stop.proposer), date(stop.made_at_ms)
+    if stop.kind is Action.REMOVE:
+        return labelled("removed", f"{who} removed this payee on {when}")
+    return f"{who} proposed to lower {_listed([change.name for change in amounts_shown(stop)])} on {when}"
 
 
 def node_lines(dossier: Dossier, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> Iterator[str]:
@@ -247,17 +277,19 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date:
         return _end(dossier.kind, report, roster)
     if dossier.kind is Action.REMOVE:
         return _removal_waiting(dossier, node, roster, date)
-    if dossier.proposal.expires_at_ms <= wall_ms:
-        return f"expired on {date(dossier.proposal.expires_at_ms)}"
+    if dossier.has_expired(wall_ms):
+        return f"expired on {date(dossier.expires_at_ms)}"
     if report is None and dossier.state(wall_ms) == PayeeState.CANCELLED:
         return "not received"
+    if report is None and dossier.is_lowering:
+        return "NOT CONFIRMED; it gets the lower amounts once it is online or reads a bundle"
     if report is None and dossier.kind is Action.AMOUNTS:
         return "not received yet; it changes there only if it has these tiers"
     if report is None:
         return "not received yet; its owner must run it online, or carry a bundle to it"
     if any(
         who == dossier.proposer or may_send(rule_in(report), roster, who, yes=False)
-        for who in dossier.cancellers(report)
+        for who in dossier.cancellers(node)
     ):
         return "it has not confirmed the cancellation yet, which must reach it online or in a bundle"
     return _waiting(dossier, node, roster, wall_ms, date)
@@ -286,6 +318,9 @@ def _waiting(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: 
     if report.why == STARTS_WAIT:
         missing = ", and ".join(missing_at(dossier, node, roster))
         return f"{missing} must consent; its cooldown begins with its owner's consent"
+    if report.why == ON_CONSENT:
+        missing = ", and ".join(missing_at(dossier, node, roster))
+        return f"{missing} must consent; then it takes effect at once" if missing else _AWAITS_CONSENTS
     if report.why == AT_ONCE:
         return "its owner must approve it there; it then takes effect at once, since it only tightens"
     if report.why in {CATCHING_UP, CUT_OFF}:
@@ -301,14 +336,19 @@ def _waiting(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: 
     act = f"its owner can approve it there {when}" if report.why == ASKS_LATER else f"it takes effect {when}"
     act += ", but not before its owner's own policy change has ended" if report.why == OWN_CHANGE else ""
     act += ", but only after an earlier proposal for the same tier" if report.why == AFTER_EARLIER else ""
-    act += "; it must be online to receive the latest consents" if dossier.unheard(report) else ""
+    act += "; its present amounts are not the ones shown" if report.why == OTHER_AMOUNTS else ""
+    act += "; it must be online to receive the latest consents" if dossier.unheard(node) else ""
     missing = ", and ".join(missing_at(dossier, node, roster))
     return f"{missing} must consent; then {act}" if missing else act
 
 
 def _end(kind: Action, report: PayeeReport, roster: Roster) -> str:
     if report.state == PayeeState.REMOVED:
-        return "added to its policy again since" if kind is Action.REMOVE else "removed from its policy since"
+        return _UNDONE[kind]
+    if report.state == PayeeState.UPGRADED:
+        return "ended by the upgrade; propose it again"
+    if report.why == PARTLY:
+        return "in force, but its tier lacks one of these amounts; its owner can add that with `assent policy set`"
     if report.state == PayeeState.IN_FORCE and kind is Action.REMOVE:
         return "its policy does not list it" if report.why == UNCHANGED else "removed"
     if report.state == PayeeState.IN_FORCE and report.why == UNCHANGED:

@@ -288,8 +288,6 @@ class Handlers:
         if self.channel_duties is not None:
             self.channel_duties.greeted(coordinator, message.header.boot_id, turn.now.monotonic_ms)
         self.policies.greeted(message, turn)
-        if self.policies.payee_gate is not None:
-            self.policies.payee_gate.greeted(message.header, is_rescue_only=self._is_rescue_only(coordinator))
 
     def _propose(self, message: Message, turn: Turn) -> None:
         if self.signing.has_early_final(message) or not self.chain.defers(message, turn):

@@ -371,8 +371,6 @@ class Node(Handlers):
         for coordinator in filter(self._is_rescue_only, self._coordinators):
             if coordinator in self.routers:
                 self.routers.remove(coordinator)
-            if self.policies.payee_gate is not None:
-                self.policies.payee_gate.drop(coordinator)
 
     def _send_hello(self, coordinator: bytes, turn: Turn) -> None:
         query_id = self.catch_up.query_for(coordinator)

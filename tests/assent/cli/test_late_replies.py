@@ -50,7 +50,11 @@ def at_node(world, payee_id, node="node0"):
 
 def replies(world, who, payee_id, *, consent):
     payee = world.seen_by(who, payee_id)
-    connection = SimpleNamespace(person=world.fetch(who), send=lambda step: world.perform(who, step))
+    connection = SimpleNamespace(
+        person=world.fetch(who),
+        send=lambda step: world.perform(who, step),
+        wait=lambda done, seconds: world.run(done, ms=int(seconds * 1000) + 500),
+    )
     payees.require_say(connection, payee, consent=consent)
     return payees.reply_to_payee(connection, payee.id, consent=consent)
 
@@ -67,7 +71,7 @@ def owner_replies(world, monkeypatch, payee_id, node, *, approves):
 
 
 def why(world, name="ACME"):
-    book = world.node("node0").policies.payees.sync.book
+    book = world.node("node0").policies.payees.book
     charter = world.node("node0").keygen.wallets[world.wallet.wallet_id].charter
     return why_unnamed(book, name, charter, world.roster, world.now.wall_ms)
 

@@ -227,12 +227,10 @@ class CompanyHistory(WalletsHistory):
         """Consent or cancel. Return True if a node confirms that, or the coordinator has it for a node that is off."""
         cluster = self.cluster
         with self._device(name) as (person, do):
+            cluster.run(lambda: person.has_proposals, ms=3_000)
             if proposal.is_payee:
-                do(person.refresh_payees)
-                cluster.run(lambda: person.payees.is_loaded(person.coordinator), ms=3_000)
                 shown, answer = person.payees.book.dossiers.get(proposal.id), person.answer_payee
             else:
-                cluster.run(lambda: person.has_proposals, ms=3_000)
                 shown, answer = person.changes.views.get(proposal.id), person.answer_change
             if shown is None or not cluster.is_on(HOST):
                 return False

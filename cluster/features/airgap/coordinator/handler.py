@@ -59,7 +59,6 @@ class OfflineHandler(Part):
             coordinator.people,
             coordinator.members,
             coordinator.running_freezes,
-            coordinator.payees,
             coordinator.notes,
             coordinator.board,
         )

@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from cluster.coordinator.job import Job
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.keygens import Stage
-from cluster.coordinator.payees import PayeeForwarder
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.features.airgap.coordinator.known import OfflineSigners
@@ -78,7 +77,6 @@ class Packer:
     people: PeopleHandler
     members: MemberSync
     freezes: FreezeKeeper
-    payees: PayeeForwarder
     notes: NoteSync
     board: Board
 
@@ -162,9 +160,7 @@ class Packer:
     def _brief(self, bundle_job: BundleJob, turn: Turn) -> None:
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
-        if round_trip is None:
-            self.payees.brief(node, turn)
-        else:
+        if round_trip is not None:
             self.people.brief(round_trip.job, node, turn)
 
 

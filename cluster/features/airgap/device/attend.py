@@ -28,7 +28,7 @@ from cluster.signer.node.owner_commands import Answer, BackupShown, PolicyPropos
 from cluster.signer.node.wallets.wallet_proposals import WalletProposal
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 
-_SKIPPABLE_KINDS = frozenset({Kind.PERSON_RELAY, Kind.KEYGEN_FINAL, Kind.PAYEES})
+_SKIPPABLE_KINDS = frozenset({Kind.PERSON_RELAY, Kind.KEYGEN_FINAL})
 """Message kinds that even an honest coordinator may relay in invalid form. An invalid one does not abort the run."""
 
 

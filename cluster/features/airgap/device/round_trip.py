@@ -292,10 +292,6 @@ class OfflineRun(SignerRun):
             for message in self.said
             if message.header.kind in ANSWER_KINDS and message.header.kind is not Kind.HEARTBEAT
         ]
-        earlier = [message for message in news if message.header.kind is Kind.PAYEES][
-            :-1
-        ]  # the last has it all
-        news = [message for message in news if message not in earlier]
         changes = self._changes_of_members() if with_members else Offer()
         note = self._own_note()
         # The online devices wait for a note of this release, so that alone is worth the way back.

@@ -17,14 +17,13 @@ from policy.quorum import Seat
 BUNDLE_KINDS = (
     Kind.PROPOSE, Kind.PERSON_RELAY, Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START,
     Kind.KEYGEN_COORDINATOR1, Kind.KEYGEN_INVESTIGATION, Kind.KEYGEN_CERTIFICATE, Kind.KEYGEN_FINAL,
-    Kind.ACTIVITY, Kind.PAYEES,
+    Kind.ACTIVITY,
 )  # fmt: skip
 """The message kinds allowed in a bundle for an air-gapped signer. Order and clock messages are left out on purpose."""
 
 ANSWER_KINDS = (
     Kind.HEARTBEAT, Kind.POOL,
     Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE1, Kind.KEYGEN_MESSAGE2, Kind.KEYGEN_FAULT, Kind.RECOVERY_ACK,
-    Kind.PAYEES,
 )  # fmt: skip
 """The message kinds allowed in an air-gapped signer's answer."""
 

@@ -11,7 +11,7 @@ from cluster.admin.approver_changes import change_at_approver
 from cluster.admin.facts import called
 from cluster.admin.payee_finding import find_payee
 from cluster.admin.payee_requests import FindPayee, RemovePayee
-from cluster.admin.payee_views import is_open, payee_at_approver
+from cluster.admin.payee_views import current_at_approver, is_open, payee_at_approver
 from cluster.admin.policies import lists_in
 from cluster.admin.request_fields import Json, id_of
 from cluster.admin.requests import Decide
@@ -20,7 +20,7 @@ from cluster.devices.person_changes import ChangeView
 from cluster.errors import StateError
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 
@@ -38,10 +38,9 @@ class ApproverProposals:
 
     def payees(self) -> list[Facts]:
         """Return the proposed payees that are open, or whose reply is still on its way."""
-        unexpired = (it for it in self._dossiers() if it.proposal.expires_at_ms > self.now_ms)
         return [
             facts
-            for dossier in unexpired
+            for dossier in current_at_approver(self.person, self.now_ms)
             if (facts := self._payee(dossier))["is_undelivered"]
             or is_open(payee_at_approver(self.person, dossier, self.now_ms))
         ]
@@ -105,7 +104,7 @@ class ApproverProposals:
 def proposals_stamp(person: Person) -> object:
     """Return a value that changes whenever a payee or a policy change would be shown differently."""
     changes = [(key, view.state, view.heard, view.repliers()) for key, view in person.changes.views.items()]
-    return changes, [dossier.digest for dossier in person.payees.book.dossiers.values()]
+    return changes, person.board.count
 
 
 def propose_removal(person: Person, request: RemovePayee, now: Now, entropy: bytes) -> Step:

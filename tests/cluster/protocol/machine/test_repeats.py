@@ -6,12 +6,11 @@ from unittest.mock import Mock
 import pytest
 from worlds.backlog import BacklogWorld
 from worlds.members import MemberWorld
-from worlds.suppliers import COMPANY, PEOPLE, Proposing, address
+from worlds.suppliers import Proposing
 
 from cluster.coordinator.send_queues import SendQueues, Traffic
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.drills import copy_digest
 
 
@@ -57,18 +56,6 @@ def test_a_removal_does_not_wait_for_answers_to_earlier_inventories():
     world.roster_store("node0").version += 1
     world.perform("node0", world.node("node0").tick(world.now, world.entropy()))
     assert world.run(lambda: world.roster_store("node1").open, ms=500)
-
-
-def test_a_payees_cancellation_does_not_wait_for_answers_to_earlier_inventories():
-    world = World(COMPANY, people=PEOPLE)
-    ann = world.fetch("ann")
-    for number in range(1, 7):
-        world.lose(Kind.PAYEES)
-        world.perform(
-            "ann", ann.propose_payee([address(number)], f"p{number}", NO_WALLET, world.now, world.entropy())
-        )
-        world.perform("ann", ann.answer_payee(ann.payees.proposed.id, False, world.now, world.entropy()))
-        assert len(world.times(Kind.PAYEES, by="ann")) == 2
 
 
 def test_an_unanswered_search_for_wallets_slows_down_until_a_reconnection():

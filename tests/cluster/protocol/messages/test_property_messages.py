@@ -74,14 +74,14 @@ RARE = {
 }
 BY_HAND = {Kind.BUNDLE, Kind.BUNDLE_ANSWER, Kind.POOL}
 """These are only sent inside bundles. tests/cluster/features/airgap/device/test_bad_bundles.py mutates them."""
-IN_DOSSIERS = {
+OLD_PAYEES = {
     Kind.PAYEE_PROPOSAL,
     Kind.PAYEE_REMOVAL,
     Kind.AMOUNTS_PROPOSAL,
     Kind.PAYEE_REPLY,
     Kind.PAYEE_REPORT,
 }
-"""These are only sent inside `Payees`. tests/cluster/signer/node/test_proposed_payees_evil.py forges them."""
+"""Only old records contain these."""
 INNER = (
     Kind.REQUEST,
     Kind.KEYGEN_REQUEST,
@@ -332,7 +332,7 @@ def changed(data: st.DataObject, body: Any) -> Any:
 
 
 def test_every_kind_of_message_is_on_the_stage(stage: Stage) -> None:
-    assert set(stage.sent) >= set(KINDS) - RARE - BY_HAND - IN_DOSSIERS
+    assert set(stage.sent) >= set(KINDS) - RARE - BY_HAND - OLD_PAYEES
 
 
 @pytest.mark.parametrize("message", NASTY, ids=lambda message: message[:6].hex() or "empty")

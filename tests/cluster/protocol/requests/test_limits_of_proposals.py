@@ -1,19 +1,23 @@
 # tier: quick
 """A proposal to all nodes is signed only within its limits, and asks for consents only while it can take effect."""
 
+from dataclasses import replace
+
 import pytest
 from worlds.spends import RESCUE
 from worlds.world import World
 
 from cluster.errors import UsageError
-from cluster.protocol.machine.payee_sync import PayeeSync
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.changed_parts import MAX_PARTS, MAX_ROWS, ChangedPart, PartRow
 from cluster.protocol.messages.codec import MessageSigner
-from cluster.protocol.messages.payees import MAX_ADDRESSES, Demand, PayeeReply, PayeeReport, PayeeState
+from cluster.protocol.messages.payees import MAX_ADDRESSES, Demand, PayeeReport, PayeeState
 from cluster.protocol.records.log import Head
-from cluster.protocol.requests.payee_book import MAX_RECENT
-from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.requests.payee_book import PayeeBook
+from cluster.protocol.requests.payee_drafts import Draft, propose
 from cluster.protocol.requests.payee_proposals import Action
 from taproot import Network, payee_text
 
@@ -33,13 +37,15 @@ class Proposer:
     """The proposals of node0, during one turn."""
 
     def __init__(self, world):
-        identity, self.roster = world.seats["node0"].identity, world.roster
-        self.sync = PayeeSync(identity.public)
+        identity = world.seats["node0"].identity
+        self.book = PayeeBook(Board(identity.public, lambda: world.roster))
         signer = MessageSigner(identity, world.roster.cluster_id, bytes(16))
-        self.turn = Turn(world.now, bytes(32), Head(), signer, apply=lambda it, _: self.sync.book.apply(it))
+        self.turn = Turn(
+            world.now, bytes(32), Head(), signer, apply=lambda entry, _: self.book.board.apply(entry)
+        )
 
     def propose(self, draft):
-        return self.sync.propose(draft, self.roster, self.turn)
+        return propose(draft, self.book, self.turn)
 
     def refusal(self, draft):
         """Return the error for a draft, and assert that nothing was stored."""
@@ -87,20 +93,22 @@ def test_a_draft_beyond_a_limit_is_not_signed(world, valid, invalid, code, reaso
     assert reason in str(error)
 
 
-def test_a_device_signs_no_more_proposals_than_its_peers_keep(world):
+def test_a_device_signs_no_more_removals_than_its_peers_keep_and_can_still_propose(world, monkeypatch):
+    monkeypatch.setitem(RULES, StatementKind.REMOVAL, replace(RULES[StatementKind.REMOVAL], quota=3))
     proposer, removal = Proposer(world), Draft(Action.REMOVE, (ADDRESS,))
-    for _ in range(MAX_RECENT):
+    for _ in range(3):
         proposer.propose(removal)
     assert proposer.refusal(removal).code == "too-many-proposals"
+    assert len(proposer.propose(payee(ADDRESS)).after) == 3
 
 
 def test_an_approver_is_asked_until_the_proposal_expires_or_its_proposer_cancels_it(world):
     proposer, ann = Proposer(world), world.seats["ann"].identity.public
     dossier = proposer.propose(payee(ADDRESS))
     receipt = PayeeReport(PayeeState.PENDING, demands=(Demand("treasurer", False, 1),))
-    proposer.sync.say(dossier, receipt, proposer.turn)
-    expiry_ms = dossier.proposal.expires_at_ms
+    dossier.reports[dossier.proposer] = receipt
+    expiry_ms = dossier.expires_at_ms
     assert dossier.awaits(ann, world.roster, expiry_ms - 1)
     assert not dossier.awaits(ann, world.roster, expiry_ms)
-    proposer.sync.say(dossier, PayeeReply(False), proposer.turn)
+    proposer.book.reply(dossier, False, proposer.turn)
     assert not dossier.awaits(ann, world.roster, expiry_ms - 1)

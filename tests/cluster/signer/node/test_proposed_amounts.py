@@ -12,10 +12,10 @@ from worlds.twins import unlike
 from cluster.admin.pending import AmountsProposed
 from cluster.errors import UsageError
 from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.changed_parts import PartRow
-from cluster.protocol.messages.payees import AmountsProposal, PayeeReport
+from cluster.protocol.messages.payees import PayeeReport, ProposedAmounts
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.judge.profiles import Texts
@@ -43,13 +43,6 @@ def change(world, typed: str, node: str = "node0") -> bytes:
     world.reply(proposal, "ann", "ben")
     world.wait(COOLDOWN_MS)
     return proposal
-
-
-def made_up(world, author: str, parts, *consenting: str):
-    now_ms = world.now.wall_ms
-    return world.packed(
-        author, AmountsProposal(parts, world.entropy(), now_ms, now_ms + LIFE_MS), *consenting
-    )
 
 
 def test_a_proposal_and_two_consents_raise_a_limit_and_a_node_that_was_off_follows_after_its_cooldown() -> (
@@ -87,7 +80,10 @@ def test_each_node_keeps_what_is_its_own_and_one_whose_tier_differs_says_so() ->
     )
     world.propose_policy("node1", world.text("node1").replace("cooldown: 48h", "cooldown: 72h") + "# mine\n")
     world.propose_policy(
-        "node2", world.text("node2").replace("fee_up_to: 200_000sat", "fee_up_to: 100_000sat")
+        "node2",
+        world.text("node2").replace(
+            "      fee_up_to: 200_000sat\n", "      fee_up_to: 200_000sat\n      each_up_to: 1btc\n"
+        ),
     )
     proposal = change(world, "1btc")
     assert (usual(world), world.ends(proposal, "node2")) == ([ONE, HALF, HALF], {("not-taken", "differs")})
@@ -98,15 +94,36 @@ def test_each_node_keeps_what_is_its_own_and_one_whose_tier_differs_says_so() ->
     assert world.listing() == world.everyone
 
 
-def test_a_tightening_waits_too_and_only_a_node_s_owner_applies_it_at_once() -> None:
+@pytest.mark.parametrize("typed", [{"fee.max": "1000sat"}, {"fee.max": "1000sat", "usual": "1000sat"}])
+def test_a_tighter_limit_waits_too_and_only_a_node_s_owner_applies_it_at_once(typed) -> None:
     world = SupplierWorld()
-    proposal = world.propose_amounts({"usual": "1000sat"})
+
+    def tightened():
+        return ["max: 1_000sat" in world.text(name) for name in world.node_names]
+
+    proposal = world.propose_amounts(typed)
     world.reply(proposal, "ann", "ben")
-    assert usual(world) == [sats(1_000), HALF, HALF]
+    assert tightened() == [True, False, False]
     world.reply(proposal, "node1")
-    assert usual(world) == [sats(1_000), sats(1_000), HALF]
+    assert tightened() == [True, True, False]
     world.wait(COOLDOWN_MS)
-    assert usual(world) == [sats(1_000)] * 3
+    assert tightened() == [True] * 3
+    assert not blamed(audit_of(world))
+
+
+def test_a_node_whose_amount_differs_from_the_one_that_a_raise_shows_asks_its_owner() -> None:
+    world = SupplierWorld()
+    world.propose_policy("node2", BARE.replace("sent_up_to: 0.5btc", "sent_up_to: 0.1btc"))
+    world.wait(1_000)
+    proposal = change(world, "1btc")
+    assert (world.ends(proposal, "node2"), world.asked("node2")) == (
+        {("pending", "other-amounts")},
+        [proposal],
+    )
+    [question] = world.node("node2").questions(world.now)
+    assert "raised from 0.1 BTC to 1 BTC" in question.lines[-1]
+    world.reply(proposal, "node2")
+    assert usual(world) == [ONE] * 3
     assert not blamed(audit_of(world))
 
 
@@ -148,7 +165,7 @@ def test_a_suspended_treasurer_s_consent_is_void_and_no_screen_asks_for_it() -> 
 )
 def test_one_device_and_the_coordinator_change_no_other_node(rule: str, thief: str, typed: str) -> None:
     world = SupplierWorld(with_rule(f"{rule}cooldown: 1h, amounts: true"))
-    _, dossier = made_up(world, thief, world.parts({"usual": typed}))
+    _, dossier = world.made_up_amounts(thief, world.parts({"usual": typed}))
     world.push(dossier)
     world.wait(COOLDOWN_MS)
     assert usual(world, "node1", "node2") == [HALF] * 2
@@ -166,20 +183,21 @@ def test_a_policy_of_release_14_changes_only_with_its_owner(typed: str) -> None:
 @pytest.mark.parametrize(
     "row", [PartRow("then", "approve", "ask"), PartRow("when.velocity.window", "604800000", "1000")]
 )
-def test_a_proposal_that_changes_more_than_amounts_is_not_even_stored(row: PartRow) -> None:
+def test_a_proposal_that_changes_more_than_amounts_is_ignored(row: PartRow) -> None:
     world = SupplierWorld()
     [part] = world.parts({"usual": "1btc"})
     rows = tuple(replace(it, new=row.new) if it.path == row.path else it for it in part.rows)
     assert rows != part.rows
-    proposal, dossier = made_up(world, "ann", (replace(part, rows=rows),), "ben")
+    body = ProposedAmounts((replace(part, rows=rows),))
+    proposal, dossier = world.packed("ann", StatementKind.AMOUNTS_PROPOSAL, body, "ben")
     world.push(dossier)
     assert proposal not in world.node("node0").policies.payees.dossiers
 
 
 def test_a_replay_does_not_undo_a_later_change() -> None:
     world = SupplierWorld()
-    withheld, dossier = made_up(world, "ann", world.parts({"usual": "2btc"}), "ben")
-    replay = world.dossier(change(world, "1btc")).packed()
+    withheld, dossier = world.made_up_amounts("ann", world.parts({"usual": "2btc"}), "ben")
+    replay = world.replay_of(change(world, "1btc"))
     change(world, "0.5btc")
     for name in world.node_names:
         world.restart(name)
@@ -192,7 +210,7 @@ def test_a_withheld_proposal_does_not_undo_an_owner_s_later_tightening() -> None
     world = SupplierWorld()
     change(world, "1btc")
     before = world.text("node1")
-    _, dossier = made_up(world, "ann", world.parts({"usual.sum": "4btc"}), "ben")
+    _, dossier = world.made_up_amounts("ann", world.parts({"usual.sum": "4btc"}), "ben")
     world.wait(HOUR_MS)
     world.propose_policy("node1", before.replace("max: 2_000_000sat", "max: 1_000_000sat"))
     tightened = world.text("node1")
@@ -252,7 +270,7 @@ def test_the_audit_finds_amounts_that_were_raised_without_their_consents() -> No
     node = world.node("node1")
 
     def say(turn) -> None:
-        node.policies.payees.sync.say(world.dossier(proposal, "node1"), PayeeReport("in-force"), turn)
+        node.policies.payees.decisions.end(world.dossier(proposal, "node1"), PayeeReport("in-force"), turn)
 
     world.perform("node1", node.visited(say, world.now, world.entropy()))
     assert [name for name, _ in blamed(audit_of(world))] == ["node1"]
@@ -260,18 +278,12 @@ def test_the_audit_finds_amounts_that_were_raised_without_their_consents() -> No
 
 def test_a_withheld_raise_does_not_undo_the_later_lowering():
     world = SupplierWorld(t=3, n=5)
-    world.stop("coord")
-    _, raised = made_up(world, "ann", world.parts({"usual": "1btc"}), "ben")
-    world.restart("coord")
-    forwarder = next(
-        it for it in vars(world.seats["coord"].machine).values() if type(it).__name__ == "PayeeForwarder"
-    )
-    forwarder.sync.keep = lambda news, turn: None  # it passes nothing on by itself
-    world.settle(11_000)
+    key, raised = world.made_up_amounts("ann", world.parts({"usual": "1btc"}), "ben")
+    world.withhold(key)
     world.push(raised, to=("node0",))
     world.wait(COOLDOWN_MS)
     assert usual(world) == [ONE] + [HALF] * 4
-    down, lowered = made_up(world, "ann", world.parts({"usual": "0.5btc"}), "ben")
+    down, lowered = world.made_up_amounts("ann", world.parts({"usual": "0.5btc"}), "ben")
     world.push(lowered)
     world.wait(COOLDOWN_MS)
     assert usual(world) == [HALF] * 5 and {s for s, _ in world.ends(down)} == {"in-force"}
@@ -282,7 +294,7 @@ def test_a_withheld_raise_does_not_undo_the_later_lowering():
 
 def test_a_withheld_first_proposal_does_not_undo_an_owner_s_tightening():
     world = SupplierWorld()
-    _, dossier = made_up(world, "ann", world.parts({"usual": "1btc"}), "ben")
+    _, dossier = world.made_up_amounts("ann", world.parts({"usual": "1btc"}), "ben")
     world.wait(HOUR_MS)
     world.propose_policy(
         "node1", COMPANY[: COMPANY.index("\ntests:")].replace("max: 2_000_000sat", "max: 1_000_000sat")
@@ -299,7 +311,7 @@ def test_a_second_change_of_a_tier_is_refused_while_the_first_waits():
         world.propose_amounts({"usual.sum": "5btc"}, "node1")
     world.reply(first, "node1", yes=False)  # this ends it only there
     with pytest.raises(UsageError, match="still waits"):
-        world.propose_amounts({"usual": "0.1btc"}, "node1")
+        world.propose_amounts({"usual": "2btc"}, "node1")
     world.reply(first, "node0", yes=False)
     both = world.propose_amounts({"usual": "1btc", "usual.sum": "5btc"}, "node1")
     assert world.ends(both) == {("pending", "none")}
@@ -352,10 +364,11 @@ def test_an_intern_s_idle_proposal_overtakes_nothing():
     world = SupplierWorld()
     [part] = world.parts({"usual": "1btc"})
     idle = replace(part, rows=tuple(PartRow(it.path, it.new, it.old) if it.new else it for it in part.rows))
-    ahead = world.now.wall_ms + 9 * 60_000
-    world.push(world.packed("ivy", AmountsProposal((idle,), world.entropy(), ahead, ahead + LIFE_MS))[1])
-    lowered = world.propose_amounts({"usual": "0.1btc"})
-    assert world.ends(lowered, "node0") == {("in-force", "none")}
+    raised = world.propose_amounts({"usual": "1btc"})
+    world.push(world.made_up_amounts("ivy", (idle,), after=(raised,))[1])
+    world.reply(raised, "ann", "ben")
+    world.wait(COOLDOWN_MS)
+    assert world.ends(raised) == IN_FORCE
 
 
 def test_a_proposal_that_a_treasurer_refused_blocks_nobody():
@@ -390,10 +403,10 @@ def test_a_policy_set_under_a_fast_clock_cancels_no_later_proposal():
     )
     world.ahead_ms = 0
     world.wait(60_000)
-    assert world.ends(world.propose_amounts({"usual": "0.1btc"}), "node1") == {("pending", "none")}
+    assert world.ends(world.propose_amounts({"usual": "1btc"}), "node1") == {("pending", "none")}
 
 
-def test_a_node_that_was_off_keeps_the_lowering_in_a_mixed_proposal():
+def test_a_node_that_was_off_takes_no_raise_that_came_before_a_lowering():
     world = SupplierWorld()
     world.stop("node2")
     mixed = world.propose_amounts({"usual": "1btc", "fee.max": "500000sat"})
@@ -404,7 +417,10 @@ def test_a_node_that_was_off_keeps_the_lowering_in_a_mixed_proposal():
     world.restart("node2")
     world.settle(11_000)
     world.wait(COOLDOWN_MS)
-    assert world.text("node2") == world.text("node0"), world.ends(mixed, "node2")
+    assert (usual(world), world.ends(mixed, "node2")) == (
+        [sats(40_000_000)] * 3,
+        {("not-taken", "overtaken")},
+    )
 
 
 @pytest.mark.parametrize("is_refused", [False, True])
@@ -419,24 +435,25 @@ def test_a_late_node_does_not_drop_a_raise_that_the_others_have(is_refused):
     if is_refused:
         world.reply(second, "cara", yes=False)
     world.wait(COOLDOWN_MS)
-    assert len(set(usual(world))) == 1, usual(world)
-
-
-def test_a_withheld_lowering_does_not_undo_a_later_change():
-    world = SupplierWorld()
-    forwarder = next(
-        it for it in vars(world.seats["coord"].machine).values() if type(it).__name__ == "PayeeForwarder"
+    assert usual(world) == [ONE, ONE, ONE if is_refused else TWO]
+    assert world.asked("node0") == ([] if is_refused else [second]), (
+        "it shows an amount that node0 no longer has"
     )
-    forwarder.sync.keep = lambda news, turn: None
-    _, lowered = made_up(world, "ann", world.parts({"usual": "1000sat"}), "ben")
+
+
+def test_a_withheld_lowering_does_not_undo_a_raise_that_names_it():
+    world = SupplierWorld()
+    key, lowered = world.made_up_amounts("ann", world.parts({"usual": "1000sat"}), "ben")
+    world.withhold(key)
     world.push(lowered, to=("node0",))
-    world.wait(COOLDOWN_MS)
-    world.push(made_up(world, "ann", world.parts({"usual": "0.5btc"}), "ben")[1])
-    world.wait(COOLDOWN_MS)
-    assert usual(world) == [HALF] * 3
+    change(world, "1btc")
+    assert usual(world) == [ONE, HALF, HALF]
+    world.reply(world.asked("node1")[0], "node1")
+    world.wait(100 * DAY_MS)
+    world.snapshot("node1")
+    world.restart("node1")
     world.push(lowered)
-    world.wait(COOLDOWN_MS)
-    assert usual(world) == [HALF] * 3
+    assert usual(world) == [ONE, ONE, sats(1_000)]
 
 
 def test_a_proposal_for_the_default_policy_blocks_no_wallet_with_its_own():

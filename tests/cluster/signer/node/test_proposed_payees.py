@@ -20,6 +20,7 @@ from worlds.twins import unlike
 from cluster.admin.payee_views import shown_at_approver, shown_at_node
 from cluster.coordinator.awaited import awaited
 from cluster.errors import UsageError
+from cluster.protocol.board.sync import SILENT_AFTER_MS
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import NO_WALLET
@@ -38,12 +39,11 @@ DESCRIPTOR = (
 
 def sent_payees(world: SupplierWorld, to: str = "") -> int:
     headers = (header_of(sent.letter) for seat in world.seats.values() for sent in seat.said)
-    return sum(it.kind is Kind.PAYEES and (not to or it.addressee == world.key(to)) for it in headers)
+    return sum(it.kind is Kind.BOARD and (not to or it.addressee == world.key(to)) for it in headers)
 
 
 def test_one_proposal_and_one_consent_add_a_supplier_after_the_cooldown() -> None:
     world = SupplierWorld(t=3, n=5)
-    assert sent_payees(world) == 0
     payee_id = world.propose_payee("ann")
     shown = world.seen_by("ben", payee_id)
     assert (shown.addresses, shown.name, shown.consents, shown.missing) == (
@@ -66,11 +66,11 @@ def test_one_proposal_and_one_consent_add_a_supplier_after_the_cooldown() -> Non
     assert world.listing() == world.everyone
     assert f"- {ACME}   # acme\n" in world.text()
     assert world.is_paid_unasked()
-    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {ACME: "acme"}
+    assert world.names() == {ACME: "acme"}
     assert shown_at_approver(world.fetch("ann"), world.now.wall_ms) == []
     assert not blamed(audit_of(world))
     assert not unlike(world)
-    world.settle()
+    world.settle(SILENT_AFTER_MS + 5_000)  # a coordinator repeats for that long to a command that has ended
     before = sent_payees(world)
     world.settle(30_000)
     assert sent_payees(world) == before, "machines that are level say nothing"
@@ -88,7 +88,7 @@ def test_an_owners_proposal_is_only_that_owners_consent() -> None:
     )
     assert world.ends(payee_id) == IN_FORCE
     assert len(world.node("node2").policies.profiles.profile_for(NO_WALLET).listed_scripts) == 100
-    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {}
+    assert world.names() == {}
 
 
 def test_a_node_that_was_off_gets_it_all_later_also_after_restarts_and_snapshots() -> None:
@@ -142,7 +142,7 @@ def test_a_client_learns_the_name_months_later_even_from_a_coordinator_that_lost
     world.restart("coord")
     world.settle(11_000)
     assert unanswered not in world.node("node0").policies.payees.dossiers
-    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {ACME: "acme"}
+    assert world.names() == {ACME: "acme"}
 
 
 @pytest.mark.parametrize("who", ["cara", "ben", "ann"])
@@ -167,11 +167,17 @@ def test_an_owner_cancels_or_tightens_only_for_their_own_node() -> None:
     world.propose_policy("node1", COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 0.4btc"))
     world.wait(COOLDOWN_MS)
     assert (world.listing(), world.ends(payee_id, "node1")) == ({"node2"}, {("cancelled", "tightened")})
-    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {}, (
-        "fewer than t nodes have it"
-    )
+    assert world.names() == {}, "fewer than t nodes have it"
     with pytest.raises(NothingToAnswer, match="cancelled here"):
         world.reply(payee_id, "node0")
+
+
+def test_an_owner_is_told_that_her_tightening_has_ended_a_payee_and_can_propose_it_again() -> None:
+    world = SupplierWorld()
+    payee_id = world.propose_payee("node1")
+    step = world.propose_policy("node1", COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 0.4btc"))
+    assert [notice.subject for notice in step.notify] == [payee_id]
+    assert world.ends(world.propose_payee("node1"), "node1") == PENDING
 
 
 def test_a_tightening_while_the_node_is_stopped_cancels_it_too() -> None:
@@ -310,7 +316,7 @@ def test_a_name_is_taken_until_its_payee_is_removed() -> None:
     assert world.ends(payee_id) == {("removed", "none")}
     world.settle()
     world.add(OTHER, "acme")
-    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {OTHER: "acme"}
+    assert world.names() == {OTHER: "acme"}
 
 
 def test_a_proposer_has_at_most_8_that_wait_for_consents() -> None:

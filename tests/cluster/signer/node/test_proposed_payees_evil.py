@@ -2,25 +2,23 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from msgspec.structs import replace
 from worlds.audited_worlds import audit_of, blamed
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, OTHER, SupplierWorld, with_rule
 
 from cluster.io.settings.payees import with_payee
-from cluster.protocol.messages.codec import BadMessage, stored_message
-from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.payees import MAX_WORDS, Demand, PackedDossier, PayeeReply, PayeeReport
+from cluster.protocol.board.statements import parse
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.payees import MAX_WORDS, Demand, PayeeName, PayeeReport, ProposedPayee
+from cluster.protocol.records.board import STATEMENT
 from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.payee_book import MAX_RECENT, PayeeBook
+from cluster.protocol.requests.payee_proposals import check_proposal
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.policies.payees.payee_texts import with_proposed
 
@@ -29,24 +27,21 @@ def known(world: SupplierWorld) -> int:
     return sum(len(world.node(name).policies.payee_gate.opened().dossiers) for name in world.node_names)
 
 
-def assert_refused(world: SupplierWorld, dossier: PackedDossier, code: str) -> None:
-    """Check that no node stores a dossier. A node drops it silently, so the code comes from the book."""
-    world.push(dossier)
+def assert_ignored(world: SupplierWorld, statements) -> None:
+    world.push(statements)
     assert known(world) == 0
-    with pytest.raises(BadMessage) as refused:
-        PayeeBook().read(dossier, world.roster, world.now.wall_ms)
-    assert refused.value.code == code
 
 
 @pytest.mark.parametrize("stolen", ["ann", "ben", "node0"])
 def test_one_stolen_device_adds_no_payee_however_often_it_consents(stolen: str) -> None:
     world = SupplierWorld()
     payee_id, dossier = world.made_up(stolen, stolen, stolen, "ivy", "client", "coord")
-    claim = world.signed(stolen, Kind.PAYEE_REPORT, PayeeReport("in-force"), payee_id)
-    world.push(replace(dossier, statements=(*dossier.statements, claim)))
+    claim = world.signed(stolen, StatementKind.REPORT, payee_id, PayeeReport("in-force"))
+    name = world.signed(stolen, StatementKind.PAYEE_NAME, payee_id, PayeeName((ACME,), "acme", True))
+    world.push(dossier, [claim, name])
     world.wait(COOLDOWN_MS)
     assert (world.listing(), world.ends(payee_id)) == (set(), {("pending", "none")})
-    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {}
+    assert world.names() == {}
 
 
 @pytest.mark.parametrize(
@@ -74,22 +69,19 @@ def test_a_stolen_device_cannot_name_a_payee_that_is_listed_already() -> None:
     world = SupplierWorld(COMPANY.replace("    - own\n", f"    - {OTHER}\n"))
     payee_id = world.propose_payee("ann", OTHER, "acme")
     world.wait(COOLDOWN_MS)
-    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {}
+    assert world.names() == {}
     text = world.text()
     world.reply(payee_id, "ben")
-    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {OTHER: "acme"}
+    assert world.names() == {OTHER: "acme"}
     assert world.text() == text
 
 
 @pytest.mark.parametrize("swap", [{"addresses": (OTHER,)}, {"name": "bank"}])
 def test_a_consent_does_not_move_to_another_address_or_name(swap: dict[str, object]) -> None:
     world = SupplierWorld()
-    payee_id, honest = world.made_up("ann", "ben")
-    body = replace(stored_message(honest.proposal).body, **swap)
-    moved = PackedDossier(world.signed("ann", Kind.PAYEE_PROPOSAL, body, payee_id), honest.statements)
-    assert_refused(world, moved, "payee-id")
-    swapped_id, swapped = world.made_up("ann", nonce=body.nonce, **swap)
-    world.push(replace(swapped, statements=honest.statements))
+    _, honest = world.made_up("ann", "ben", salt=bytes(16))
+    swapped_id, swapped = world.made_up("ann", salt=bytes(16), **swap)
+    world.push(swapped, honest[1:])
     world.wait(COOLDOWN_MS)
     assert world.dossier(swapped_id).said(yes=True) == [world.key("ann")]
     assert world.listing() == world.listing(OTHER) == set()
@@ -121,8 +113,8 @@ def test_a_second_payee_cannot_take_a_name_that_is_in_force() -> None:
         {"addresses": ('wpkh(x)", last: 1}',)},
     ],
 )
-def test_an_unsafe_name_or_address_is_never_stored(shared: SupplierWorld, fields: dict[str, object]) -> None:
-    assert_refused(shared, shared.made_up("ann", "ben", **fields)[1], "payee-form")
+def test_an_unsafe_name_or_address_is_ignored(shared: SupplierWorld, fields: dict[str, object]) -> None:
+    assert_ignored(shared, shared.made_up("ann", "ben", **fields)[1])
 
 
 @pytest.fixture(scope="module")
@@ -130,33 +122,41 @@ def shared() -> SupplierWorld:
     return SupplierWorld()
 
 
-@pytest.mark.parametrize(("made_ms", "life_ms"), [(DAY_MS, DAY_MS), (0, LIFE_MS + 1), (-2 * DAY_MS, DAY_MS)])
-def test_a_proposal_from_the_future_too_long_or_expired_is_never_stored(
-    shared, made_ms: int, life_ms: int
-) -> None:
-    made_ms += shared.now.wall_ms
-    shared.push(shared.made_up("ann", "ben", made_at_ms=made_ms, expires_at_ms=made_ms + life_ms)[1])
-    assert known(shared) == 0
+@pytest.mark.parametrize(
+    ("made_ms", "end"),
+    [
+        (DAY_MS, ("not-taken", "wrong-date")),
+        (2**52, ("not-taken", "wrong-date")),
+        (-LIFE_MS, ("expired", "none")),
+    ],
+)
+def test_a_proposal_from_the_future_or_an_expired_one_adds_nothing(made_ms: int, end) -> None:
+    world = SupplierWorld()
+    payee_id, statements = world.made_up("ann", "ben", signed_ms=world.now.wall_ms + made_ms)
+    world.push(statements)
+    assert world.seen_by("cara", payee_id).state == end[0]
+    world.wait(2 * COOLDOWN_MS)
+    assert (world.ends(payee_id), world.listing()) == ({end}, set())
 
 
 @pytest.mark.parametrize("author", ["client", "coord"])
 def test_only_owners_and_approvers_propose(shared: SupplierWorld, author: str) -> None:
-    assert_refused(shared, shared.made_up(author, "ann", "ben")[1], "payee-stranger")
+    assert_ignored(shared, shared.made_up(author, "ann", "ben")[1])
 
 
 @given(text=st.text(max_size=60) | st.from_regex(r"(wpkh|tr|sh|raw|addr)\([0-9a-f(),/*]{0,40}\)#\w{8}"))
 def test_any_address_or_name_is_refused_or_changes_only_the_list(shared: SupplierWorld, text: str) -> None:
     profiles = shared.node("node0").policies.profiles
     for fields in ({"addresses": (text,)}, {"name": text[:60]}):
-        with suppress(BadMessage):
-            [proposal] = PayeeBook().read(
-                shared.made_up("ann", **fields)[1], shared.roster, shared.now.wall_ms
-            )
-            grown = with_proposed(proposal.body, NO_WALLET, profiles, with_payee)
-            assert (
-                profiles.read(grown).digest
-                == profiles.read(Texts(with_payee(COMPANY, "suppliers", ACME))).digest
-            )
+        payee = ProposedPayee(**{"addresses": (ACME,), "name": "acme", **fields})
+        try:
+            check_proposal(StatementKind.PAYEE_PROPOSAL, payee, shared.roster.network)
+        except ValueError:
+            continue
+        grown = with_proposed(payee, NO_WALLET, profiles, with_payee)
+        assert (
+            profiles.read(grown).digest == profiles.read(Texts(with_payee(COMPANY, "suppliers", ACME))).digest
+        )
 
 
 def test_the_largest_reports_of_a_lying_node_reach_a_screen_as_names_and_dates_only() -> None:
@@ -164,9 +164,13 @@ def test_the_largest_reports_of_a_lying_node_reach_a_screen_as_names_and_dates_o
     payee_id, dossier = world.made_up("ann")
     words = ("x" * 64,) * MAX_WORDS
     demands = tuple(Demand(word, False, 2**31 - 1) for word in words)
-    lie = PayeeReport("pending", "call-this-number", bytes(32), 2**53, 2**43, True, demands, words, words)
-    world.push(replace(dossier, statements=(world.signed("node2", Kind.PAYEE_REPORT, lie, payee_id),)))
+    lie = PayeeReport("pending", "call-this-number", bytes(32), 2**43, True, demands, words, words)
+    world.push(dossier)
+    world.stop("node2")
+    world.push([world.signed("node2", StatementKind.REPORT, payee_id, lie)], to=("node0",))
     shown = world.seen_by("ben", payee_id)
+    assert shown.nodes[2].why == lie.why
+    world.restart("node2")
     assert shown.is_asked
     assert "call-this" not in " ".join(shown.lines)
     world.reply(payee_id, "ben")
@@ -174,20 +178,10 @@ def test_the_largest_reports_of_a_lying_node_reach_a_screen_as_names_and_dates_o
     assert world.listing() == world.everyone
 
 
-def test_what_one_proposer_can_make_a_machine_store_is_bounded(shared: SupplierWorld) -> None:
-    book = PayeeBook()
-    for _ in range(MAX_RECENT + 2):
-        for message in book.read(shared.made_up("ann")[1], shared.roster, shared.now.wall_ms):
-            book.add(message)
-    assert len(book.dossiers) == MAX_RECENT
-    assert book.read(shared.made_up("ben")[1], shared.roster, shared.now.wall_ms)
-
-
 @pytest.mark.parametrize("later_ms", [0, 100 * DAY_MS])
 def test_a_replay_does_not_bring_a_removed_payee_back(later_ms: int) -> None:
     world = SupplierWorld()
-    dossier = world.dossier(world.add())
-    replayed = PackedDossier(dossier.signed, (dossier.letters[Kind.PAYEE_REPLY, world.key("ben")],))
+    replayed = world.replay_of(world.add())
     for name in world.node_names:
         world.propose_policy(name, COMPANY)
     world.wait(later_ms)
@@ -238,9 +232,7 @@ def test_a_node_that_was_off_asks_its_owner_about_a_payee_that_others_have_remov
 def test_a_cancellation_outlasts_a_consent_that_arrives_after_it() -> None:
     world = SupplierWorld()
     payee_id, dossier = world.made_up("ann", "ben", "cara")
-    world.push(
-        replace(dossier, statements=(world.signed("cara", Kind.PAYEE_REPLY, PayeeReply(False), payee_id),))
-    )
+    world.push([world.signed("cara", StatementKind.CANCELLATION, payee_id)])
     world.push(dossier)
     world.wait(COOLDOWN_MS)
     assert (world.listing(), world.ends(payee_id)) == (set(), {("cancelled", "none")})
@@ -277,7 +269,7 @@ def test_the_audit_finds_a_payee_that_was_added_without_its_consents() -> None:
     world = SupplierWorld()
     world.add()
     disk = world.seats["node0"].disk
-    statements = (record for record in disk if record.kind == "payee-statement")
-    [consent] = [it for it in statements if stored_message(read(it).letter).body == PayeeReply(True)]
+    statements = (record for record in disk if record.kind == STATEMENT)
+    [consent] = [it for it in statements if parse(read(it).signed)[0].kind is StatementKind.CONSENT]
     findings = blamed(audit_of(world, node0=[record for record in disk if record is not consent]))
     assert ("node0", "added a payee to its policy with too few consents") in findings

@@ -24,10 +24,11 @@ from worlds.twins import unlike
 
 from cluster.admin.payee_views import shown_at_approver, shown_at_node
 from cluster.errors import StateError
-from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.payees import PayeeReport
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note
+from cluster.protocol.requests.payee_names import added_names, added_payees
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Freeze, QuarantineEnded, Thaw
 
@@ -42,13 +43,12 @@ class ChannelCompany(Proposing, Nodes):
 
 def names_at(world, node: str) -> dict[str, str]:
     """Return the names that `assent pay` learns on a node's device."""
-    handler = world.node(node).policies.payees
     [wallet] = world.node(node).keygen.wallets.values()
-    return {} if handler is None else handler.sync.book.added_names(wallet.charter)
+    return added_names(world.node(node).board, wallet.charter)
 
 
 def names_at_client(world) -> dict[str, str]:
-    return world.fetch("client").payees.book.added_names(world.wallet.charter)
+    return world.names()
 
 
 def test_a_frozen_wallet_pays_an_added_payee_only_after_the_thaw() -> None:
@@ -62,7 +62,7 @@ def test_a_frozen_wallet_pays_an_added_payee_only_after_the_thaw() -> None:
     assert world.is_paid_unasked()
 
 
-def test_a_rescue_works_beside_a_pending_payee_and_hears_nothing_of_it() -> None:
+def test_a_rescue_works_beside_a_pending_payee() -> None:
     policy = COMPANY + f'rescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}\n'
     world = RescuedCompany(policy, people=PEOPLE)
     wallet = world.make_wallet()
@@ -75,7 +75,6 @@ def test_a_rescue_works_beside_a_pending_payee_and_hears_nothing_of_it() -> None
     rescue = gathered(world, wallet)
     for name in ("node0", "node1"):
         rescue.answer(name)
-        assert world.key("node0") not in world.node(name).policies.payees.sync.links
     assert rescue.state == "final"
 
 
@@ -130,16 +129,19 @@ def test_a_node_that_is_recovered_without_the_payee_withdraws_its_report(tmp_pat
     assert [node.state for node in world.seen_by("ann", payee_id).nodes] == [
         "in-force",
         "in-force",
-        "removed",
+        "not-taken",
     ]
+    [payee] = added_payees(world.fetch("client").board)
+    assert payee.dropped_at == {world.key("node2")}
 
 
 def test_a_node_takes_no_report_in_its_own_name_for_a_proposal_that_it_would_remember() -> None:
     world = SupplierWorld()
     payee_id, dossier = world.made_up("ann")
-    claim = world.signed("node0", Kind.PAYEE_REPORT, PayeeReport("in-force"), payee_id)
-    world.push(type(dossier)(dossier.proposal, (claim,)), to=("node0",))
+    claim = world.signed("node0", StatementKind.REPORT, payee_id, PayeeReport("in-force"))
+    world.push(dossier, [claim], to=("node0",))
     assert world.ends(payee_id, "node0") == {("pending", "none")}
+    assert world.seen_by("ben", payee_id).nodes[0].state == "pending"
 
 
 def test_an_old_payee_that_is_removed_while_no_coordinator_runs_loses_its_name() -> None:

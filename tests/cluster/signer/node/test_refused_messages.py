@@ -50,7 +50,6 @@ from cluster.protocol.messages.kinds import (
     SwapsAsk,
     SwapsRelay,
 )
-from cluster.protocol.messages.payees import Payees
 from cluster.protocol.messages.policy_queries import PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.statements import read_beat, read_statement
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, NONCE_LIFE_MS, NONCE_MARGIN_MS, VERDICT_LIFE_MS
@@ -492,12 +491,6 @@ def test_a_log_head_of_another_cluster_is_refused(scene):
     with pytest.raises(BadMessage) as refused:
         read_statement(scene.entries[1].verdict, OTHER_ID)
     assert refused.value.code == "letter-cluster"
-
-
-def test_a_coordinator_relays_no_list_of_payees(scene):
-    inner = written(scene, "node1", Kind.PAYEES, Payees((), (), (), False))
-    with refuses(scene.world, "node0", "letter-kind"):
-        assert scene.evil.tell("node0", Kind.FREEZE_RELAY, FreezeRelay(int(Kind.PAYEES), inner)) == []
 
 
 def test_a_coordinator_must_speak_this_protocol_version(scene):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from msgspec.structs import replace
 from worlds.audited_worlds import audit_of, blamed
 from worlds.seeded_company import SeededCompany
 from worlds.spends import payment
@@ -15,12 +14,10 @@ from cluster.admin.payee_finding import find_payee
 from cluster.admin.payee_views import shown_at_node
 from cluster.admin.pending import RemovalProposed
 from cluster.admin.precedent_lines import precedents_at_approver, precedents_at_node
-from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.payees import PackedDossier, PayeeRemoval, PayeeReply, PayeeReport
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.payees import PayeeName, PayeeReport
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.payees import LIFE_MS
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_drafts import Draft, same_as
+from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import MAX_REMOVED_A_DAY, Action
 from cluster.protocol.requests.precedents import warning_kinds
 from cluster.signer.judge.grants import GrantBody, sign_grant
@@ -54,11 +51,6 @@ def listed_count(world, node: str = "node0") -> int:
     return sum(node in world.listing(to) for to in MANY)
 
 
-def removal_of(world, *addresses: str, age_ms: int = 0) -> PayeeRemoval:
-    made_ms = world.now.wall_ms - age_ms
-    return PayeeRemoval(addresses, "", (), world.entropy(), made_ms, made_ms + LIFE_MS)
-
-
 def test_one_treasurer_removes_a_supplier_everywhere_and_a_node_that_was_off_follows() -> None:
     world = SupplierWorld(t=3, n=5)
     world.add()
@@ -69,12 +61,12 @@ def test_one_treasurer_removes_a_supplier_everywhere_and_a_node_that_was_off_fol
     shown = world.seen_by("cara", removal)
     assert isinstance(shown, RemovalProposed)
     assert (shown.unconfirmed, shown.is_enough) == (["node4"], True)
-    assert world.fetch("client").payees.book.added_names(world.wallet.charter) == {}
+    assert world.names() == {}
     assert world.ends(world.disallow("cara"), "node0") == {("in-force", "unchanged")}
     world.wait(3 * DAY_MS)
     world.restart("node4")
     world.settle(11_000)
-    assert (world.listing(), world.ends(removal)) == (set(), REMOVED)
+    assert (world.listing(), {state for state, _ in world.ends(removal)}) == (set(), {"in-force"})
     assert world.seen_by("cara", removal).unconfirmed == []
     assert not blamed(audit_of(world))
     assert not unlike(world)
@@ -157,12 +149,11 @@ def test_a_waiting_change_of_an_owner_does_not_bring_the_payee_back(is_listed: b
 def test_a_replay_does_not_remove_a_payee_that_was_added_again() -> None:
     world = SupplierWorld(listing(ACME))
     first = world.disallow()
-    replay = world.dossier(first).packed()
-    _, withheld = world.packed("cara", removal_of(world, ACME))
+    replay = world.replay_of(first)
     world.add()
     assert world.listing() == world.everyone
     world.restart("node0")
-    world.push(replay, withheld)
+    world.push(replay)
     assert world.listing() == world.everyone
     assert world.disallow() != first
     assert not world.listing()
@@ -227,18 +218,17 @@ def test_a_party_that_may_not_cancel_only_asks_those_who_may(who: str, removed_a
 def test_nobody_takes_a_removal_back_from_a_node_that_was_off() -> None:
 
     world = SupplierWorld(listing(ACME))
-    removal, dossier = world.packed("ann", removal_of(world, ACME))
-    refusals = [world.signed(who, Kind.PAYEE_REPLY, PayeeReply(False), removal) for who in ("ann", "ben")]
-    world.push(type(dossier)(dossier.proposal, tuple(refusals)))
+    removal, statements = world.made_up_removal("ann")
+    world.push([world.signed(who, StatementKind.CANCELLATION, removal) for who in ("ann", "ben")], statements)
     assert not world.listing()
 
 
-def test_a_removal_that_was_withheld_past_its_expiry_does_nothing() -> None:
+def test_a_removal_that_was_withheld_for_a_year_still_counts() -> None:
     world = SupplierWorld(listing(ACME))
-    _, dossier = world.packed("ann", removal_of(world, ACME))
-    world.wait(31 * DAY_MS)
-    world.push(dossier)
-    assert world.listing() == world.everyone
+    _, removal = world.made_up_removal("ann")
+    world.wait(365 * DAY_MS)
+    world.push(removal)
+    assert not world.listing()
 
 
 def test_a_policy_without_the_key_waits_for_its_owner() -> None:
@@ -378,13 +368,17 @@ def test_a_node_that_is_restored_with_its_saved_policy_removes_the_payee_again(
     assert shown_at_node(world.node("node2"), world.now.wall_ms) == []
 
 
-def test_a_restored_node_keeps_a_payee_that_was_added_again(tmp_path) -> None:
+def test_a_restored_node_obeys_a_lifted_removal_and_names_the_proposal_that_mends_it(tmp_path) -> None:
     world = SeededCompany()
     world.add()
     world.disallow()
     world.add()
     world.recover("node2", tmp_path, world.text("node2"))
-    assert world.listing() == set(world.node_names)
+    assert world.listing() == {"node0", "node1"}
+    [advice] = world.lifted("node2")
+    assert (f"assent policy allow {ACME}" in advice, world.lifted("node0")) == (True, [])
+    world.add()
+    assert (world.listing(), world.lifted("node2")) == (set(world.node_names), [])
 
 
 def warnings_of_payment(world) -> list[list[str]]:
@@ -463,18 +457,6 @@ def test_a_second_removal_revokes_a_grant():
     assert not world.node("node0").judge.grants.all
 
 
-def test_an_old_dossier_is_no_confirmation_of_a_new_removal():
-    world = SupplierWorld(listing(ACME))
-    old = world.dossier(world.disallow("ann")).packed()
-    world.add()
-    assert world.listing() == world.everyone
-    book = PayeeBook()  # what cara's device holds if the coordinator gives it only the old dossier
-    for message in book.read(old, world.roster, world.now.wall_ms):
-        book.add(message)
-    same = same_as(Draft(Action.REMOVE, (ACME,)), book, world.roster, world.key("cara"), world.now.wall_ms)
-    assert same is None
-
-
 def test_a_waiting_descriptor_does_not_bring_a_removed_address_back():
     one = str(script_to_address(descriptor_scripts(DESCRIPTOR, 3, 3, Network.REGTEST)[0], Network.REGTEST))
     world = SupplierWorld(listing(one))
@@ -488,10 +470,9 @@ def test_a_waiting_descriptor_does_not_bring_a_removed_address_back():
 def test_one_node_does_not_choose_what_a_name_removes():
     world = SupplierWorld()
     world.add()
-    key, dossier = world.made_up("node2", addresses=tuple(address(n) for n in range(50, 58)))
-    report = world.signed("node2", Kind.PAYEE_REPORT, PayeeReport("in-force"), key)
+    lie = PayeeName(tuple(address(n) for n in range(50, 58)), "acme", True)
     world.stop("node2")
-    world.push(PackedDossier(dossier.proposal, (report,)), to=("node0",))
+    world.push([world.signed("node2", StatementKind.PAYEE_NAME, bytes(32), lie)], to=("node0",))
     world.settle(11_000)
     found = find_payee("acme", NO_WALLET, world.fetch("cara").payees.book, world.roster, world.now.wall_ms)
     assert found.addresses == [ACME]
@@ -509,15 +490,12 @@ def test_an_addition_for_another_wallet_does_not_stop_a_removal():
     assert not world.node("node0").policies.profiles.profile_for(first).listed_scripts, world.ends(key)
 
 
-def test_a_short_life_does_not_get_round_a_suspension():
+def test_two_nodes_reports_do_not_get_round_a_suspension():
     world = SupplierWorld(listing(ACME))
     world.suspend("ann", "node2")
     world.stop("node2")
-    _, dossier = world.packed(
-        "ann", replace(removal_of(world, ACME), expires_at_ms=world.now.wall_ms + 60_000)
-    )
-    world.push(dossier, to=("node0", "node1"))
-    world.wait(120_000)
+    world.disallow("ann")
+    world.wait(100 * DAY_MS)
     world.restart("node2")
     world.settle(11_000)
     assert world.listing() == {"node2"}
@@ -607,22 +585,7 @@ def test_a_removal_after_one_that_waits_ends_a_waiting_descriptor():
     assert not world.listing(one)
 
 
-def test_an_old_removal_whose_reports_are_withheld_is_not_reused():
-    world = SupplierWorld(listing(ACME))
-    old = world.dossier(world.disallow("ann")).packed()
-    world.add()
-    book = PayeeBook()
-    for message in book.read(PackedDossier(old.proposal, ()), world.roster, world.now.wall_ms):
-        book.add(message)
-    same = same_as(Draft(Action.REMOVE, (ACME,)), book, world.roster, world.key("cara"), world.now.wall_ms)
-    for message in book.read(old, world.roster, world.now.wall_ms):
-        book.add(message)
-    assert world.listing() == world.everyone
-    assert same is None
-
-
-@pytest.mark.parametrize("life_ms", [60_000, LIFE_MS])
-def test_short_life_does_not_get_round_a_node_s_own_rule(life_ms):
+def test_two_nodes_reports_do_not_get_round_a_node_s_own_rule():
     world = SupplierWorld(listing(ACME))
     world.propose_policy(
         "node2", listing(ACME).replace("{people: {treasurer: 2}, cooldown", "{people: {board: 1}, cooldown")
@@ -632,11 +595,9 @@ def test_short_life_does_not_get_round_a_node_s_own_rule(life_ms):
     for name in ("ann", "ben"):
         world.answer_change(name, pending.terms.id, True)
     world.wait(COOLDOWN_MS)
-    now = world.now.wall_ms
-    key, dossier = world.packed("ann", PayeeRemoval((ACME,), "", (), world.entropy(), now, now + life_ms))
-    world.push(dossier)
+    key = world.disallow("ann")
     assert world.ends(key, "node2") == {("pending", "needs-party")}
-    world.wait(120_000)
+    world.wait(100 * DAY_MS)
     assert world.listing() == {"node2"}
 
 
@@ -644,10 +605,7 @@ def test_missed_removal_holds_if_an_unsuspended_treasurer_backs_it():
     world = SupplierWorld(listing(ACME))
     world.suspend("ann", "node2")
     world.stop("node2")
-    now = world.now.wall_ms
-    _, dossier = world.packed(
-        "ann", PayeeRemoval((ACME,), "", (), world.entropy(), now, now + LIFE_MS), "ben", "cara"
-    )
+    _, dossier = world.made_up_removal("ann", "ben", "cara")
     world.push(dossier, to=("node0", "node1"))
     world.wait(31 * DAY_MS)
     world.restart("node2")
@@ -677,12 +635,37 @@ def test_a_backed_removal_of_a_suspended_proposer_ends_the_addition():
     assert not world.listing()
 
 
-def test_a_node_that_was_off_tells_its_owner_of_a_removal_that_it_cannot_follow():
+def test_a_node_that_was_off_asks_its_owner_about_a_removal_that_it_cannot_follow():
     world = SupplierWorld(listing(ACME))
     world.stop("node2")
-    world.reply(world.disallow("node0"), "node1")
+    world.reply(removal := world.disallow("node0"), "node1")
     world.wait(31 * DAY_MS)
     world.restart("node2")
     world.settle(11_000)
     assert world.listing() == {"node2"}
-    assert any("still lists it" in notice.text for notice in world.seats["node2"].told)
+    assert world.asked("node2") == [removal]
+
+
+def test_repeats_of_a_removal_block_no_proposal():
+    world = SupplierWorld(listing(ACME))
+    person = world.fetch("ann")
+    for _ in range(260):
+        world.perform("ann", person.propose_to_all(Draft(Action.REMOVE, (ACME,)), world.now, world.entropy()))
+    world.settle(30_000)
+    assert not world.listing()
+    assert world.ends(world.add()) == {("in-force", "none")}
+
+
+@pytest.mark.parametrize(("witnesses", "is_removed"), [(("node0",), False), (("node0", "node1"), True)])
+def test_the_removal_of_an_author_who_has_left_needs_two_nodes_reports(witnesses, is_removed):
+    world = SupplierWorld(listing(ACME))
+    key, removal = world.made_up_removal("ben")
+    reports = [world.signed(node, StatementKind.REPORT, key, PayeeReport("in-force")) for node in witnesses]
+    world.vote(world.propose_members("ann", world.edits(removed=["ben"])), "cara", *world.node_names)
+    world.wait(COOLDOWN_MS)
+    assert world.epochs() == {2}
+    world.stop("coord")
+    world.push(removal, to=("node2",))
+    assert world.ends(key, "node2") == {("not-taken", "proposer")}
+    world.push(reports, to=("node2",))
+    assert ("node2" not in world.listing()) is is_removed

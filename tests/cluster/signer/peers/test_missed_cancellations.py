@@ -57,7 +57,7 @@ def test_a_cancelled_payee_stays_out_at_a_node_that_ran_without_a_connection():
     world.reply(payee, "cara", yes=False)
     world.wait(3 * HOUR_MS)
     assert world.ends(payee, "node2") == {("pending", "cut-off")}
-    drop(world, lambda envelope: envelope.kind is Kind.PAYEES)
+    drop(world, lambda envelope: envelope.kind is Kind.BOARD)
     world.settle(25_000)
     assert world.ends(payee, "node2") == {("pending", CATCHING_UP)}
     drop(world)
@@ -87,7 +87,7 @@ def test_the_first_coordinator_to_answer_does_not_decide():
     world.stop("node2")
 
     def misses_payees(envelope):
-        return envelope.kind is Kind.PAYEES and envelope.addressee == "second" and envelope.sender != "node2"
+        return envelope.kind is Kind.BOARD and envelope.addressee == "second" and envelope.sender != "node2"
 
     drop(world, misses_payees)
     world.reply(payee, "cara", yes=False)

@@ -1,115 +1,117 @@
-"""Fits proposed amounts to a node's own policy, and orders the proposals that change the same tier."""
+"""Fits proposed amounts to a node's own policy."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Sequence
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from cluster.protocol.messages.changed_parts import ChangedPart, PartRow
-from cluster.protocol.messages.payees import AmountsProposal, PayeeState
-from cluster.protocol.requests.amount_changes import PartsDiffer
-from cluster.protocol.requests.payee_book import Dossier, PayeeBook
-from cluster.protocol.requests.payee_proposals import UNCHANGED, Action, demands_of, needs_owner
+from cluster.protocol.requests.amount_changes import amount_key, is_lowering
+from cluster.protocol.requests.part_amounts import unit_at
+from cluster.protocol.requests.payee_dossier import Dossier
+from cluster.protocol.requests.payee_proposals import UNCHANGED
+from cluster.protocol.requests.payee_words import OTHER_AMOUNTS, PARTLY
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
-from policy.profile.change_rule import ChangeRule
+from cluster.signer.node.policies.payees.payee_texts import PolicyEditor
 
 _MAX_CACHED = 1_024
 
 
 @dataclass(frozen=True, slots=True)
 class AmountEdit:
-    """A node's texts with the new amounts, or else None and the code for `why`."""
+    """A node's texts with the new amounts, or None if nothing changes. `why` is a report's code.
+
+    `parts` has the node's own amounts, old and new.
+    """
 
     texts: Texts | None
-    why: str = ""
+    why: str = "none"
+    parts: tuple[ChangedPart, ...] = ()
     loosens: bool = True
+
+    @property
+    def needs_no_cooldown(self) -> bool:
+        """True if it is provably no looser, and only lowers what this node's own tiers approve without asking."""
+        return not self.loosens and is_lowering(self.parts)
 
 
 class AmountEdits:
     """Computes each proposal's edit once for each version of the policy, since every tick asks for it."""
 
-    def __init__(self, node: Surroundings, book: PayeeBook) -> None:
-        self._node, self._book = node, book
-        self._edits: dict[tuple[bytes, bytes, int], AmountEdit] = {}
+    def __init__(self, node: Surroundings) -> None:
+        self._node = node
+        self._edits: dict[tuple[bytes, bytes, int, frozenset[str]], AmountEdit] = {}
 
-    def edit(self, dossier: Dossier, place: bytes) -> AmountEdit:
-        """Return what a proposal makes of the policy that is stored under `place`."""
-        key = dossier.id, place, self._node.judge.profiles.version_for(place)
+    def edit(self, dossier: Dossier, place: bytes, lifted: frozenset[str] = frozenset()) -> AmountEdit:
+        """Return what a proposal makes of the policy under `place`. A lowering spares the amounts in `lifted`."""
+        profiles = self._node.judge.profiles
+        key = dossier.id, place, profiles.version_for(place), lifted
         if key not in self._edits:
             if len(self._edits) >= _MAX_CACHED:
                 self._edits.clear()
-            self._edits[key] = self._edit(_parts(dossier), place)
+            try:
+                edit = fitted(dossier, texts_of(profiles.kept[place]), self._node.editor, lifted)
+                loosens = edit.texts is None or profiles.weigh(edit.texts, place).loosens
+                self._edits[key] = AmountEdit(edit.texts, edit.why, edit.parts, loosens)
+            except ValueError:
+                self._edits[key] = AmountEdit(None, "invalid")
         return self._edits[key]
 
-    def _edit(self, parts: tuple[ChangedPart, ...], place: bytes) -> AmountEdit:
-        profiles = self._node.judge.profiles
-        old = texts_of(profiles.kept[place])
-        try:
-            new = Texts(*self._node.editor.with_parts(old.text, old.base, parts), old.payees)
-            return AmountEdit(new, loosens=profiles.weigh(new, place).loosens)
-        except PartsDiffer as error:
-            why = "no-tier" if error.is_absent else "differs"
-            return AmountEdit(None, UNCHANGED if self._has_new(parts, old) else why)
-        except ValueError:
-            return AmountEdit(None, "invalid")
-
-    def _has_new(self, parts: tuple[ChangedPart, ...], texts: Texts) -> bool:
-        try:
-            self._node.editor.with_parts(texts.text, texts.base, [_reversed(part) for part in parts])
-        except ValueError:
-            return False
-        return True
-
-    def is_overtaken(self, dossier: Dossier, place: bytes, rule: ChangeRule) -> bool:
-        """Return True if a proposal would undo a later one for the same tier, or keep that from taking effect.
-
-        One that this node could not take counts if two other nodes have.
-        """
-        me, made_ms = self._node.me, dossier.proposal.made_at_ms
-        later = [it for it in self._rivals(dossier) if it.proposal.made_at_ms > made_ms]
-        if any(
-            me in it.changed_at() or (not it.is_open_at(me) and len(it.changed_at()) >= 2) for it in later
-        ):
-            return True
-        # A proposal of the present amounts ends without any consent. Only with them can it stop a tightening.
-        loosens = self.edit(dossier, place).loosens
-        idle = (it for it in later if it.state_at(me) == PayeeState.IN_FORCE)
-        if any(loosens or self._is_agreed(it, rule) for it in idle):
-            return True
-        crossing = (it for it in later if it.is_open_at(me) and self.edit(it, place).texts is not None)
-        may_yield = loosens and len(dossier.changed_at()) < 2  # a late node follows the others
-        return may_yield and any(self._is_agreed(it, rule) for it in crossing)
-
-    def _is_agreed(self, dossier: Dossier, rule: ChangeRule) -> bool:
-        """Return True if a proposal has the consents that this node demands."""
-        roster = self._node.roster
-        agreed = self._node.judge.suspensions.counted(dossier.said(yes=True), dossier.wallet_id)
-        is_met = not any(demand.lacking for demand in demands_of(rule, roster, agreed))
-        has_owner = self._node.me in agreed or not needs_owner(rule, roster, agreed)
-        return is_met and has_owner and dossier.replies[dossier.proposer]
-
-    def follows_pending(self, dossier: Dossier) -> bool:
-        """Return True if an earlier proposal for the same tier is pending here. A node that was off gets both."""
-        return any(
-            earlier.proposal.made_at_ms < dossier.proposal.made_at_ms and earlier.is_open_at(self._node.me)
-            for earlier in self._rivals(dossier)
-        )
-
-    def _rivals(self, dossier: Dossier) -> Iterator[Dossier]:
-        tiers = {part.tier for part in _parts(dossier)}
-        profiles = self._node.judge.profiles
-        for other in self._book.of_kind(Action.AMOUNTS):
-            is_same_policy = profiles.place(other.wallet_id) == profiles.place(dossier.wallet_id)
-            if is_same_policy and any(part.tier in tiers for part in _parts(other)):
-                yield other
+    def is_above(self, lowering: Dossier, place: bytes) -> bool:
+        """Return True if the policy under `place` has a higher amount than a lowering."""
+        record = self._node.judge.profiles.kept[place]
+        own = self._node.editor.own_parts(record.text, record.base, lowering.parts)
+        return any(row.new for part in _lowered(lowering, own, frozenset())[0] for row in part.rows)
 
 
-def _parts(dossier: Dossier) -> tuple[ChangedPart, ...]:
-    assert isinstance(dossier.proposal, AmountsProposal)
-    return dossier.proposal.parts
+def fitted(
+    dossier: Dossier, old: Texts, editor: PolicyEditor, lifted: frozenset[str] = frozenset()
+) -> AmountEdit:
+    """Return a policy with a proposal's amounts, unweighed. Raise ValueError if it would be invalid."""
+    own = editor.own_parts(old.text, old.base, dossier.parts)
+    if not ({part.tier for part in dossier.parts if part.tier} or {""}) & {part.tier for part in own}:
+        return AmountEdit(None, "no-tier")
+    parts, why = _lowered(dossier, own, lifted) if dossier.is_lowering else _as_shown(dossier.parts, own)
+    changed = tuple(part for part in parts if any(row.new for row in part.rows))
+    if not changed:
+        return AmountEdit(None, "differs" if why in {"differs", PARTLY} else UNCHANGED)
+    text, base = old.text, old.base
+    # A policy and its base may each have a tier of one name, and one edit takes only one of them.
+    is_unique = len({part.tier for part in changed}) == len(changed)
+    for group in [changed] if is_unique else [(part,) for part in changed]:
+        text, base = editor.with_parts(text, base, group)
+    return AmountEdit(Texts(text, base, old.payees), why, changed)
 
 
-def _reversed(part: ChangedPart) -> ChangedPart:
-    rows = (PartRow(row.path, row.new, row.old) if row.new else row for row in part.rows)
-    return ChangedPart(part.tier, tuple(rows))
+def _lowered(
+    lowering: Dossier, own: Sequence[ChangedPart], lifted: frozenset[str]
+) -> tuple[list[ChangedPart], str]:
+    """Take each amount that is lower than the node's own, whatever else has been edited."""
+
+    def lower(tier: str, row: PartRow) -> PartRow:
+        is_lower = row.new and int(row.new) < int(row.old) and amount_key(tier, row.path) not in lifted
+        return row if is_lower else replace(row, new="")
+
+    present = {amount_key(part.tier, row.path) for part in own for row in part.rows}
+    parts = [ChangedPart(part.tier, tuple(lower(part.tier, row) for row in part.rows)) for part in own]
+    return parts, "none" if lowering.subjects <= present else PARTLY
+
+
+def _as_shown(shown: Sequence[ChangedPart], own: Sequence[ChangedPart]) -> tuple[list[ChangedPart], str]:
+    """Take the parts that were shown. Those that differ only in their amounts are for the owner to decide."""
+    parts, why = list[ChangedPart](), "none"
+    for part in shown:
+        alike = [other for other in own if _rules(other) == _rules(part)]
+        if not alike:
+            return [], "differs"
+        if part not in alike:
+            why = OTHER_AMOUNTS
+        parts.append(part if part in alike else alike[0])
+    return parts, why
+
+
+def _rules(part: ChangedPart) -> tuple[str, list[tuple[str, str]]]:
+    return part.tier, [(row.path, "" if unit_at(part.tier, row.path) else row.old) for row in part.rows]

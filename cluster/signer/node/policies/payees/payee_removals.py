@@ -6,34 +6,35 @@ payees a day, and if the policy gets provably tighter. Anything else is for the 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from cluster.protocol.inputs.proposed_payees import scripts_of
-from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.payees import MAX_WORDS, PayeeReport, PayeeState
+from cluster.protocol.messages.payees import MAX_PARTIES, MAX_WORDS, PayeeReport, PayeeState
 from cluster.protocol.records.journal import GrantRevoked
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import PayeeTimed
 from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_book import Dossier, PayeeBook
+from cluster.protocol.requests.payee_book import PayeeBook
+from cluster.protocol.requests.payee_dossier import Dossier
+from cluster.protocol.requests.payee_names import added_payees
 from cluster.protocol.requests.payee_proposals import (
     MAX_REMOVED_A_DAY,
     NEEDS_PARTY,
+    NO_PROPOSER,
     UNCHANGED,
     Action,
     demands_of,
 )
 from cluster.protocol.requests.payee_words import AWAITS_POLICY, DAILY_LIMIT, LOOSENS, OWNER_ONLY
 from cluster.protocol.requests.policy_changes import rule_of
-from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.signer.judge.grants import ActiveGrant
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.own_changes import DAY_MS
+from cluster.signer.node.policies.payees.payee_ends import Decisions
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import (
     is_in_growing_list,
@@ -44,7 +45,6 @@ from cluster.signer.node.policies.payees.payee_texts import (
 from policy.budget.elapsed import Moment
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import Profile
-from taproot import Network
 
 _MAX_CACHED = 1_024
 
@@ -71,25 +71,31 @@ class _Target:
 class Removals:
     """Applies removals. A removal's `PayeeTimed` record says when it last changed something at this node."""
 
-    def __init__(self, node: Surroundings, book: PayeeBook, timed: Mapping[bytes, PayeeTimed]) -> None:
-        self._node, self._book, self._timed = node, book, timed
-        self._me, self._judge = node.me, node.judge
+    def __init__(self, node: Surroundings, book: PayeeBook, decisions: Decisions) -> None:
+        self._node, self._book, self._decisions = node, book, decisions
+        self._me, self._judge, self._timed = node.me, node.judge, decisions.timed
         self._edits: dict[tuple[tuple[str, ...], bytes, int, bool], _Edit | None] = {}
-        self._by_script: dict[bytes, list[Dossier]] | None = None
-        self.applied_earlier: set[bytes] = set()
-        """The removals that this node had applied before it was restored, by its own signed reports."""
 
     # Queries.
 
-    def who_ended(self, addition: Dossier, rule: ChangeRule) -> bytes | None:
-        """Return a party that may cancel a pending addition and has removed its payee, or None."""
-        for removal in self._ending(addition):
-            if self._me in removal.changed_at() or len(self._witnesses(removal)) >= 2:
-                return removal.proposer
-            for who in sorted(self._parties(removal, addition.wallet_id)):
-                if who in {self._me, addition.proposer} or may_send(rule, self._node.roster, who, yes=False):
-                    return who
+    def ending(self, addition: Dossier, rule: ChangeRule) -> dict[bytes, bytes]:
+        """Map each removal that an addition fails to name, and that ends it here, to a party that may cancel it."""
+        removers = (
+            (it.id, self._who_ends(it, addition, rule)) for it in reversed(self._book.unnamed_by(addition))
+        )
+        return {key: who for key, who in removers if who is not None}
+
+    def _who_ends(self, removal: Dossier, addition: Dossier, rule: ChangeRule) -> bytes | None:
+        if self._me in removal.changed_at() or len(self.witnesses(removal)) >= 2:
+            return removal.proposer
+        for who in sorted(self._parties(removal, addition.wallet_id)):
+            if who in {self._me, addition.proposer} or may_send(rule, self._node.roster, who, yes=False):
+                return who
         return None
+
+    def witnesses(self, dossier: Dossier) -> frozenset[bytes]:
+        """Return the other nodes that report a proposal in force, and that count here."""
+        return self._judge.suspensions.heeded(dossier.changed_at(), dossier.wallet_id) - {self._me}
 
     def is_undone(self, dossier: Dossier) -> bool:
         """Return True if each policy has all the addresses of an applied removal again."""
@@ -99,19 +105,6 @@ class Removals:
             and all(self._is_listed(self._target(dossier, (it,), target.place)) for it in target.addresses)
             for target in targets
         )
-
-    def of_script(self, script: bytes) -> list[Dossier]:
-        """Return the removals of a script, the latest first."""
-        if self._by_script is None:
-            self._by_script = {}
-            for dossier in sorted(self._book.of_kind(Action.REMOVE), key=lambda it: -it.proposal.made_at_ms):
-                for removed in self._scripts(dossier):
-                    self._by_script.setdefault(removed, []).append(dossier)
-        return [it for it in self._by_script.get(script, ()) if it.id in self._book.dossiers]
-
-    def book_changed(self) -> None:
-        """Forget what was computed from the book."""
-        self._by_script = None
 
     def stands(self, removal: Dossier, wallet_id: bytes, script: bytes) -> bool:
         """Return True if a removal is a reason to warn of a wallet's payments to one of its scripts."""
@@ -128,44 +121,39 @@ class Removals:
         may_remove = any(
             who == self._me or may_send(rule, self._node.roster, who, yes=False) for who in parties
         )
-        return may_remove or self._me in removal.changed_at() or bool(self._witnesses(removal))
+        return may_remove or self._me in removal.changed_at() or bool(self.witnesses(removal))
 
     # Steps.
 
-    def advance(self, dossier: Dossier, restored_ms: int, latest_ms: int, turn: Turn) -> PayeeReport:
+    def advance(self, dossier: Dossier, turn: Turn) -> PayeeReport:
         """Remove what may be removed now, and return this node's report."""
         if not self._judge.profiles.kept:  # a restored node may yet be given a policy with the payee
             return PayeeReport(PayeeState.PENDING, AWAITS_POLICY)
-        is_forgotten = dossier.proposal.made_at_ms <= restored_ms
-        if (
-            is_forgotten and not self._node.changes.catch_up.may_ripen()
-        ):  # the payee may have been added again
-            return PayeeReport(PayeeState.PENDING, CATCHING_UP)
+        if not self._is_vouched(dossier, [], turn) and not self._parties(dossier, dossier.wallet_id):
+            return PayeeReport(PayeeState.NOT_TAKEN, NO_PROPOSER)
         if not (targets := self._targets(dossier)):
             return PayeeReport(PayeeState.NOT_TAKEN, "no-policy")
-        if not (targets := list(self._not_added_again(targets, is_forgotten=is_forgotten))):
+        if not (targets := list(self._not_added_again(targets))):
             return PayeeReport(PayeeState.REMOVED)
-        is_expired = dossier.proposal.expires_at_ms <= latest_ms
-        # The proposer chooses the expiry, so that must not outweigh this node's rule or its suspensions.
-        was_missed = is_expired and any(map(self._removers, targets))
-        is_old = is_forgotten or was_missed or self._node.roster.has_left(dossier.proposer)
-        is_vouched = is_old and (dossier.id in self.applied_earlier or len(self._witnesses(dossier)) >= 2)
-        if is_expired and not is_vouched:
-            if len(self._witnesses(dossier)) >= 2 and any(map(self._is_listed, targets)):
-                text = (
-                    f"other nodes have removed the payee {', '.join(dossier.addresses)}, and this node still lists "
-                    "it; to remove it here too, run `assent policy disallow` with its address"
-                )
-                turn.notify(Notice(dossier.id, "", text))
-            return PayeeReport(PayeeState.EXPIRED)
+        is_vouched = self._is_vouched(dossier, targets, turn)
         for target in targets:
             self._remove(target, turn, is_vouched=is_vouched)
         left = [it for it in targets if self._is_listed(it) or self._grants(it, turn) or self._is_coming(it)]
         if not left:
             return PayeeReport(PayeeState.IN_FORCE, "none" if dossier.id in self._timed else UNCHANGED)
-        if is_expired:
-            return PayeeReport(PayeeState.EXPIRED)
-        return self._end(left, turn, is_vouched=is_vouched) or self._receipt(left[0], turn)
+        return self._end(left, turn) or self._receipt(left[0], turn)
+
+    def _is_vouched(self, dossier: Dossier, targets: list[_Target], turn: Turn) -> bool:
+        """Return True if two other nodes' reports stand for a proposer who has left, or lift the daily limit.
+
+        A node that was restored, or off for a month, gets many removals at once. The proposer chooses the date, so
+        that must not outweigh this node's rule or its suspensions.
+        """
+        is_forgotten = dossier.made_at_ms <= self._node.past.restored_ms
+        is_forgotten &= dossier.proposer not in self._judge.suspensions.keys
+        was_missed = dossier.expires_at_ms <= turn.now.wall_ms and any(map(self._removers, targets))
+        is_old = is_forgotten or was_missed or self._node.roster.has_left(dossier.proposer)
+        return is_old and len(self.witnesses(dossier)) >= 2
 
     def _remove(self, target: _Target, turn: Turn, *, is_vouched: bool) -> None:
         dossier, removers = target.dossier, self._removers(target)
@@ -192,14 +180,12 @@ class Removals:
         since = self._judge.moment(turn.now)
         turn.store(PayeeTimed(turn.now.wall_ms, dossier.id, since.policy_ms, since.sure))
 
-    def _end(self, left: list[_Target], turn: Turn, *, is_vouched: bool) -> PayeeReport | None:
+    def _end(self, left: list[_Target], turn: Turn) -> PayeeReport | None:
         """Return how a removal ends that has left the payee in these policies, or None if it waits."""
         dossier = left[0].dossier
         for who in (self._me, dossier.proposer):
             if dossier.replies.get(who) is False:
                 return PayeeReport(PayeeState.CANCELLED, by=who)
-        if not is_vouched and not self._parties(dossier, dossier.wallet_id):
-            return PayeeReport(PayeeState.NOT_TAKEN, "proposer")
         if not dossier.replies.get(self._me) and self._is_rationed(left[0], turn):
             return None
         edits = [(target, self._edit(target, for_owner=True)) for target in left if self._is_listed(target)]
@@ -222,7 +208,7 @@ class Removals:
             PayeeState.PENDING,
             demands=tuple(roles)[:MAX_WORDS],
             cancel=rule.cancel[:MAX_WORDS],
-            consents=tuple(sorted(who[:8] for who in dossier.said(yes=True))),
+            consents=tuple(sorted(who[:8] for who in dossier.said(yes=True)))[:MAX_PARTIES],
         )
         if self._is_rationed(target, turn):
             return replace(receipt, why=DAILY_LIMIT, due_ms=turn.now.wall_ms + self._wait_ms(dossier, turn))
@@ -237,15 +223,12 @@ class Removals:
 
     def _parties(self, dossier: Dossier, wallet_id: bytes) -> frozenset[bytes]:
         """Return who wants a removal and counts. A thief of the proposer's device must not take it back later."""
-        return self._judge.suspensions.counted({dossier.proposer, *dossier.said(yes=True)}, wallet_id)
+        return self._judge.suspensions.counted(dossier.consenters, wallet_id)
 
     def _removers(self, target: _Target) -> set[bytes]:
         rule = rule_of(self._profile(target.place))
         parties = self._parties(target.dossier, target.place)
         return {who for who in parties if may_send(rule, self._node.roster, who, yes=False)}
-
-    def _witnesses(self, dossier: Dossier) -> frozenset[bytes]:
-        return self._judge.suspensions.heeded(dossier.changed_at(), dossier.wallet_id) - {self._me}
 
     def _is_rationed(self, target: _Target, turn: Turn) -> bool:
         is_alone = self._removers(target) == {target.dossier.proposer}
@@ -274,33 +257,22 @@ class Removals:
 
     def _payee_count(self, removal: Dossier) -> int:
         """Count the addresses of a removal, or 1 if they were added here as one payee."""
+        if len(removal.addresses) == 1:
+            return 1
         is_one = any(
-            set(removal.addresses) <= set(addition.addresses)
-            and addition.state_at(self._me) in {PayeeState.IN_FORCE, PayeeState.REMOVED}
-            for addition in self._book.about(removal.addresses, Action.ADD)
+            set(removal.addresses) <= set(payee.addresses) and self._me in payee.listed_at | payee.dropped_at
+            for payee in added_payees(self._node.board)
         )
         return 1 if is_one else len(removal.addresses)
 
     # What is removed.
 
-    def _not_added_again(self, targets: list[_Target], *, is_forgotten: bool) -> Iterator[_Target]:
-        """Yield the targets without what later additions have brought back. A restored node goes by two others."""
-        dossier = targets[0].dossier
-        undone = self._judge.suspensions.heeded(dossier.nodes_in(PayeeState.REMOVED), dossier.wallet_id)
-        if is_forgotten and len(undone) >= 2:
-            return
-        later = [
-            addition
-            for addition in self._book.about(dossier.addresses, Action.ADD)
-            if not dossier.follows(addition)
-            and (self._me in addition.changed_at() or (is_forgotten and len(self._witnesses(addition)) >= 2))
-        ]
+    def _not_added_again(self, targets: list[_Target]) -> Iterator[_Target]:
+        """Yield the targets without what additions that name the removal have brought back."""
         for target in targets:
-            added = {
-                address for it in later if self._node.place(it) == target.place for address in it.addresses
-            }
-            if addresses := tuple(address for address in dossier.addresses if address not in added):
-                yield self._target(dossier, addresses, target.place)
+            added = self._decisions.lifted(target.dossier, target.place)
+            if addresses := tuple(address for address in target.addresses if address not in added):
+                yield self._target(target.dossier, addresses, target.place)
 
     def _targets(self, dossier: Dossier) -> list[_Target]:
         places = self._judge.profiles.kept if dossier.wallet_id == NO_WALLET else [self._node.place(dossier)]
@@ -312,30 +284,15 @@ class Removals:
     def _target(self, dossier: Dossier, addresses: tuple[str, ...], place: bytes) -> _Target:
         return _Target(dossier, addresses, removed_scripts(addresses, self._profile(place)), place)
 
-    def _scripts(self, dossier: Dossier) -> frozenset[bytes]:
-        """Return the scripts of a proposal. A descriptor is slow to read, so a suspended proposer's has none."""
-        report, network = dossier.reports.get(self._me), Network(self._node.roster.network)
-        if report is not None and (report.state, report.why) == (PayeeState.NOT_TAKEN, "proposer"):
-            return frozenset()
-        try:
-            return frozenset[bytes]().union(*(scripts_of(it, network) for it in dossier.addresses))
-        except ValueError:  # a descriptor with too few addresses
-            return frozenset()
-
-    def _ending(self, addition: Dossier) -> list[Dossier]:
-        """Return the removals that end an addition, also where one has a descriptor for the other's address."""
-        removals = {it.id: it for script in self._scripts(addition) for it in self.of_script(script)}
-        removals |= {it.id: it for it in self._book.about(addition.addresses, Action.REMOVE)}
-        return [removals[key] for key in sorted(removals) if removals[key].follows(addition)]
-
     def _is_coming(self, target: _Target) -> bool:
         """Return True if a change or an addition still waits that would list the payee."""
         rule = rule_of(self._profile(target.place))
         return bool(self._own_changes(target)) or any(
             addition.is_open_at(self._me)
             and self._node.place(addition) == target.place
-            and any(it is target.dossier for it in self._ending(addition))
-            and self.who_ended(addition, rule) is None
+            and not addition.scripts.isdisjoint(target.dossier.scripts)
+            and target.dossier in self._book.unnamed_by(addition)
+            and not self.ending(addition, rule)
             for addition in self._book.of_kind(Action.ADD)
         )
 
@@ -359,13 +316,12 @@ class Removals:
         return is_payee(target.scripts, profile) or is_in_growing_list(target.scripts, profile)
 
     def _grants(self, target: _Target, turn: Turn) -> list[ActiveGrant]:
-        """Return the grants to the payee that are older than the removal, and would go on paying it unasked."""
+        """Return the grants to the payee, which would go on paying it unasked."""
         return [
             active
             for active in self._judge.grants.all
             if active.grant.script in target.scripts
             and self._judge.profiles.place(active.wallet_id) == target.place
-            and active.grant.made_at_ms <= target.dossier.proposal.made_at_ms
             and turn.now.wall_ms < active.grant.until_ms
         ]
 

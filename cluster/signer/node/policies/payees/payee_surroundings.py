@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from cluster.protocol.board.board import Board
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.requests.payee_book import Dossier
+from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.policies.own_changes import Changes
+from cluster.signer.node.policies.payees.payee_gate import PolicyPast
 from cluster.signer.node.policies.payees.payee_texts import PolicyEditor, place_of
 
 
@@ -20,9 +22,11 @@ class Surroundings:
 
     roster: Roster
     me: bytes
+    board: Board
     judge: Judge
     wallets: Mapping[bytes, Wallet]
     changes: Changes
+    past: PolicyPast
     editor: PolicyEditor
     is_settled: Callable[[], bool]
     judge_again: Callable[[Turn], object]

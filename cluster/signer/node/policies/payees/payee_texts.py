@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Sequence
 from dataclasses import dataclass
 
 from cluster.protocol.inputs.proposed_payees import list_item, scripts_of
 from cluster.protocol.messages.changed_parts import ChangedPart
-from cluster.protocol.messages.payees import PayeeProposal
+from cluster.protocol.messages.payees import ProposedPayee
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Profiles, Texts, texts_of
 from policy.profile.payee_lists import PayeeLists
@@ -26,6 +26,7 @@ class PolicyEditor:
     without_payee: Callable[[str, str, Callable[[str], bool]], str]
     without_scripts: Callable[[str, PayeeLists, str, Collection[bytes]], tuple[str, PayeeLists]]
     with_parts: Callable[[str, str, Sequence[ChangedPart]], tuple[str, str]]
+    own_parts: Callable[[str, str, Sequence[ChangedPart]], list[ChangedPart]]
 
 
 MAX_GROWN_BYTES = 200 * 1024
@@ -55,10 +56,10 @@ def removed_scripts(addresses: Sequence[str], profile: Profile) -> frozenset[byt
     return scripts_in(addresses, profile).union(inherited, *(it.scripts for it in ranges))
 
 
-def is_among(addresses: Sequence[str], profile: Profile, listed: frozenset[bytes]) -> bool:
+def is_among(addresses: Sequence[str], profile: Profile, listed: Container[bytes]) -> bool:
     """Return True if all the scripts of a proposal's addresses are among those that a profile lists."""
     try:
-        return scripts_in(addresses, profile) <= listed
+        return all(script in listed for script in scripts_in(addresses, profile))
     except ValueError:
         return False
 
@@ -92,7 +93,7 @@ def paying_tiers(profile: Profile) -> list[str]:
     ]
 
 
-def with_proposed(proposal: PayeeProposal, place: bytes, profiles: Profiles, with_payee: WithPayee) -> Texts:
+def with_proposed(proposal: ProposedPayee, place: bytes, profiles: Profiles, with_payee: WithPayee) -> Texts:
     """Return the active texts with the payee in each list of `change.payees`. Raise ValueError if it does not fit."""
     old, profile = texts_of(profiles.kept[place]), profiles.profile_for(place)
     assert profile is not None
@@ -111,7 +112,7 @@ def with_proposed(proposal: PayeeProposal, place: bytes, profiles: Profiles, wit
     return new
 
 
-def _grown(text: str, profile: Profile, proposal: PayeeProposal, with_payee: WithPayee) -> str:
+def _grown(text: str, profile: Profile, proposal: ProposedPayee, with_payee: WithPayee) -> str:
     name = profile.change.payees
     for address in proposal.addresses if name in profile.lists else ():
         if not scripts_of(address, profile.network) <= profile.lists[name].scripts:

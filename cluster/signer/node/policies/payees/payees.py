@@ -6,87 +6,104 @@ Its end of a proposal is stored, so an id serves once.
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from itertools import islice
 
 from msgspec.structs import replace
 
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.codec import BadMessage, Message, header_of
-from cluster.protocol.messages.payees import PayeeReply, PayeeReport, Payees, PayeeState, Proposal
-from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.payees import PayeeName, PayeeReport, PayeeState
+from cluster.protocol.records.journal import PolicyRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.records.payees import PayeeStatement, PayeeTimed
+from cluster.protocol.records.payees import LIFE_MS, PayeeTimed
+from cluster.protocol.requests.amount_changes import amount_changes
 from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_book import Dossier
-from cluster.protocol.requests.payee_drafts import Draft
-from cluster.protocol.requests.payee_proposals import UNCHANGED, Action, rule_in, with_uncounted
+from cluster.protocol.requests.payee_dossier import Dossier
+from cluster.protocol.requests.payee_drafts import Draft, propose
+from cluster.protocol.requests.payee_names import sign_name
+from cluster.protocol.requests.payee_proposals import MAX_OPEN, NO_PROPOSER, Action, rule_in
 from cluster.protocol.requests.payee_words import (
     LAST_APPROVAL,
+    OTHER_AMOUNTS,
+    PARTLY,
+    amount_line,
     describe_payee,
     headline,
-    removed_before,
+    shape_of,
+    stopped_before,
     title,
 )
+from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.requests.precedents import PayeeRemoved, paid_outputs
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.profiles import texts_of
-from cluster.signer.node.policies.payees.payee_rule import PayeeRule
+from cluster.signer.node.policies.payees.payee_ends import report_of
+from cluster.signer.node.policies.payees.payee_rule import TAKEN, PayeeRule
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import is_among
 from cluster.signer.peers.ages import Age, AgeHandler
 from policy.profile.wording import utc_date
 
-_DATE_SLACK_MS = 60_000
-"""A receipt is signed again only if the end of its cooldown has moved further than this."""
+_STOPS_A_TICK = 32
+"""How many of one proposer's waiting stops a tick assesses again. They take turns, so a flood delays no payment."""
 
-_ADDED = frozenset({PayeeState.IN_FORCE, PayeeState.REMOVED})
+_FORGET_EVERY_MS = 3_600_000
 
 
 class PayeeHandler(PayeeRule):
-    """Stores proposals with their replies, reports on each, and applies those that have met the policy's rule."""
+    """Reports on each proposal on the board, and applies those that have met the policy's rule."""
 
     def __init__(self, node: Surroundings) -> None:
         super().__init__(node)
         self._is_clock_checked = True
         self._asked: set[bytes] = set()
-        self._may_lack_payees = False
-        self._brought: set[bytes] = set()
-        """On an air-gapped signer, the ids of the proposals in the bundle."""
+        self._open: dict[bytes, None] = {}
+        """The ids of the pending proposals, the least recently assessed first."""
+        self._may_be_undone = True
+        self._forgotten_ms: int | None = None
+        node.board.watch([StatementKind.PAYEE_NAME], lambda stored, turn: self._check_again())
+
+    def _check_again(self) -> None:
+        self._may_be_undone = True
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
-        super().apply(entry, wallet_id)
-        self._may_lack_payees |= isinstance(entry, PolicyRecord)
-        if isinstance(entry, PayeeStatement):
-            self._removals.book_changed()
+        self.decisions.apply(entry, wallet_id)
+        self._may_be_undone |= isinstance(entry, PolicyRecord)
+        if isinstance(entry, WalletRecord):  # a newcomer may have had the wallet's stops first
+            waited = (key for key, end in self.decisions.ends.items() if end.why == "no-policy")
+            self.book.touched.update(dict.fromkeys(waited))
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
-        """Return False for a record of a proposal that expired long ago, unless it has added or removed a payee."""
-        return self.sync.book.needs(entry)
+        """Return False for a record of a proposal that expired long ago."""
+        return self.decisions.needs(entry)
 
     # Queries.
 
     def ages_for(self, peer: bytes, turn: Turn) -> Iterator[tuple[bytes, int]]:
         """Yield the id and age of each proposal that an air-gapped signer has not ended, the most advanced first."""
-        unexpired = (it for it in self.dossiers.values() if it.proposal.expires_at_ms > turn.now.wall_ms)
+        unexpired = (it for it in self.dossiers.values() if it.expires_at_ms > turn.now.wall_ms)
         for dossier in sorted(unexpired, key=lambda it: self.state_of(it) != PayeeState.IN_FORCE):
             if dossier.is_open_at(peer) and (age_ms := self.age_ms(dossier.id, turn)) is not None:
                 yield dossier.id, age_ms
 
     def removed_among(self, subject: Subject) -> PayeeRemoved | None:
         """Describe the first payee of a request that was removed, and that this node has not listed again."""
-        hits = [
-            (output, removal)
-            for output in paid_outputs(subject.spend)
-            for removal in self._removals.of_script(output.payee)
-            if self._removals.stands(removal, subject.wallet.wallet_id, output.payee)
-        ]
+        hits = []
+        for output in paid_outputs(subject.spend):
+            removals = reversed(self.book.removals_of([output.payee]))
+            standing = (
+                it for it in removals if self._removals.stands(it, subject.wallet.wallet_id, output.payee)
+            )
+            hits += [(output, removal) for removal in islice(standing, 1)]
         if not hits:
             return None
         (first, removal), more = hits[0], len({output.payee for output, _ in hits}) - 1
-        return PayeeRemoved(first.index, more, removal.proposal.made_at_ms // 1000, removal.proposer[:8])
+        return PayeeRemoved(first.index, more, removal.made_at_ms // 1000, removal.proposer[:8])
 
     def is_asked(self, dossier: Dossier, wall_ms: int) -> bool:
         """Return True if this node or another waits for the consent of this node's owner."""
@@ -98,9 +115,9 @@ class PayeeHandler(PayeeRule):
     def rights(self, dossier: Dossier, wall_ms: int) -> list[str]:
         """Return how this node's owner may reply: `consent`, `cancel`, both or none."""
         said, is_pending = dossier.replies.get(self._me), self.state_of(dossier) == PayeeState.PENDING
-        if said is False or dossier.proposal.expires_at_ms <= wall_ms:
+        if said is False or dossier.has_expired(wall_ms):
             return []
-        rules = [rule_in(report) for report in dossier.receipts()]
+        rules = [rule_in(report) for report in dossier.waiting().values()]
         may_consent = self.is_asked(dossier, wall_ms) or (is_pending and said is None)
         if dossier.kind is Action.REMOVE:  # only a node's owner and the proposer can stop one that waits
             is_own = self._me == dossier.proposer and bool(rules)
@@ -113,28 +130,62 @@ class PayeeHandler(PayeeRule):
         )
         return ["consent"] * may_consent + ["cancel"] * (is_pending or may_cancel)
 
+    def asked(self, wall_ms: int) -> list[Dossier]:
+        """Return the proposals that wait for the owner. Of one proposer's stops, only a few at a time do."""
+        stops = defaultdict[bytes, set[object]](set)
+        asked = []
+        for dossier in (it for it in self.dossiers.values() if self.is_asked(it, wall_ms)):
+            theirs, content = stops[dossier.proposer], (dossier.wallet_id, dossier.addresses, dossier.parts)
+            if not dossier.is_stop:
+                asked.append(dossier)
+            elif len(theirs) < MAX_OPEN and content not in theirs:
+                theirs.add(content)
+                asked.append(dossier)
+        return asked
+
     def questions(self, now: Now) -> Iterator[ApprovalPrompt]:
         """Yield a prompt for each proposal that waits for the owner."""
-        for dossier in self.dossiers.values():
-            if self.is_asked(dossier, now.wall_ms):
-                lines = tuple(self.lines(dossier, now.wall_ms))
-                yield ApprovalPrompt(
-                    dossier.id, self.wallet_name(dossier) or "", lines, dossier.proposal.expires_at_ms
-                )
+        return (self._question(dossier, now.wall_ms) for dossier in self.asked(now.wall_ms))
+
+    def _question(self, dossier: Dossier, wall_ms: int) -> ApprovalPrompt:
+        until_ms = wall_ms + LIFE_MS if dossier.is_stop else dossier.expires_at_ms
+        return ApprovalPrompt(
+            dossier.id, self.wallet_name(dossier) or "", tuple(self.lines(dossier, wall_ms)), until_ms
+        )
 
     def lines(self, dossier: Dossier, wall_ms: int, date: Callable[[int], str] = utc_date) -> list[str]:
         """Describe a proposal for the owner."""
         lines = describe_payee(
             dossier, self._roster, self.wallet_name(dossier), wall_ms, date, self._node.wallets.values()
         )
-        lines += removed_before(dossier, self.sync.book, self._roster, date)
+        lines += [*stopped_before(dossier, self.book, date), *self.own_amounts(dossier)]
         if (own := dossier.reports.get(self._me)) is not None and own.why == LAST_APPROVAL:
             witnesses = " and ".join(self.timed_by(dossier))
             lines.append(
                 f"{witnesses or 'this device'} timed the cooldown, and the proposal is dated "
-                f"{date(dossier.proposal.made_at_ms)}; approve it only if that fits your own calendar"
+                f"{date(dossier.made_at_ms)}; approve it only if that fits your own calendar"
             )
         return lines
+
+    def own_amounts(self, dossier: Dossier) -> list[str]:
+        """Describe what pending amounts change here, if this node's present ones are not those that they show."""
+        place = self._node.place(dossier)
+        if dossier.kind is not Action.AMOUNTS or place is None or not dossier.is_open_at(self._me):
+            return []
+        if (edit := self._edit(dossier, place)).why != OTHER_AMOUNTS or edit.texts is None:
+            return []
+        changes = amount_changes(edit.parts, shape_of(dossier.wallet_id, self._node.wallets.values()))
+        return [f"this node has other amounts; here, {amount_line(change)}" for change in changes]
+
+    def lifted_elsewhere(self) -> list[Dossier]:
+        """Return the stops that this node obeys and most of the others have lifted, unless a permit for that waits."""
+        mended = {key for dossier in self.pending() for key in dossier.after}
+        stops = []
+        for stop in (it for it in self.dossiers.values() if it.is_stop and it.id not in mended):
+            lifters = self._judge.suspensions.heeded(stop.nodes_in(PayeeState.REMOVED), stop.wallet_id)
+            if self._me in stop.changed_at() and len(lifters) > len(self._removals.witnesses(stop)):
+                stops.append(stop)
+        return stops
 
     def timed_by(self, dossier: Dossier) -> list[str]:
         """Return the names of the other nodes that have timed a proposal's cooldown for this one."""
@@ -142,15 +193,18 @@ class PayeeHandler(PayeeRule):
 
     def wallet_name(self, dossier: Dossier) -> str | None:
         """Return the name of a proposal's wallet, or None for the default policies."""
-        wallet = self._node.wallets.get(dossier.wallet_id)
-        unknown = None if dossier.wallet_id == NO_WALLET else dossier.wallet_id.hex()[:16]
+        return self._wallet_name(dossier.wallet_id)
+
+    def _wallet_name(self, wallet_id: bytes) -> str | None:
+        wallet = self._node.wallets.get(wallet_id)
+        unknown = None if wallet_id == NO_WALLET else wallet_id.hex()[:16]
         return unknown if wallet is None else wallet.charter.name
 
     # Owner commands.
 
     def propose(self, draft: Draft, turn: Turn) -> Dossier:
         """Make the owner's proposal, or consent if the same is pending. Raise UsageError if that is impossible."""
-        dossier = self.sync.propose(draft, self._roster, turn)
+        dossier = propose(draft, self.book, turn)
         if "consent" in self.rights(dossier, turn.now.wall_ms):
             self._reply(dossier, True, turn)
         return dossier
@@ -176,7 +230,7 @@ class PayeeHandler(PayeeRule):
         if is_first_consent and dossier.id in self.timed and self._waits_from_consent(dossier):
             self._start_cooldown(dossier, turn)
             self.ages.pop(dossier.id, None)
-        self.sync.say(dossier, PayeeReply(yes), turn)
+        self.book.reply(dossier, yes, turn)
 
     def _start_cooldown(self, dossier: Dossier, turn: Turn) -> None:
         since, earlier = self._judge.moment(turn.now), self.timed.get(dossier.id)
@@ -195,97 +249,124 @@ class PayeeHandler(PayeeRule):
             if age := peers.age_of(dossier.id, own_ms, own_ms if is_clock_checked else None):
                 self.ages[dossier.id] = age
 
-    def receive(self, message: Message, turn: Turn) -> None:
-        """Store what is new and valid in a coordinator's message."""
-        assert isinstance(message.body, Payees)
-        for packed in message.body.dossiers if self._node.changes.is_offline else ():
-            with suppress(BadMessage):
-                self._brought.add(header_of(packed.proposal.letter).request_id)
-        self.sync.receive(message, self._roster, turn, lambda news: self._take(news, turn))
-
-    def _take(self, news: list[Message], turn: Turn) -> None:
-        header, first = news[0].header, news[0].body
-        dossier = self.dossiers.get(header.request_id) or Dossier.of(*news)
-        is_new = isinstance(first, Proposal)
-        is_over = dossier.proposal.expires_at_ms <= self._latest_ms(turn) or self._roster.has_left(
-            dossier.proposer
-        )
-        if is_new and is_over and not dossier.is_lasting(self._roster):
-            return
-        self.sync.keep([message for message in news if self._believes(message, dossier)], turn)
-        if is_new and not is_over:
-            wallet = self.wallet_name(dossier)
-            turn.notify(Notice(dossier.id, wallet or "", headline(dossier, self._roster, wallet)))
-
-    def _believes(self, message: Message, dossier: Dossier) -> bool:
-        """Return False for this node's own report, since only its log says what it has decided.
-
-        A restored node takes back an earlier report that it has the payee, or it could never withdraw that. It adds
-        nothing to its policy for it. A removal is applied again instead, since a restored policy may have the payee.
-        """
-        if not isinstance(message.body, PayeeReport) or message.header.sender != self._me:
-            return True
-        is_forgotten = message.body.state in _ADDED and dossier.proposal.made_at_ms <= self._restored_ms
-        if dossier.kind is Action.REMOVE and message.body.state == PayeeState.IN_FORCE:
-            if is_forgotten and message.body.why != UNCHANGED:
-                self._removals.applied_earlier.add(dossier.id)
-            return False
-        is_forgotten &= dossier.kind is not Action.AMOUNTS
-        self._may_lack_payees |= is_forgotten
-        return is_forgotten
-
     def tick(self, turn: Turn) -> int | None:
-        """Advance each pending proposal, and tell the coordinators. Return the next deadline."""
-        self.sync.book.forget(self._judge.budget_time(turn.now), self._is_kept)
-        if not self.dossiers and not any(link.holds is not None for link in self.sync.links.values()):
-            return None
-        # Removals come first, so that none of their additions takes effect. Amounts follow each other by date.
-        pending = sorted(
-            self.pending(), key=lambda it: (it.kind is not Action.REMOVE, it.proposal.made_at_ms)
-        )
-        dues = [self._advance(dossier, turn) for dossier in pending]
-        if self._may_lack_payees:
+        """Advance each pending proposal, and report on it. Return the next deadline."""
+        has_news = self._take_news(turn)
+        if self._may_be_undone:
             self._note_undone(turn)
-        asked = {question.subject: question for question in self.questions(turn.now)}
-        for subject in sorted(asked.keys() - self._asked):
-            turn.ask(asked[subject])
-        self._asked, offered = set(asked), list(self.dossiers.values())
-        if self._node.changes.is_offline:  # its answer may travel as QR codes
-            wall_ms = turn.now.wall_ms
-            offered = [it for it in offered if it.proposal.expires_at_ms > wall_ms or it.id in self._brought]
-        dues += [link.send(coordinator, offered, turn) for coordinator, link in self.sync.links.items()]
-        return min((due for due in dues if due is not None), default=None)
+        # Stops come first, so that no permit which fails to name them takes effect.
+        due = sorted(
+            self._due(has_news), key=lambda it: (not it.is_stop, it.statement.number if it.statement else 0)
+        )
+        for dossier in due:
+            self._advance(dossier, turn)
+        if any(it.kind is Action.REMOVE and not it.is_open_at(self._me) for it in due):
+            self._node.judge_again(turn)  # the verdicts of waiting requests now warn of the payee
+        if self._may_be_undone:
+            self._note_undone(turn)
+        if due or has_news:
+            self._ask(turn)
+        if self._forgotten_ms is None or turn.now.monotonic_ms - self._forgotten_ms >= _FORGET_EVERY_MS:
+            self._forgotten_ms = turn.now.monotonic_ms
+            self.decisions.forget(self._judge.budget_time(turn.now))
+        waits_ms = (self.dossiers[key].reports[self._me].due_ms - turn.now.wall_ms for key in self._open)
+        return min((turn.now.monotonic_ms + wait_ms for wait_ms in waits_ms if wait_ms > 0), default=None)
 
-    def _is_kept(self, dossier: Dossier) -> bool:
-        # An undone one is kept too, since a coordinator that has missed that would go on giving out the name.
-        has_changed = self._me in dossier.changed_at() or self.state_of(dossier) == PayeeState.REMOVED
-        return (has_changed and dossier.kind is not Action.AMOUNTS) or dossier.is_lasting(self._roster)
+    def _take_news(self, turn: Turn) -> set[bytes]:
+        """Return the ids of the dossiers with new statements. Those that have not ended for good are now open."""
+        self.book.refresh()
+        touched = [self.dossiers[key] for key in self.book.touched if key in self.dossiers]
+        self.book.touched.clear()
+        for dossier in touched:
+            end = self.decisions.ends.get(dossier.id)
+            if end is not None:
+                dossier.reports[self._me] = report_of(end)
+            if dossier.statement is None:
+                self._upgrade(dossier, turn)
+            end = self.decisions.ends.get(dossier.id)
+            if end is None or not (end.is_final or self._stays_void(dossier, end.why)):
+                self._open[dossier.id] = None
+            else:
+                self.decisions.publish(dossier, turn)
+        return {dossier.id for dossier in touched}
 
-    def _advance(self, dossier: Dossier, turn: Turn) -> int | None:
+    def _stays_void(self, stop: Dossier, why: str) -> bool:
+        """Return True if only a party that was suspended wants a stop. Resuming it must not revive a thief's."""
+        return why == NO_PROPOSER and len(stop.consenters) == 1 and not self._roster.has_left(stop.proposer)
+
+    def _upgrade(self, dossier: Dossier, turn: Turn) -> None:
+        """End a permit from before the board, whose cancellations no longer travel, or sign the name that it gave."""
+        if dossier.is_stop:
+            return
+        if dossier.is_open_at(self._me):
+            self.decisions.end(dossier, PayeeReport(PayeeState.UPGRADED), turn)
+            self._tell(dossier, "; the upgrade has ended that, so propose it again", turn)
+        elif dossier.kind is Action.ADD and self.state_of(dossier) == PayeeState.IN_FORCE:
+            self._name(dossier.wallet_id, PayeeName(dossier.addresses, dossier.name, True), turn)
+
+    def _due(self, has_news: set[bytes]) -> Iterator[Dossier]:
+        stops = Counter[bytes]()
+        for dossier in [self.dossiers[key] for key in self._open]:
+            if dossier.is_stop and dossier.id not in has_news:
+                stops[dossier.proposer] += 1
+                if stops[dossier.proposer] > _STOPS_A_TICK:
+                    continue
+                self._open[dossier.id] = self._open.pop(dossier.id)
+            yield dossier
+
+    def _ask(self, turn: Turn) -> None:
+        asked = self.asked(turn.now.wall_ms)
+        for dossier in asked:
+            if dossier.id not in self._asked:
+                turn.ask(self._question(dossier, turn.now.wall_ms))
+        self._asked = {dossier.id for dossier in asked}
+
+    def _tell(self, dossier: Dossier, ending: str, turn: Turn) -> None:
+        wallet = self.wallet_name(dossier)
+        turn.notify(Notice(dossier.id, wallet or "", headline(dossier, self._roster, wallet) + ending))
+
+    def _advance(self, dossier: Dossier, turn: Turn) -> None:
         earlier = dossier.reports.get(self._me)
+        if earlier is None and turn.now.wall_ms < dossier.expires_at_ms and not self._was_reported(dossier):
+            self._tell(dossier, "", turn)
         if dossier.kind is Action.REMOVE:
-            report = self._removals.advance(dossier, self._restored_ms, self._latest_ms(turn), turn)
+            report = self._removals.advance(dossier, turn)
         else:
             if dossier.id not in self.timed and self._is_clock_checked:
                 self._start_cooldown(dossier, turn)
             report = self._assess(dossier, turn)
-        if (
-            earlier is None
-            and report.state == PayeeState.PENDING
-            and (why := self._why_unfit(dossier, report))
-        ):
+        is_pending = report.state == PayeeState.PENDING
+        if earlier is None and is_pending and (why := self._why_unfit(dossier, report)):
             report = PayeeReport(PayeeState.NOT_TAKEN, why)
-        if report.state == PayeeState.PENDING:
-            report = with_uncounted(report, self._judge.suspensions.keys)
-        if report == PayeeReport(PayeeState.IN_FORCE) and dossier.kind is not Action.REMOVE:
+        if report == TAKEN and dossier.kind is not Action.REMOVE:
             self._apply(dossier, turn)
-        elif earlier is None or not _says_the_same(earlier, report, turn.now.wall_ms):
-            serial = max(turn.now.wall_ms, 0 if earlier is None else earlier.serial + 1)
-            self.sync.say(dossier, replace(report, serial=serial), turn)
-            if dossier.kind is Action.REMOVE and report.state != PayeeState.PENDING:
-                self._node.judge_again(turn)  # the verdicts of waiting requests now warn of the payee
-        wait_ms = report.due_ms - turn.now.wall_ms
-        return turn.now.monotonic_ms + wait_ms if wait_ms > 0 else None
+        elif report.state == PayeeState.PENDING:
+            dossier.reports[self._me] = report
+            self.decisions.publish(dossier, turn)
+        else:
+            self._end(dossier, report, turn)
+            if report.why == "tightened":
+                self._tell(dossier, "; your tighter policy has ended that at this node", turn)
+
+    def _was_reported(self, dossier: Dossier) -> bool:
+        reports = self._node.board.on(StatementKind.REPORT, dossier.id)
+        return dossier.statement is None or any(kept.author == self._me for kept in reports)
+
+    def _end(self, dossier: Dossier, report: PayeeReport, turn: Turn) -> None:
+        self.decisions.end(dossier, report, turn, is_final=self._is_final(dossier, report))
+        self._open.pop(dossier.id, None)
+        self.decisions.publish(dossier, turn)
+
+    def _is_final(self, dossier: Dossier, report: PayeeReport) -> bool:
+        """Return False for the end of a stop whose consents, witnesses or wallet may yet come."""
+        if not dossier.is_stop or report.state == PayeeState.REMOVED:
+            return True
+        if report.why in {NO_PROPOSER, "no-policy"}:
+            return False
+        if not dossier.is_lowering:
+            return True
+        profile = self._judge.profiles.profile_for(dossier.wallet_id)
+        return profile is not None and self._binds(dossier, rule_of(profile))
 
     def _apply(self, dossier: Dossier, turn: Turn) -> None:
         place = self._node.place(dossier)
@@ -293,38 +374,50 @@ class PayeeHandler(PayeeRule):
         try:
             texts = self._texts_with(dossier, place)
         except ValueError:
-            self.sync.say(dossier, PayeeReport(PayeeState.NOT_TAKEN, "policy-full"), turn)
+            self._end(dossier, PayeeReport(PayeeState.NOT_TAKEN, "policy-full"), turn)
             return
-        self.sync.say(dossier, PayeeReport(PayeeState.IN_FORCE), turn)
+        is_partial = dossier.is_lowering and self._edit(dossier, place).why == PARTLY
+        if not dossier.is_stop:
+            self.decisions.lift(dossier, place, turn)
+        self.decisions.end(dossier, replace(TAKEN, why=PARTLY) if is_partial else TAKEN, turn)
         if texts != texts_of(self._judge.profiles.kept[place]):  # a listed payee gains only its name
             self._node.changes.adopt(texts, place, turn)
             self._node.judge_again(turn)
+        if dossier.kind is Action.ADD:
+            self._name(dossier.wallet_id, PayeeName(dossier.addresses, dossier.name, True), turn)
+        self._open.pop(dossier.id, None)
+        self.decisions.publish(dossier, turn)
+
+    def _name(self, wallet_id: bytes, name: PayeeName, turn: Turn) -> None:
+        with suppress(ValueError):  # with a full quota, the payee is paid by its address
+            sign_name(self._node.board, wallet_id, name, turn)
 
     def _note_undone(self, turn: Turn) -> None:
-        """Report the added payees that the policy no longer lists, and the removed ones that it lists again.
+        """Report the added payees that the policy no longer lists, and the stops that it no longer obeys.
 
-        No client then learns the name of the former, and no restored node removes the latter.
+        No client then learns the name of the former, and a node that obeys the latter says so.
         """
-        self._may_lack_payees = False
-        listed = dict[bytes, frozenset[bytes]]()
-        for dossier in (it for it in self.dossiers.values() if self.state_of(it) == PayeeState.IN_FORCE):
-            if (profile := self._judge.profiles.profile_for(dossier.wallet_id)) is None:
-                continue
-            if profile.digest not in listed:
-                listed[profile.digest] = profile.listed_scripts
-            if dossier.kind is Action.REMOVE and self._removals.is_undone(dossier):
-                self.sync.say(dossier, PayeeReport(PayeeState.REMOVED), turn)
-            elif dossier.kind is Action.ADD and not is_among(
-                dossier.addresses, profile, listed[profile.digest]
-            ):
-                self.sync.say(dossier, PayeeReport(PayeeState.REMOVED), turn)
-                payee = " ".join(filter(None, (*dossier.addresses, dossier.name)))
+        for dossier in [it for it in self.dossiers.values() if self.state_of(it) == PayeeState.IN_FORCE]:
+            if self.decisions.ends[dossier.id].is_final and self._is_undone(dossier):
+                self._end(dossier, PayeeReport(PayeeState.REMOVED), turn)
+        for kept in self._node.board.of_kind(StatementKind.PAYEE_NAME, self._me):
+            name, wallet_id = kept.read(PayeeName), kept.statement.wallet_id
+            if name.is_listed and self._lacks(name.addresses, wallet_id):
+                self._name(wallet_id, replace(name, is_listed=False), turn)
+                payee = " ".join(filter(None, (*name.addresses, name.name)))
                 text = f"this node's new policy no longer lists the payee {payee}, which a proposal had added"
-                turn.notify(Notice(dossier.id, self.wallet_name(dossier) or "", text))
+                turn.notify(Notice(kept.subject, self._wallet_name(wallet_id) or "", text))
+        self._may_be_undone = False
 
+    def _is_undone(self, dossier: Dossier) -> bool:
+        if dossier.kind is Action.ADD:
+            return self._lacks(dossier.addresses, dossier.wallet_id)
+        if dossier.kind is Action.REMOVE:
+            return self._removals.is_undone(dossier)
+        place = self._node.place(dossier)
+        return dossier.is_lowering and place is not None and self._amounts.is_above(dossier, place)
 
-def _says_the_same(earlier: PayeeReport, report: PayeeReport, wall_ms: int) -> bool:
-    if replace(earlier, serial=0, due_ms=0) != replace(report, due_ms=0):
-        return False
-    has_passed = 0 < earlier.due_ms <= wall_ms and 0 < report.due_ms <= wall_ms
-    return abs(earlier.due_ms - report.due_ms) <= _DATE_SLACK_MS or has_passed
+    def _lacks(self, addresses: tuple[str, ...], wallet_id: bytes) -> bool:
+        profiles = self._judge.profiles
+        profile = profiles.profile_for(wallet_id)
+        return profile is not None and not is_among(addresses, profile, profiles.listed_since(wallet_id))
