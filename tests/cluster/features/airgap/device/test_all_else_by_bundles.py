@@ -65,7 +65,7 @@ def pays(world):
 def test_a_tighter_policy_holds_at_once():
     world = SafeWorld(safe=LARGE).with_wallet()
     assert pays(world)
-    assert world.round_trip(policy=PolicyProposed(SMALL)) is None
+    world.visit(world.export(), policy=PolicyProposed(SMALL))  # its answer is not imported
     assert not pays(world)
 
 
