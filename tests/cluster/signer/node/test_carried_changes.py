@@ -5,7 +5,9 @@ from pathlib import Path
 import pytest
 from btclib.b32 import address_from_witness
 from worlds.changing import HOUR_MS, ChangingWorld
+from worlds.suppliers import COMPANY, SupplierWorld
 
+from cluster.admin.payee_views import shown_at_node
 from cluster.io.settings.payees import with_payee, without_payee
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Texts
@@ -123,3 +125,22 @@ def test_a_policy_with_a_payee_file_is_still_carried_after_a_snapshot():
     world.run(ms=20_000)
     world.wait(49 * HOUR_MS)
     assert text_of(world) == lowered(allowed(policy))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_carried"),
+    [("max: 2_000_000sat", "max: 3_000_000sat", True), ("sent_up_to: 0.5btc", "sent_up_to: 2btc", False)],
+)
+def test_the_approval_of_a_lowering_names_the_change_that_it_ends(old, new, is_carried):
+    world = SupplierWorld()
+    world.propose_policy("node1", COMPANY.replace(old, new))
+    own = world.node("node1").policies.own
+    change_id = own.pending[NO_WALLET].terms.id
+    lowering = world.propose_amounts({"usual": "0.1btc"})
+    world.settle()
+    [shown] = shown_at_node(world.node("node1"), world.now.wall_ms, lowering.hex())
+    assert any(change_id.hex()[:16] in line for line in shown.warnings) != is_carried
+    world.reply(lowering, "ann", "ben")
+    world.settle()
+    assert "sent_up_to: 0.5btc" not in world.text("node1")
+    assert bool(own.find(change_id)) == is_carried

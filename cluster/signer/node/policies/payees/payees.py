@@ -168,14 +168,20 @@ class PayeeHandler(PayeeRule):
         return lines
 
     def own_amounts(self, dossier: Dossier) -> list[str]:
-        """Describe what pending amounts change here, if this node's present ones are not those that they show."""
+        """Describe what pending amounts do only here: end a waiting policy, or replace other amounts than they show."""
         place = self._node.place(dossier)
         if dossier.kind is not Action.AMOUNTS or place is None or not dossier.is_open_at(self._me):
             return []
-        if (edit := self._edit(dossier, place)).why != OTHER_AMOUNTS or edit.texts is None:
+        if (edit := self._edit(dossier, place)).texts is None:
             return []
+        ended = [
+            f"this ends the looser policy {change.terms.id.hex()[:16]} that waits on this node; propose it again later"
+            for change in self._node.changes.ended_by(edit.texts, place)
+        ]
+        if edit.why != OTHER_AMOUNTS:
+            return ended
         changes = amount_changes(edit.parts, shape_of(dossier.wallet_id, self._node.wallets.values()))
-        return [f"this node has other amounts; here, {amount_line(change)}" for change in changes]
+        return [*ended, *(f"this node has other amounts; here, {amount_line(change)}" for change in changes)]
 
     def lifted_elsewhere(self) -> list[Dossier]:
         """Return the stops that this node obeys and most of the others have lifted, unless a permit for that waits."""
