@@ -39,11 +39,11 @@ from cluster.coordinator.signing import SigningHandler
 from cluster.coordinator.stop_gate import StopGate
 from cluster.coordinator.wallet_relay import WalletForwarder
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.notes import Notes
 from cluster.protocol.board.sync import BoardSync
 from cluster.protocol.machine.complaints import Complaints
 from cluster.protocol.machine.lie_watch import LieWatch
 from cluster.protocol.machine.member_sync import MemberSync
-from cluster.protocol.machine.note_sync import NoteSync
 from cluster.protocol.machine.parts import Feature, Guard, Pace, Parts
 from cluster.protocol.machine.release_gate import NotAdmitted
 from cluster.protocol.machine.restoring import replaying
@@ -70,7 +70,6 @@ from cluster.protocol.messages.kinds import (
     OPTIONAL_KINDS,
     PROTOCOL_VERSION,
     Cosigned,
-    Header,
     Hello,
     Kind,
 )
@@ -160,7 +159,7 @@ class Coordinator:
         self.parts: Parts[Coordinator] = Parts(self, features, guard)
         self.payees = PayeeBook(self.board)
         self.parts.add(self.board_sync)
-        self.notes = self.parts.add(NoteSync(roster, lambda node: roster.node(node) is not None))
+        self.notes = self.parts.add(Notes(roster))
         self._stops = self.parts.add(RequestStops(self.board, self.signing))
         self.desk = PaymentDesk(self.keygen.wallets, self.signing, self._stops, self.heads, records)
         self._catch_up = self._catching_up()
@@ -385,7 +384,7 @@ class Coordinator:
 
     def _receive_verified(self, opened: Message, role: str, turn: Turn) -> None:
         sender = opened.header.sender
-        self._note_heard(opened.header, turn)
+        self.members.heard(opened.header, turn.now.monotonic_ms)
         self.board_sync.heard(opened.header, turn.now.monotonic_ms)
         was_away = self.presence.silent_ms(sender, turn.now.monotonic_ms) >= MISSED_HELLO_MS
         was_offline = not self.presence.online(sender, turn.now.monotonic_ms)
@@ -420,16 +419,11 @@ class Coordinator:
             raise
         self._postponed.send(sender, turn)
 
-    def _note_heard(self, header: Header, turn: Turn) -> None:
-        self.members.heard(header, turn.now.monotonic_ms)
-        if self.roster.role_of(header.sender) == "node":
-            self.notes.heard(header, turn.now.monotonic_ms)
-
     def _receive_leaving(self, message: Message, turn: Turn) -> None:
         """Serve a removed node that a resharing still needs with links, statements and freezes, and nothing else."""
         header = message.header
         self._verifier.check(header, turn.now.wall_ms)
-        self._note_heard(header, turn)
+        self.members.heard(header, turn.now.monotonic_ms)
         self._rest.disturb()
         # Any message may be its first after a sleep, and it deals as soon as it gets the links that it lacks.
         self.running_freezes.send_to(header.sender, turn)

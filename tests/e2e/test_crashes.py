@@ -273,7 +273,7 @@ def dies_signing(cluster, label, name, moment):
 BESIDES = {
     "boot", "clock", "clock-corrected", "hour", "HELLO", "NONCE_REQUEST", "CLOCK_ASK", "CLOCK_SAID", "CLOCK_RELAY",
     "HEARTBEAT", "BEATS", "HEAD_ASK", "HEAD_SAID", "HEAD_RELAY", "HELD_LIST", "HELD_ASK", "ACTIVITY", "OPEN_LIST",
-    "HELD_WALLET", "peers-heard", "DEVICE_NOTES", "device-note",
+    "HELD_WALLET", "peers-heard", "BOARD", "statement",
 }  # fmt: skip
 """Kinds that occur at start-up, periodically or in a mere query, and are no steps of a request or of key generation."""
 

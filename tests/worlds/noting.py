@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from msgspec.structs import replace
+from worlds.boards import act
 from worlds.seeded import SeededNodeWorld, seed_of
 from worlds.started import RESCUE
 
@@ -10,7 +11,10 @@ from assent._device.policies.ready import built_in_policy_texts
 from cluster.features.pairing.protocol.set_ups import ready_policy
 from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
 from cluster.io.settings.files import profile_of_texts
-from cluster.protocol.messages.device_notes import Device
+from cluster.protocol.messages.board import NEVER, Statement, StatementKind
+from cluster.protocol.messages.codec import MessageSigner, decode, encode
+from cluster.protocol.messages.device_notes import Device, DeviceNote
+from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.roster.device_notes import sign_note
 from cluster.signer.judge.noted_policy import noted_policy
 from taproot import Network, script_to_address
@@ -60,9 +64,26 @@ class NotingWorld(SeededNodeWorld):
         )
         return replace(signed, node=self.key(name))
 
+    def hand_over(self, signed):
+        """Hand the coordinator a note in a statement of its node, dated as the note is."""
+        key, changed_ms = signed.node, decode(signed.body, DeviceNote).changed_ms
+        body = encode(signed)
+        statement = Statement(
+            self.roster.cluster_id,
+            NO_ID,
+            key,
+            StatementKind.NOTE,
+            key,
+            body,
+            changed_ms,
+            NEVER,
+            (),
+            bytes(16),
+        )
+        signer = MessageSigner(self.seats[self._by_key[key]].identity, self.roster.cluster_id, bytes(16))
+        act(self, "coord", lambda turn: self.coordinator.board.take([signer.sign_statement(statement)], turn))
+
     def spread(self, signed):
-        """Hand a note to the coordinator."""
-        turn = self.coordinator._turn(self.now, self.entropy())
-        self.coordinator.notes.keep(signed, turn)
-        self.perform("coord", self.coordinator._end(turn))
+        """Hand a note to the coordinator, and let it reach the nodes."""
+        self.hand_over(signed)
         self.settle(6_000)

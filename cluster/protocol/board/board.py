@@ -158,12 +158,14 @@ class Board:
         wallet_id: bytes = NO_ID,
         after: Iterable[bytes] = (),
         until_ms: int | None = None,
+        signed_ms: int | None = None,
     ) -> Kept:
         """Sign and store a statement of this machine, by default for the longest life of its kind.
 
         Raises ValueError, with nothing stored, if it is too large or this author's quota is full.
         """
-        signed_ms, until_ms = self._dates(kind, subject, until_ms, turn.now.wall_ms)
+        signed_ms = turn.now.wall_ms if signed_ms is None else signed_ms
+        signed_ms, until_ms = self._dates(kind, subject, until_ms, signed_ms)
         statement = Statement(
             cluster_id=self.roster().cluster_id,
             wallet_id=wallet_id,
@@ -215,7 +217,7 @@ class Board:
     ) -> tuple[int, int]:
         rule = RULES[kind]
         if rule.sort is Sort.FACT and (earlier := self._fact(kind, subject, self.me)):
-            wall_ms = max(wall_ms, earlier.statement.signed_ms + 1)
+            wall_ms = min(max(wall_ms, earlier.statement.signed_ms + 1), NEVER)
         if rule.follows_subject:
             return wall_ms, self._by_id[subject].statement.until_ms
         if rule.life_ms is None:

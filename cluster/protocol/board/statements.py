@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 
 from msgspec import Struct
 
@@ -62,6 +63,7 @@ def statement_id(signed: SignedStatement) -> bytes:
     return tagged_hash("assent/board/statement", signed.data)
 
 
+@lru_cache(maxsize=4)  # a new statement is parsed when it is checked, and by each handler of its record
 def parse(signed: SignedStatement) -> tuple[Statement, Struct]:
     """Decode a statement and its body. Raise BadMessage if it breaks the rules of its kind."""
     try:

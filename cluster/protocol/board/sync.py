@@ -15,7 +15,7 @@ from cluster.protocol.machine.parts import Pace, Part
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import MAX_ROUND, NEVER, BoardMessage, Round, RoundAnswer
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.kinds import Header, Kind
+from cluster.protocol.messages.kinds import KINDS, Header, Kind
 
 SILENT_AFTER_MS = 15_000
 """Nothing is repeated to a peer that has neither answered nor sent anything else for this long."""
@@ -24,6 +24,7 @@ _MAX_RUNS = 8
 """How many processes of one client or approver take part at once."""
 
 _DEVICES = frozenset({"client", "person"})
+_PARTICIPANTS = KINDS[Kind.BOARD].senders
 
 
 @dataclass(slots=True)
@@ -134,7 +135,7 @@ class BoardSync(Part):
         role = self._board.roster().role_of(header.sender)
         is_device = role in _DEVICES
         # A device may resend what an earlier process signed, and not each of its processes has a board.
-        if (is_device and header.kind is not Kind.BOARD) or role in {"", "viewer", "receiver"}:
+        if (is_device and header.kind is not Kind.BOARD) or not {role, self._board.role} <= _PARTICIPANTS:
             return
         runs = self._runs.setdefault(header.sender, {})
         while len(runs) >= (_MAX_RUNS if is_device else 1):

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from cluster.protocol.messages.board import NoBody, StatementKind
 from cluster.protocol.messages.closing import Refusal, Refused
+from cluster.protocol.messages.device_notes import MAX_NOTE_BYTES, SignedNote
 from cluster.protocol.messages.holds import HoldBody
 from cluster.protocol.messages.payees import PayeeName, PayeeReport, ProposedAmounts, ProposedPayee
 from cluster.protocol.messages.policies import CHANGE_LIFE_MS, PolicyChange, PolicyEnded
@@ -61,7 +62,7 @@ CLIENTS = frozenset({"client"})
 PEOPLE = frozenset({"person"})
 
 RULES: dict[StatementKind, Rule] = {
-    StatementKind.NOTE: Rule(Sort.FACT, NoBody, NODES, NODES, 13 * 1024, quota=1),
+    StatementKind.NOTE: Rule(Sort.FACT, SignedNote, NODES, NODES, MAX_NOTE_BYTES + 512, quota=1),
     StatementKind.RECEIPT: Rule(Sort.FACT, NoBody, NODES, NOBODY, 512, follows_subject=True),
     # Requests.
     StatementKind.WITHDRAWAL: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512, 90 * DAY_MS, 65_536),

@@ -1,4 +1,4 @@
-"""The note that each node signs about its device and its policy, and the message that passes such notes on."""
+"""The note that each node signs about its device and its policy."""
 
 from __future__ import annotations
 
@@ -12,8 +12,6 @@ from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes64, Count, 
 
 MAX_NOTE_BYTES = 12 * 1024
 """The size limit of an encoded note. It bounds what one malicious node can add to a printed backup."""
-
-MAX_SENT_NOTES = 32
 
 MAX_FIGURES = 24
 """A policy with more amounts is no ready one, and its note has none."""
@@ -107,11 +105,3 @@ class SignedNote(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     node: Bytes32
     body: Annotated[bytes, Meta(max_length=MAX_NOTE_BYTES)]
     signature: Bytes64
-
-
-class DeviceNotes(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The date of each node's note that the sender holds, and notes that the receiver lacks."""
-
-    held: Annotated[tuple[tuple[Bytes32, NoteDate], ...], Meta(max_length=MAX_NODES)]
-    notes: Annotated[tuple[SignedNote, ...], Meta(max_length=MAX_SENT_NOTES)]
-    wants_reply: bool

@@ -27,7 +27,6 @@ from cluster.protocol.messages.board import BoardMessage
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.clocks import ClockAsk, ClockRelay, ClockReply
 from cluster.protocol.messages.closing import CloseReceipt, CloseRelay, CloseRequest
-from cluster.protocol.messages.device_notes import DeviceNotes
 from cluster.protocol.messages.drills import (
     DrillFinal,
     DrillNonces,
@@ -211,7 +210,6 @@ class Kind(IntEnum):
     PERSON_RECEIPT = 42
     OPEN_LIST = 43
     WALLET_SHOWN = 44
-    DEVICE_NOTES = 46
     POLICY_CHANGE = 50
     POLICY_CONSENT = 51
     POLICY_ENDED = 52
@@ -315,7 +313,7 @@ Body = (
     Hello | StatusQuery | Status | ChannelPayload
     | Instruction | CloseRequest | CloseRelay | CloseReceipt | ActivityQuery | Activity
     | Request | Intent | Propose | Verdict | NonceRequest | Nonces | Order | PartialSignatures | Final
-    | Gone | Busy | Withdraw | PartlySigned | Cosigned | EarlierRequest | DeviceNotes
+    | Gone | Busy | Withdraw | PartlySigned | Cosigned | EarlierRequest
     | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
     | KeygenFault | RecoveryAck | KeygenFinal
     | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown
@@ -530,7 +528,6 @@ KINDS: dict[Kind, KindRule] = {
         PersonRelay, 2 * 1024, "coordinator", "the approver's reply", "the stored receipt"
     ),
     Kind.PERSON_RECEIPT: _rule(PersonReceipt, 1024, "node", "the approver's reply", "replaces the older one"),
-    Kind.DEVICE_NOTES: _rule(DeviceNotes, _LARGE, "node coordinator", "the notes", "another answer"),
     Kind.OPEN_LIST: _rule(OpenList, _MEDIUM, "coordinator", "nothing", "replaces the older one"),
     Kind.WALLET_SHOWN: _rule(WalletShown, 108 * 1024, "coordinator", "the acknowledgements", "is ignored"),
 }

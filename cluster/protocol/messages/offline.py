@@ -8,7 +8,6 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.messages.board import SignedStatement
-from cluster.protocol.messages.device_notes import SignedNote
 from cluster.protocol.messages.freezes import MAX_PASSED
 from cluster.protocol.messages.members import MAX_INVENTORY, Held, Link, Statement
 from cluster.protocol.messages.oracles import MAX_ORACLES, BundledStatements
@@ -97,6 +96,28 @@ class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     drawn: Annotated[tuple[tuple[Count, Count], ...], Meta(max_length=MAX_NODES)] = ()
 
 
+PREFIX_BYTES = 8
+"""How much of a statement's id is listed. A thief would need about 2**64 tries to hide another's statement."""
+
+MAX_OMITTED = 4_096
+MAX_CARRIED = 4_096
+
+Prefixes = Annotated[bytes, Meta(max_length=PREFIX_BYTES * MAX_OMITTED)]
+Carried = Annotated[tuple[SignedStatement, ...], Meta(max_length=MAX_CARRIED)]
+
+
+class BundledBoard(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The board's statements in a bundle, and by the starts of their ids those that it leaves out.
+
+    `omitted_own` has the recipient's own permits and facts. `has_more_stops` is True if `omitted_stops` is cut short.
+    """
+
+    statements: Carried = ()
+    omitted_stops: Prefixes = b""
+    omitted_own: Prefixes = b""
+    has_more_stops: bool = False
+
+
 class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The file carried to an air-gapped signer, with messages from the coordinator and the online nodes.
 
@@ -122,11 +143,10 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     statements: Statements = ()
     omitted: Annotated[tuple[Held, ...], Meta(max_length=MAX_INVENTORY)] = ()
     freezes: Passed = ()
-    notes: Annotated[tuple[SignedNote, ...], Meta(max_length=MAX_NODES)] = ()
     wants_note: bool = False
     coin_statements: Annotated[tuple[BundledStatements, ...], Meta(max_length=MAX_ORACLES)] = ()
     others_acks: Annotated[tuple[Acks, ...], Meta(max_length=MAX_LISTED)] = ()
-    board: tuple[SignedStatement, ...] = ()
+    board: BundledBoard = BundledBoard()
 
 
 class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -149,7 +169,7 @@ class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     """The file carried back from an air-gapped signer, with its verdict and signatures for the header's request.
 
     Attributes:
-        note: the signer's note, if it is new or the coordinator lacks it.
+        lacked_stops: the stops that the bundle has left out and the signer lacks, as after a restore.
         names_oracles: the signer wants coin statements in its bundles.
         has_all_acks: the signer has completed a new wallet, and needs no further bundle for it.
     """
@@ -160,10 +180,10 @@ class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     drilled: Annotated[tuple[Drilled, ...], Meta(max_length=1024)] = ()
     links: Links = ()
     statements: Statements = ()
-    note: SignedNote | None = None
     names_oracles: bool = False
     has_all_acks: bool = False
-    board: tuple[SignedStatement, ...] = ()
+    board: Carried = ()
+    lacked_stops: Prefixes = b""
 
 
 class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -129,6 +129,6 @@ class SettingsKept(Body, frozen=True):
 
 
 class NoteKept(Body, frozen=True):
-    """A node's verified note about its device and policy, which replaces any earlier one."""
+    """A node's verified note about its device and policy, from a backup. It is not passed on."""
 
     note: SignedNote

@@ -38,6 +38,13 @@ class StatementsWanted(Body, frozen=True):
     is_wanted: bool
 
 
+class StopsLacked(Body, frozen=True):
+    """The last answer of the air-gapped signer `node` asked for the stops whose ids start with these `prefixes`."""
+
+    node: Bytes32
+    prefixes: bytes
+
+
 class PoolRecord(Body, frozen=True):
     """A coordinator received an air-gapped signer's pre-generated nonces, which replace its earlier ones."""
 

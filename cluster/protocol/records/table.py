@@ -118,6 +118,7 @@ from cluster.protocol.records.offline import (
     PoolMoved,
     PoolRecord,
     StatementsWanted,
+    StopsLacked,
 )
 from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
@@ -262,6 +263,7 @@ KINDS: dict[str, type[Body]] = {
     "pool-moved": PoolMoved,
     "offline-heard": OfflineAnswerReceived,
     "statements-wanted": StatementsWanted,
+    "stops-lacked": StopsLacked,
     "pool": PoolRecord,
     "pool-drawn": PoolDrawn,
     STATEMENT: StatementKept,

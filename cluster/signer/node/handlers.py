@@ -173,7 +173,7 @@ class Handlers:
         self.holds = self.parts.add(
             HoldKeeper(self.board, judge, self.members, self.signing.verdicts.judge_all)
         )
-        self.notes = self.parts.add(NoteKeeper(roster, identity, judge.profiles, self.settings, self.routers))
+        self.notes = self.parts.add(NoteKeeper(roster, identity, judge.profiles, self.settings, self.board))
         self.rejections = self.parts.add(RejectionHandler(roster, self.board, self.signing))
         self.complaints = Complaints(roster)
         self.head = Head()

@@ -414,7 +414,6 @@ class Node(Handlers):
             self._send_hello(sender, turn)  # it reads nothing before that
             self._passer.restarted(sender)
             return None
-        self.notes.heard(opened.header, turn.now.monotonic_ms)
         self.board_sync.heard(opened.header, turn.now.monotonic_ms)
         self.members.sync.heard(opened.header, turn.now.monotonic_ms)
         if isinstance(opened.body, Hello) and sender in self.routers:

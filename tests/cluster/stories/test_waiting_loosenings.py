@@ -22,6 +22,7 @@ from cluster.features.airgap.device.changes import answer_with_cancellations
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.members import without_bundle
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.messages.offline import BundledBoard
 from cluster.signer.node.owner_commands import Answer, PolicyProposed, Suspend
 
 DEVICES = ("home", "phone", SPARE)
@@ -235,7 +236,7 @@ def test_a_bundle_without_the_cancellation_does_not_bring_the_age_either():
     change = world.loosen(SPARE)
     world.use("home", Answer(change, False))
     world.wait(3 * DAY_MS)
-    bundle = forged(world, unwrap(world.export(None, SPARE)).bundle, by="coord", board=())
+    bundle = forged(world, unwrap(world.export(None, SPARE)).bundle, by="coord", board=BundledBoard())
     world.visit(wrap(BundleEnvelope(bundle)))
     assert without_bundle(world.premises(SPARE)).node.policies.own.find(change)
 

@@ -209,8 +209,7 @@ class OfflineHandler(Part):
         for inner in messages:
             self._take(inner, turn)
         self._packer.board.take(answer.board, turn)
-        if answer.note is not None:
-            self._packer.notes.keep(answer.note, turn)
+        self._packer.known.note_lacked(node, answer.lacked_stops, turn)
         # The last acknowledgement drops the leaving nodes, which rebuilds every machine and wipes its nonces.
         deferred = changes if answer.signed and self._roster.leaving else Offer()
         if changes != deferred:

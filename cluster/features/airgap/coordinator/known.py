@@ -2,17 +2,26 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 
 from cluster.features.airgap.protocol.bundles import share_epoch
+from cluster.protocol.board.notes import note_in
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, decode, header_of, stored_message
 from cluster.protocol.messages.device_notes import Device, DeviceNote
 from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.offline import Pool
+from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import NoteKept
-from cluster.protocol.records.offline import OfflineAnswerReceived, PoolDrawn, PoolRecord, StatementsWanted
+from cluster.protocol.records.offline import (
+    OfflineAnswerReceived,
+    PoolDrawn,
+    PoolRecord,
+    StatementsWanted,
+    StopsLacked,
+)
 from cluster.protocol.wallets.wallet import Wallet
 
 MAX_A_DAY = 8
@@ -48,14 +57,19 @@ class OfflineSigners:
         self.stocks: dict[tuple[bytes, bytes], KnownPool] = {}
         self.wants_statements: dict[bytes, bool] = {}
         """Whether each signer's policy names oracles, if an answer has shown that."""
+        self.lacked_stops: dict[bytes, bytes] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the signers and pools from one record, either newly written or replayed at start."""
         match entry:
             case OfflineAnswerReceived(node=node):
                 self.nodes.add(node)
-            case NoteKept(note=note) if decode(note.body, DeviceNote).device is Device.AIR_GAPPED:
-                self.nodes.add(note.node)
+            case NoteKept() | StatementKept() if (note := note_in(entry)) is not None:
+                with suppress(ValueError):  # the board does not read a note
+                    if decode(note.body, DeviceNote).device is Device.AIR_GAPPED:
+                        self.nodes.add(note.node)
+            case StopsLacked(node=node, prefixes=prefixes):
+                self.lacked_stops[node] = prefixes
             case StatementsWanted(node=node, is_wanted=is_wanted):
                 self.wants_statements[node] = is_wanted
             case PoolRecord(pool=signed):
@@ -86,6 +100,11 @@ class OfflineSigners:
         """Record whether a signer's bundles need coin statements, if that is news."""
         if self.wants_statements.get(node) != is_wanted:
             turn.store(StatementsWanted(turn.now.wall_ms, node, is_wanted))
+
+    def note_lacked(self, node: bytes, prefixes: bytes, turn: Turn) -> None:
+        """Record which stops a signer's next bundle must carry in spite of its receipts, if that is news."""
+        if self.lacked_stops.get(node, b"") != prefixes:
+            turn.store(StopsLacked(turn.now.wall_ms, node, prefixes))
 
     def take(self, message: Message, pool: Pool, turn: Turn) -> None:
         """Store an air-gapped signer's newer batch of nonces. Raise BadMessage if it sends over MAX_A_DAY a day."""

@@ -17,15 +17,16 @@ from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.quorums import from_pools, possible
 from cluster.features.airgap.coordinator.round_trip import RoundTrip
 from cluster.features.airgap.coordinator.statements import StatementPoll
+from cluster.features.airgap.protocol.bundled_board import PAYMENT_ROOM, for_bundle
 from cluster.features.airgap.protocol.bundled_members import with_members, within_limit
 from cluster.features.airgap.protocol.bundles import pool_digest, share_epoch
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.notes import Notes
 from cluster.protocol.machine.member_sync import MemberSync
-from cluster.protocol.machine.note_sync import NoteSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.members.exchange import Offer
-from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.codec import BadMessage, Message, encode
 from cluster.protocol.messages.freezes import MAX_PASSED
 from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage
 from cluster.protocol.messages.offline import (
@@ -40,7 +41,6 @@ from cluster.protocol.messages.offline import (
     Reserved,
 )
 from cluster.protocol.messages.release import RELEASE
-from cluster.protocol.messages.types import MAX_NODES
 from cluster.protocol.roster.roster import Roster
 
 _MAX_MESSAGES_BYTES = 800 * 1024
@@ -77,7 +77,7 @@ class Packer:
     people: PeopleHandler
     members: MemberSync
     freezes: FreezeKeeper
-    notes: NoteSync
+    notes: Notes
     board: Board
 
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
@@ -94,7 +94,9 @@ class Packer:
         )
         if round_trip is None:
             bundle = replace(bundle, others_acks=self._others_acks(node))
-            return _signed_bundle(bundle, node, None, self.awaited(node), turn)
+            return _signed_bundle(
+                self._with_board(bundle, node, NO_ID, turn), node, None, self.awaited(node), turn
+            )
         oracles: tuple[bytes, ...] = ()
         if bundle_job.poll is not None:
             room = _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in bundle.letters)
@@ -120,7 +122,8 @@ class Packer:
                 return BundleReply(Outcome.POOL_SHORT, tuple(short))
             own = pool_digest(pools[0].pool.pubnonces)
             bundle = replace(bundle, pools=tuple(item.signed for item in pools[1:]), pool=own)
-        return _signed_bundle(replace(bundle, quorums=tuple(quorums)), node, job, oracles, turn)
+        bundle = self._with_board(replace(bundle, quorums=tuple(quorums)), node, job.request_id, turn)
+        return _signed_bundle(bundle, node, job, oracles, turn)
 
     def awaited(self, node: bytes) -> tuple[bytes, ...]:
         """Return the members that have yet to reply in this node's unfinished key generations."""
@@ -128,6 +131,14 @@ class Packer:
             keygen for keygen in self.keygen.makings.values() if keygen.charter.participant(node) is not None
         )
         return tuple(dict.fromkeys(member for keygen in keygens for member in keygen.awaited))
+
+    def _with_board(self, bundle: Bundle, node: bytes, request_id: bytes, turn: Turn) -> Bundle:
+        """Return the bundle with the statements that fit into the space that it leaves."""
+        room = _MAX_MESSAGES_BYTES - len(encode(bundle))
+        if request_id != NO_ID:
+            room = min(room, PAYMENT_ROOM)
+        lacked = self.known.lacked_stops.get(node, b"")
+        return replace(bundle, board=for_bundle(self.board, node, request_id, lacked, turn.now.wall_ms, room))
 
     def _others_acks(self, node: bytes) -> tuple[Acks, ...]:
         return tuple(
@@ -137,7 +148,7 @@ class Packer:
         )[:MAX_LISTED]
 
     def _common_part(self, bundle_job: BundleJob, wall_ms: int) -> Bundle:
-        """Return a bundle with what even a leaving signer gets: members, freezes, and notes."""
+        """Return a bundle with what even a leaving signer gets: members and freezes."""
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         noted = self.notes.by_node.get(node)
         bundle = Bundle(
@@ -147,14 +158,6 @@ class Packer:
             freezes=within_limit(self.freezes.running(wall_ms), MAX_PASSED),
             wants_note=noted is None or noted.note.release != RELEASE,
         )
-        if round_trip is None:
-            bundle = replace(bundle, notes=within_limit(self.notes.signed, MAX_NODES))
-        room, carried = 400_000 if round_trip is None else 64 * 1024, []
-        for kept in sorted(self.board.shared_with(node, wall_ms), key=lambda kept: kept.rule.sort):
-            if len(kept.signed.data) <= room:
-                room -= len(kept.signed.data)
-                carried.append(kept.signed)
-        bundle = replace(bundle, board=tuple(carried))
         return with_members(bundle, self.members.roster_store, node, with_statements=round_trip is None)
 
     def _brief(self, bundle_job: BundleJob, turn: Turn) -> None:

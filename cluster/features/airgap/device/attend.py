@@ -31,6 +31,11 @@ from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 _SKIPPABLE_KINDS = frozenset({Kind.PERSON_RELAY, Kind.KEYGEN_FINAL})
 """Message kinds that even an honest coordinator may relay in invalid form. An invalid one does not abort the run."""
 
+BEHIND = (
+    "this device lacks some cancellations or rejections, so no wait ends here yet; "
+    "import its answer, and bring it another bundle"
+)
+
 
 @dataclass(frozen=True, slots=True)
 class RunOptions:
@@ -63,7 +68,9 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
         if run.node.roster.role_of(run.maker) != sender_role:
             raise StateError("the members have just changed; run this command again", code="roster-changed")
         check_shares(run)
-        run.do(run.keep_notes)
+        run.do(run.take_statements)
+        if run.is_behind:
+            owner.tell(BEHIND)
         warn_of_freezes(run, owner)
         _receive(run, owner)
         _advance_keygen(run, owner, is_joining=options.is_joining)

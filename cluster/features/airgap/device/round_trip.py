@@ -13,13 +13,22 @@ from dataclasses import dataclass, fields
 
 from cluster.errors import UsageError
 from cluster.features.airgap.device.pool import Pools, PoolStorage
+from cluster.features.airgap.protocol.bundled_board import (
+    ANSWER_ROOM,
+    PAYMENT_ROOM,
+    for_answer,
+    lacked_stops,
+    unknown_to_coordinator,
+)
 from cluster.features.airgap.protocol.bundled_members import items_beyond
 from cluster.features.airgap.protocol.bundles import ANSWER_KINDS, read_bundle, read_reserved
+from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.members.exchange import Offer
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, Message, decode, header_of, stored_message
-from cluster.protocol.messages.device_notes import Device, SignedNote
+from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind, Propose, SignedMessage
 from cluster.protocol.messages.offline import (
     Bundle,
@@ -115,6 +124,7 @@ class SignerRun:
         """Run at the date of the bundle `brought`, or else at that of the last bundle."""
         self.premises, self._brought = premises, brought
         self._stated: dict[bytes, ChainFacts | ChainUnknown] = {}
+        self.is_behind = False
         self._take_node()
         history = self.node.members.roster_store.history
         self.share_links = {key: chain.links.get(chain.current.id) for key, chain in history.shares.items()}
@@ -135,7 +145,7 @@ class SignerRun:
         premises = self.premises
         self.node = premises.node
         self.node.policies.own.is_offline = self.node.members.is_offline = True
-        self.node.catch_up.is_offline = True
+        self.node.catch_up.is_offline = not self.is_behind
         self.node.notes.device = Device.AIR_GAPPED
         self.node.members.counts_delays = self.node.asks_oracles = False
         premises.judge.use_oracles(lambda subject, now: self.stated(subject))
@@ -232,7 +242,6 @@ class OfflineRun(SignerRun):
         self.drilled: list[Drilled] = []
         self._newer_run: OfflineRunRecord | None = None
         self.has_all_acks = False
-        self._note_before = self.node.notes.own
 
     @property
     def said(self) -> list[Message]:
@@ -268,18 +277,16 @@ class OfflineRun(SignerRun):
             lambda turn: self.node.handle(self.maker, message.signed.letter, message.signed.signature, turn)
         )
 
-    def keep_notes(self, turn: Turn) -> None:
-        """Store the bundle's notes that are new."""
-        self.node.board.take(self.brought.bundle.board, turn)
-        for note in self.brought.bundle.notes:
-            self.node.notes.keep(note, turn)
+    def take_statements(self, turn: Turn) -> None:
+        """Store the bundle's statements that are new. This signer is behind if the bundle has left out a stop."""
+        bundled, board = self.brought.bundle.board, self.node.board
+        board.take(bundled.statements, turn)
+        self.is_behind = bundled.has_more_stops or bool(lacked_stops(bundled, board, self.now.wall_ms))
+        self.node.catch_up.is_offline = not self.is_behind
 
-    def _own_note(self) -> SignedNote | None:
-        """Return this signer's note, if that is new or the coordinator shows that it lacks it."""
-        own, bundle = self.node.notes.own, self.brought.bundle
-        if own is None or own.signed in bundle.notes:
-            return None
-        return own.signed if bundle.notes or bundle.wants_note or own != self._note_before else None
+    def _is_worth_the_way(self, kept: Kept) -> bool:
+        # The online devices wait for a note of this release. Any other note can go with the next answer.
+        return kept.kind is not StatementKind.NOTE or self.brought.bundle.wants_note
 
     def answer(self, *, with_members: bool = True) -> SignedMessage | None:
         """Return this air-gapped signer's signed reply for the coordinator, or None if it has nothing to report."""
@@ -293,13 +300,10 @@ class OfflineRun(SignerRun):
             if message.header.kind in ANSWER_KINDS and message.header.kind is not Kind.HEARTBEAT
         ]
         changes = self._changes_of_members() if with_members else Offer()
-        note = self._own_note()
-        # The online devices wait for a note of this release, so that alone is worth the way back.
-        is_awaited = note is not None and self.brought.bundle.wants_note
-        shared = self.node.board.shared_with(self.node.me, self.now.wall_ms)
-        own = (kept.signed for kept in shared if kept.author == self.node.me)
-        board = tuple(signed for signed in own if signed not in self.brought.bundle.board)
-        if not (board or news or self.verdict or self.drilled or changes != Offer() or is_awaited):
+        bundled, board = self.brought.bundle.board, self.node.board
+        unknown = unknown_to_coordinator(bundled, board, header.request_id, self.now.wall_ms)
+        has_statements = self.is_behind or any(map(self._is_worth_the_way, unknown))
+        if not (has_statements or news or self.verdict or self.drilled or changes != Offer()):
             return None
         unique = {
             (message.header.kind, message.header.request_id, message.body): message.signed
@@ -312,10 +316,12 @@ class OfflineRun(SignerRun):
             tuple(self.drilled),
             links=changes.links,
             statements=changes.statements,
-            note=note,
             names_oracles=self._names_oracles(),
             has_all_acks=self.has_all_acks,
-            board=board,
+            board=for_answer(
+                bundled, board, unknown, ANSWER_ROOM if header.request_id == NO_ID else PAYMENT_ROOM
+            ),
+            lacked_stops=lacked_stops(bundled, board, self.now.wall_ms),
         )
         topic, life_ms = Topic(header.wallet_id, header.request_id), header.expires_at_ms - self.now.wall_ms
         kind, epoch = Kind.BUNDLE_ANSWER, header.session_id

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 
 from msgspec.structs import replace
 
-from cluster.protocol.machine.note_sync import NoteSync
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.notes import Notes
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.device_notes import LATEST_NOTE_MS, MAX_NOTE_BYTES, Device, DeviceNote
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED
@@ -22,8 +24,8 @@ from cluster.signer.judge.profiles import Profiles
 from cluster.signer.node.recovery.kept_settings import SettingsKeeper
 
 
-class NoteKeeper(NoteSync):
-    """A node's notes. Only `routers` are sent any."""
+class NoteKeeper(Notes):
+    """A node's notes."""
 
     def __init__(
         self,
@@ -31,9 +33,10 @@ class NoteKeeper(NoteSync):
         identity: Identity,
         profiles: Profiles,
         settings: SettingsKeeper,
-        routers: Container[bytes],
+        board: Board,
     ) -> None:
-        super().__init__(roster, routers.__contains__)
+        super().__init__(roster)
+        self._board = board
         self._identity = identity
         self._profiles = profiles
         self._settings = settings
@@ -52,22 +55,22 @@ class NoteKeeper(NoteSync):
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
+        before = self.own
         super().apply(entry, wallet_id)
         if isinstance(entry, BootRecord):
             self._has_booted = True
-        elif isinstance(entry, NoteKept) and entry.note.node == self._identity.public:
-            self._is_from_backup = not self._has_booted
+        elif self.own != before:
+            self._is_from_backup = isinstance(entry, NoteKept) and not self._has_booted
 
     def amended_before(self) -> tuple[bytes, ...]:
         """Return the amended holds in this node's last note, as from a backup, if that is about its policies."""
         own = self.own
         return own.note.amended if own is not None and _digests_in(own.note) == self._digests() else ()
 
-    def tick(self, turn: Turn) -> int | None:
-        """Sign a note if the stored one is no longer true, and pass the notes on."""
+    def tick(self, turn: Turn) -> None:
+        """Sign a note if the stored one is no longer true, or is not on the board."""
         if self.device is not None and self._roster.node(self._identity.public) is not None:
             self._renew(self.device, turn)
-        return super().tick(turn)
 
     def _digests(self) -> dict[bytes, bytes]:
         return {wallet_id: record.digest for wallet_id, record in self._profiles.kept.items()}
@@ -88,7 +91,13 @@ class NoteKeeper(NoteSync):
             is_old = own is not None and self._is_from_backup and _digests_in(own.note) == digests
             changed_ms = max(0 if is_old else turn.now.wall_ms, since_ms + 1)
             dated = replace(note, changed_ms=min(changed_ms, LATEST_NOTE_MS))
-            turn.store(NoteKept(turn.now.wall_ms, sign_note(dated, self._identity, self._roster.cluster_id)))
+            self._publish(Noted(sign_note(dated, self._identity, self._roster.cluster_id), dated), turn)
+        elif own is not None and not self._board.of_kind(StatementKind.NOTE, self._identity.public):
+            self._publish(own, turn)
+
+    def _publish(self, noted: Noted, turn: Turn) -> None:
+        me = self._identity.public
+        self._board.sign(turn, StatementKind.NOTE, me, noted.signed, signed_ms=noted.note.changed_ms)
 
     def _present(self, device: Device, digests: Mapping[bytes, bytes]) -> DeviceNote:
         """Return the undated note that is true now, without what would make it invalid or too large."""

@@ -55,7 +55,6 @@ RARE = {
     Kind.CLOSE_REQUEST,
     Kind.CLOSE_RELAY,
     Kind.CLOSE_RECEIPT,
-    Kind.DEVICE_NOTES,
     *(kind for kind in Kind if kind >= Kind.ORACLE_OFFER),
     Kind.WALLET_RELAY,
     Kind.WALLET_RELAY_REPLY,

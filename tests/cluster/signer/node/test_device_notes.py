@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 from worlds.bereft import SPARE, BereftWorld
+from worlds.boards import board_messages
 from worlds.noting import ACME, HOME, PHONE, SIGNER, THIEF, NotingWorld
 from worlds.spends import STRANGER, payment
 
@@ -12,7 +13,6 @@ from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.device_notes import MAX_NOTE_BYTES, Device
-from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.judge.always_asking import AlwaysAskingJudge
 from cluster.signer.node.owner_commands import Answer
@@ -22,21 +22,7 @@ EVERYBODY = (HOME, PHONE, SIGNER, "coord")
 
 
 def stored(world, seat):
-    return sum(record.kind == "device-note" for record in world.seats[seat].disk)
-
-
-def sent_notes(world, ms):
-    """Return the senders and addressees of the messages with notes in the next `ms`."""
-    seen, deliver = set(), world.deliver
-
-    def watching(envelope):
-        if envelope.kind is Kind.DEVICE_NOTES:
-            seen.update((envelope.sender, envelope.addressee))
-        deliver(envelope)
-
-    world.deliver = watching
-    world.settle(ms)
-    return seen
+    return sum(record.kind == "statement" for record in world.seats[seat].disk)
 
 
 def test_every_machine_gets_every_note_and_then_nothing_more_is_sent_or_stored():
@@ -47,7 +33,7 @@ def test_every_machine_gets_every_note_and_then_nothing_more_is_sent_or_stored()
     before = stored(world, HOME)
     world.restart(HOME)
     world.settle(12_000)
-    assert not sent_notes(world, 30_000) and stored(world, HOME) == before
+    assert not board_messages(world, 30_000) and stored(world, HOME) == before
 
 
 def test_a_node_that_was_off_and_a_coordinator_that_lost_its_disk_get_the_newest():
@@ -88,11 +74,9 @@ def test_a_flood_of_notes_is_not_stored():
     world = NotingWorld()
     world.stop(HOME)
     before, text = stored(world, "coord"), world.ready(HOME, "tiers")
-    for _ in range(40):
-        turn = world.coordinator._turn(world.now, world.entropy())
-        world.coordinator.notes.keep(world.forged(HOME, text), turn)
-        world.perform("coord", world.coordinator._end(turn))
-    assert 0 < stored(world, "coord") - before <= 16
+    for _ in range(100):
+        world.hand_over(world.forged(HOME, text))
+    assert 0 < stored(world, "coord") - before <= 64
 
 
 def test_a_note_leaves_out_payees_that_do_not_fit_and_lists_that_may_be_traps():

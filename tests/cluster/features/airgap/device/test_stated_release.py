@@ -5,9 +5,9 @@ from worlds.air_gapped import SafeWorld, body, forged
 
 from assent._client.members.news import member_news
 from cluster.admin.member_verbs import members_at
-from cluster.features.airgap.device.envelope import AnswerEnvelope, unwrap, wrap
+from cluster.features.airgap.device.envelope import unwrap
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.device_notes import Device, DeviceNote, SignedNote
+from cluster.protocol.messages.device_notes import Device, DeviceNote
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED
 from cluster.signer.node.recovery.device_notes import NoteKeeper
 
@@ -59,8 +59,15 @@ def test_a_payments_answer_states_it_too(world):
 def test_neither_an_old_answer_nor_an_unsigned_note_states_it(world):
     world.hand_in(world.old_answer)
     answer = unwrap(world.visit(world.export())).answer
-    unsigned = SignedNote(world.key(SIGNER), body(answer).note.body, bytes(64))
-    world.hand_in(wrap(AnswerEnvelope(forged(world, answer, note=unsigned))))
+    unsigned = tuple(SignedStatement(signed.data, bytes(64)) for signed in body(answer).board)
+    assert unsigned
+    world.perform(
+        "client",
+        world.client.carry(
+            BundleAsk(answer=forged(world, answer, board=unsigned)), world.now, world.entropy()
+        ),
+    )
+    world.later(6_000)
     assert warned(world) == {"node0", "node1"}
 
 
