@@ -24,6 +24,7 @@ PARTS = (
     "commands",
     "flood",
     "backlog",
+    "board",
     "links",
     "growth",
     "node_log",
