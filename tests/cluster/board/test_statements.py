@@ -1,0 +1,133 @@
+"""What a board keeps, drops and refuses, and when a statement ends."""
+
+from dataclasses import replace as with_fields
+
+import pytest
+from msgspec.structs import replace
+from worlds.boards import act, authors_of, holders, sign
+from worlds.members import MemberWorld
+
+from cluster.protocol.board.backlog import Backlog
+from cluster.protocol.board.receipts import confirmations
+from cluster.protocol.board.statements import statement_id
+from cluster.protocol.board.table import DAY_MS, RECEIPTED, RULES
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.board import SignedStatement, StatementKind
+from cluster.protocol.messages.codec import BadMessage
+from cluster.signer.node.owner_commands import ClockConfirmed
+
+NODES = {"node0", "node1", "node2"}
+STOP = StatementKind.TAG_WITHDRAWAL
+
+
+@pytest.fixture
+def world():
+    world = MemberWorld("", 2, 3, people={"ann": ("guard",)})
+    world.settle(6_000)
+    return world
+
+
+def forged(world, kept, by="client", **fields):
+    return world.seats[by].machine._message_signer.sign_statement(replace(kept.statement, **fields))
+
+
+def take(world, *statements, at="coord"):
+    board = world.seats[at].machine.board
+    settled = act(world, at, lambda turn: board.take(statements, turn))
+    return [(statement_id(it) in settled, board.get(statement_id(it)) is not None) for it in statements]
+
+
+@pytest.mark.parametrize("kind", sorted(RECEIPTED))
+def test_every_kind_reaches_every_node_and_its_author_gets_the_receipts(world, kind):
+    for author in authors_of(world, kind)[-2:]:
+        (kept,) = sign(world, author, kind)
+        world.settle()
+        assert holders(world, kept) >= NODES | {"coord"}
+        assert world.seats[author].machine.board.receipts(kept.id) == set(map(world.key, NODES))
+
+
+def test_only_a_receipt_confirms_and_the_other_nodes_are_named(world):
+    world.stop("node2")
+    (kept,) = sign(world, "client", STOP)
+    world.settle()
+    world.restart("client")
+    assert confirmations(world.client.board, kept.id) == (["node0", "node1"], ["node2"])
+
+
+def test_what_is_not_allowed_is_dropped_and_confirmed(world):
+    (kept,) = sign(world, "client", STOP)
+    dropped = [
+        forged(world, kept, cluster_id=bytes(32)),
+        forged(world, kept, until_ms=world.now.wall_ms),
+        forged(world, kept, by="ann", author=world.key("ann")),
+        forged(world, kept, author=bytes(32)),
+    ]
+    assert take(world, *dropped) == [(True, False)] * 4
+
+
+def test_what_no_honest_machine_keeps_is_a_fault(world):
+    (kept,) = sign(world, "client", STOP)
+    faults = {
+        forged(world, kept, by="ann", salt=bytes(16)): "statement-signature",
+        SignedStatement(b"junk", bytes(64)): "statement-form",
+        forged(world, kept, body=b"\x91\x01"): "statement-form",
+        forged(world, kept, after=(bytes(32),) * 100): "statement-form",
+        forged(world, kept, until_ms=kept.statement.until_ms + 1): "statement-form",
+        forged(world, kept, kind=StatementKind.REVOCATION): "statement-form",
+    }
+    for signed, code in faults.items():
+        with pytest.raises(BadMessage) as raised:
+            take(world, signed)
+        assert raised.value.code == code
+
+
+def test_an_author_is_told_of_a_statement_that_is_too_large_or_beyond_its_quota(world, monkeypatch):
+    with pytest.raises(ValueError, match="the limit is"):
+        sign(world, "client", STOP, after=[world.entropy() for _ in range(100)])
+    monkeypatch.setitem(RULES, STOP, with_fields(RULES[STOP], quota=3))
+    sign(world, "client", STOP, 3)
+    with pytest.raises(ValueError, match="has signed 3 statements"):
+        sign(world, "client", STOP)
+    world.wait(7 * DAY_MS)
+    assert sign(world, "client", STOP)
+
+
+def test_a_receipt_is_kept_only_beside_its_subject(world):
+    (kept,) = sign(world, "client", STOP)
+    world.settle()
+    (receipt, *_) = world.coordinator.board.on(StatementKind.RECEIPT, kept.id)
+    author = world._by_key[receipt.author]
+    assert take(world, forged(world, receipt, by=author, subject=bytes(32))) == [(True, False)]
+    assert take(world, forged(world, receipt, by=author, subject=receipt.id)) == [(True, False)]
+
+
+def test_a_snapshot_archives_what_has_ended_with_its_receipts_and_keeps_the_rest(world):
+    (short,) = sign(world, "client", STOP)
+    (lasting,) = sign(world, "client", StatementKind.REVOCATION)
+    world.settle()
+    world.wait(7 * DAY_MS + 600_000)
+    for name in ("coord", "node0"):
+        world.snapshot(name)
+        world.restart(name)
+        board = world.seats[name].machine.board
+        assert board.get(short.id) is None and not board.receipts(short.id)
+        assert board.get(lasting.id) and board.receipts(lasting.id)
+
+
+def test_a_fast_clock_ends_no_stop_at_a_node_even_if_its_owner_confirms_it(world):
+    (kept,) = sign(world, "client", STOP)
+    world.settle()
+    node, fast = world.node("node0"), Now(world.now.wall_ms + 30 * DAY_MS, world.now.monotonic_ms)
+    node.answer(ClockConfirmed(), fast, world.entropy())
+    node.board.prune(fast)
+    assert node.board.is_running(node.board.get(kept.id), fast)
+    later = Now(fast.wall_ms + 8 * DAY_MS, fast.monotonic_ms + 8 * DAY_MS)
+    assert not node.board.is_running(node.board.get(kept.id), later)
+
+
+def test_stops_go_first_the_last_stored_first_and_authors_take_turns(world):
+    stops = sign(world, "client", STOP, 3)
+    (permit,) = sign(world, "ann", StatementKind.CONSENT)
+    (other,) = sign(world, "ann", StatementKind.CANCELLATION)
+    backlog = Backlog([*stops, permit, other])
+    assert list(iter(backlog.pop, None)) == [stops[2], other, stops[1], stops[0], permit]
