@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from cluster.admin.dates import local_date
-from cluster.admin.pending import PayeeProposed
+from cluster.admin.pending import AmountsProposed, PayeeProposed, RemovalProposed
 from cluster.errors import one_line
 
 __all__ = ["is_ahead", "lacking_at", "payee_entry", "payee_text", "to_answer", "to_stop"]
@@ -43,6 +43,12 @@ def lacking_at(proposal: PayeeProposed) -> list[str]:
     return [f"{phrase} {', '.join(nodes)}" for phrase, nodes in groups.items()]
 
 
+def expiry_of(proposal: PayeeProposed) -> int | None:
+    """Return when a proposal expires, or None for a removal or a lowering, which never do."""
+    is_lowering = isinstance(proposal, AmountsProposed) and proposal.is_lowering
+    return None if is_lowering or isinstance(proposal, RemovalProposed) else proposal.expires_at_ms
+
+
 def payee_text(payee: PayeeProposed) -> str:
     """Return a proposal to all nodes, without how to answer it."""
     return "\n".join([f"{payee.kind} {payee.id}", *(f"  {one_line(line)}" for line in payee.lines)])
@@ -56,7 +62,7 @@ def payee_entry(payee: PayeeProposed) -> str:
     if payee.kind != "payee-removal" and (late := in_force_at(payee)):
         rows.append(f"  it is too late to stop it at {', '.join(late)}")
     if payee.is_asked:
-        rows.append(to_answer(payee.id, payee.expires_at_ms))
+        rows.append(to_answer(payee.id, expiry_of(payee)))
     elif "cancel" in payee.can:
         dues = (
             it.takes_effect_at_ms for it in payee.nodes if it.takes_effect_at_ms and it.state == "pending"

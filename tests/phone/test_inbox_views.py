@@ -3,6 +3,7 @@
 from handset.viewer import SOLO
 from worlds.suppliers import ACME, address
 
+from cluster.io.settings.named_amounts import typed_parts
 from cluster.io.settings.payee_files import with_payee_lists
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_drafts import Draft
@@ -269,3 +270,19 @@ def test_the_review_of_lower_amounts_names_the_change_that_it_ends(handler, look
     reviews_a_lower_limit(at.phone)
     at.phone.reads("so that change ends")
     looked(at.phone, "lowering-ends-change")
+
+
+def test_a_lowering_that_asks_the_phone_has_no_deadline(handler, looked):
+    at = handler()
+    world, node = at.world, at.world.node("home")
+    parts = typed_parts(node.policies.profiles.kept[NO_WALLET].text, "", {"pocket-money": "50000sat"})
+
+    def propose(turn):
+        node.policies.payee_gate.opened().propose(Draft(Action.AMOUNTS, parts=parts), turn)
+
+    at.worker.goes_on(lambda: world.perform("home", node.visited(propose, world.now, world.entropy())))
+    at.worker.goes_on(lambda: world.run(ms=6_000))
+    at.phone.reads("Check the lower amounts, and approve or refuse them.")
+    at.phone.press("home proposes other amounts")
+    at.phone.reads("For that, the owner of")
+    looked(at.phone, "lowering-asked")
