@@ -135,3 +135,14 @@ def test_the_three_tiers_treat_a_listed_payee_like_anyone_else():
     old, new = (profile_of_text(text) for text in (before, after))
     assert new.listed_scripts > old.listed_scripts
     assert compare(old, new).direction not in {Direction.LOOSER, Direction.BOTH}
+
+
+def test_a_payee_that_a_tightening_ended_on_one_device_can_be_proposed_again():
+    world = SetUp("solo")
+    first = world.propose_payee(FIRST)
+    world.reply(first, SECOND)
+    world.propose_policy(FIRST, world.text().replace("to: 200_000sat", "to: 50_000sat"))
+    world.settle()
+    assert world.propose_payee(FIRST) != first
+    world.wait(WAITS_MS["solo"] + MINUTES_MS)
+    assert world.listing() == {FIRST, SECOND}
