@@ -173,6 +173,7 @@ nav:
           - internals/swaps.md
       - Client:
           - internals/payments.md
+          - internals/tags.md
           - internals/addresses.md
           - internals/the-chain.md
           - internals/programs.md

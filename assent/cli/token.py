@@ -11,6 +11,7 @@ from msgspec import structs
 from assent._client.parsing.values import duration_s
 from assent._client.payment_state.model import Status
 from assent._client.tokens.connections import AppLimits, create_connection
+from assent._client.tokens.receipts import NodeReceipts
 from assent._client.tokens.revocation import Revocation, TokenPayment, revoke_and_withdraw
 from assent._client.tokens.tokens import (
     MAX_QUEUED,
@@ -23,14 +24,16 @@ from assent._client.tokens.tokens import (
 )
 from assent._client.tokens.use import TokenInfo, list_tokens, token_info
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client, client_datadir
+from assent.cli.client import as_client, client_datadir, terminal_keys
 from assent.cli.money.table import table
 from assent.cli.output import foreign
 from assent.events import Level
+from cluster.admin.confirmations import confirmations_text
 from cluster.admin.dates import local_date
 from cluster.errors import UsageError
 from cluster.process.party import Party
 from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.tokens import Scope
 from cluster.protocol.wallets.backup_paper import qr_text
 from policy.profile.wording import sats
@@ -174,8 +177,14 @@ def token_revoke(call: Call, *, name: str) -> None:
 
     This needs neither the passphrase nor the network, and can be repeated. The first 8 digits of an id are enough.
     With a state store, it then waits for that, which takes the running wallet service or the passphrase.
+    The nodes are told too, so that the revocation outlasts a restore of this client. That takes the service, an
+    unlocked terminal or a passphrase option, or else waits for the next payment.
     """
-    revocation = revoke_and_withdraw(call.output.report, client_datadir(call), name)
+
+    def unlock(party: Party) -> ConnectionKeys | None:
+        return terminal_keys(party) if call.passphrase.asks else party.keys(call.unlock(party.datadir))
+
+    revocation = revoke_and_withdraw(call.output.report, client_datadir(call), name, unlock)
     facts = structs.asdict(revocation)
     facts = {**structs.asdict(facts.pop("token")), **facts}
     call.output.give(facts, call.output.amounts("\n".join(_revocation_lines(revocation))))
@@ -202,6 +211,14 @@ def _revocation_lines(revocation: Revocation) -> Iterator[str]:
         yield "These still stand. To stop one before it is mined, run `assent cancel ID --wallet WALLET`."
     if Scope.PAY in info.scopes and not withdrawn and not signed:
         yield "It has no unconfirmed payments."
+    if revocation.nodes is not None:
+        yield from _receipt_lines(revocation.nodes)
+
+
+def _receipt_lines(nodes: NodeReceipts) -> Iterator[str]:
+    yield confirmations_text("The revocation", nodes.confirmed, nodes.unconfirmed) + "."
+    if not nodes.is_signed:
+        yield "A restore of this client would undo this, until the wallet service or the next payment tells the nodes."
 
 
 def _payment_line(payment: TokenPayment) -> str:

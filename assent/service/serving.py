@@ -36,6 +36,7 @@ from assent.service.retrying import Retry
 from assent.service.scanning import Scanners
 from assent.service.service_socket import ServiceSocket
 from assent.service.status import StatusBoard
+from assent.service.stops import start_keeping_stops
 from assent.service.store_watch import StoreWatch
 from cluster.errors import StateError
 from cluster.io.presence import exists
@@ -156,6 +157,7 @@ def _drive(
     requests.start()
     wallets = _Wallets(progress, datadir, keys, requests, parts, board)
     start_following(progress, datadir, keys, lambda: parts.settings, board.channels)
+    start_keeping_stops(progress, datadir, keys)
     devices = DeviceRequests(progress, datadir, keys, wallets.roster)
     answer = _control_handler(progress, datadir, devices, lambda: replace(wallets.status(), store=contact()))
     with (

@@ -26,6 +26,7 @@ from cluster.devices.earlier_requests import read_shown
 from cluster.devices.following import Following, needs_resend
 from cluster.devices.giving_up import receive_state, settle_drill
 from cluster.devices.inquiries import InquiringDevice
+from cluster.devices.tag_stops import TagStop, sign_stops
 from cluster.devices.withdrawals import Withdrawals, sign_withdrawals
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
@@ -260,6 +261,11 @@ class Client(InquiringDevice):
         turn = self._turn(now, entropy)
         turn.store(WithdrawalsSigned(now.wall_ms, self.board.me))
         return self._said(turn)
+
+    def sign_stops(self, stops: Sequence[TagStop], now: Now, entropy: bytes) -> tuple[str, Step]:
+        """Sign revocations and withdrawals, which the board delivers. Also return why some could not be, or ""."""
+        turn = self._turn(now, entropy)
+        return sign_stops(self.board, stops, turn), self._end(turn)
 
     def write_order(
         self, read: Subject, host: bytes, life_ms: int, now: Now, entropy: bytes

@@ -42,6 +42,7 @@ from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.records.snapshots import EVERY, SnapshotRecord
 from cluster.protocol.records.standing import Needs, snapshot_of
 from cluster.protocol.records.table import note
+from cluster.protocol.records.tags import SpendShown
 
 LATER_EVERY = 50
 """The number of records between snapshots after the first. Every command verifies and replays these anew."""
@@ -70,6 +71,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | AddressKeyRecord
         | LabelRecord
         | MissedSpend
+        | SpendShown
         | PaymentReleased
         | PaymentRecord
         | PaymentLinkRecord

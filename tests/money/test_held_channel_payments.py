@@ -68,3 +68,14 @@ def test_an_old_copy_does_not_pay_a_key_again_with_another_invoice(purse, tmp_pa
     shutil.move(tmp_path / "copy", purse.datadir.root)
     repeat = purse("pay", purse.cluster.peer_invoice(5_000)[0], "--key", "rent", fails=4)
     assert (repeat["error"]["code"], repeat.get("outcome")) == ("perhaps-paid", None)
+
+
+def test_an_old_copy_does_not_pay_an_invoice_that_was_withdrawn(purse, tmp_path):
+    purse.queue({"old": purse.cluster.peer_invoice(5_000)[0]})
+    shutil.copytree(purse.datadir.root, tmp_path / "copy")
+    assert purse("cancel", "old")["outcome"] == "not_paid"
+    shutil.rmtree(purse.datadir.root)
+    shutil.move(tmp_path / "copy", purse.datadir.root)
+    end_ms = purse.cluster.now.monotonic_ms + 10_000
+    purse.serve(lambda _: purse.cluster.now.monotonic_ms > end_ms)
+    assert purse("payments", "old")["payment"]["status"] != "confirmed"

@@ -107,7 +107,8 @@ class Connection:
     def __init__(self, coordinator: Coordinator, party: Party, identity: Identity) -> None:
         self._coordinator, self._party, self._identity = coordinator, party, identity
         self._wallet_id = coordinator.setting.wallet.wallet_id
-        self.client = self.cluster = self
+        self.client = self.cluster = self.board_sync = self
+        self.roster = party.roster
         self.greeted = self.heard = coordinator.nodes != "unreachable"
         self.signing: dict[bytes, SigningView] = {}
 
@@ -158,6 +159,15 @@ class Connection:
         for request_id in request_ids if self.heard else ():
             self._coordinator.expiries_ms.pop(request_id, None)
         return SimpleNamespace(awaited=(), is_acknowledged=False), Step()
+
+    def sign_stops(self, stops, *_: object) -> tuple[str, Step]:
+        return "", Step()  # these nodes have no board, so the client's own records must suffice
+
+    def is_level(self, coordinator: bytes) -> bool:
+        return False
+
+    def may_answer(self, coordinator: bytes) -> bool:
+        return self.heard
 
     def _storing(self, body: Body) -> Step:
         return Step((note(body, self._wallet_id),))

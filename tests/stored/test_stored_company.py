@@ -10,6 +10,7 @@ from stored.stored_cluster import records_of
 from stored.stored_statements import private_chain, running
 from worlds.http_api import ApiClient
 from worlds.ports import free_port
+from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.errors import Refused
@@ -108,6 +109,10 @@ def test_a_revoked_token_is_refused(company):
             name: ApiClient(port, token, "savings").get("payments").status
             for name, token in company.facts["tokens"].items()
         }
+        # The service signs the revocation, so that it also outlasts a restore.
+        eventually(
+            lambda: company.told(CLIENT, "token", "revoke", "revoked")["nodes"]["confirmed"] == [*NODES]
+        )
     finally:
         company.told(CLIENT, "stop")
     assert statuses == {"valid": 200, "revoked": 401}

@@ -158,6 +158,8 @@ class Pocket:
         patch.setattr("assent._client.addresses.payee_names._LOOK_S", 0)
         patch.setattr("assent._client.signing.forbidden._refusals", lambda *_: {})
         patch.setattr("assent._client.payments.commands.command.ask_for_missed", lambda *_: True)
+        patch.setattr("assent._client.stops.sending.exchange_stops", lambda *_: False)
+        patch.setattr("assent._client.tokens.receipts.exchange_stops", lambda *_: False)
 
     def _ask(
         self,

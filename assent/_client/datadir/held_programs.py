@@ -23,6 +23,7 @@ class HoldReason(StrEnum):
     NO_HISTORY = "no-history"
     UNRECORDED_SPEND = "unrecorded-spend"
     UNRECORDED_REQUEST = "unrecorded-request"
+    UNRECORDED_STOP = "unrecorded-stop"
     NODE_QUARANTINED = "node-quarantined"
     STOLEN = "key-stolen"
     STORE_LEFT = "store-left"
@@ -33,6 +34,7 @@ _CAUSES = {
     HoldReason.NO_HISTORY: "was recovered, newly enabled or replaces another",
     HoldReason.UNRECORDED_SPEND: "seems to be an old copy, since a block has a spend of its own that it lacks",
     HoldReason.UNRECORDED_REQUEST: "seems to be an old copy, since its key has signed a request that it lacks",
+    HoldReason.UNRECORDED_STOP: "seems to be an old copy, since it lacks a revocation or withdrawal of its own",
     HoldReason.NODE_QUARANTINED: "may be an old copy, since the node beside it went into quarantine",
     HoldReason.STOLEN: "has taken a new key after a theft",
     HoldReason.STORE_LEFT: "has gone on without its state store",

@@ -145,6 +145,13 @@ class PaymentIndex:
         query = "SELECT id, key FROM payment_record WHERE id = ?"
         return [row for payment_id in payment_ids for row in self._book.rows(query, payment_id)]
 
+    def stop_of(self, payment_id: bytes) -> StopRecord | None:
+        """Return the stop of the payment with this id, or None if there is no such payment or it has none."""
+        rows = self._book.rows(
+            "SELECT stop FROM payment_record WHERE id = ? AND stop IS NOT NULL", payment_id
+        )
+        return decode(rows[0][0], StopRecord) if rows else None
+
     def replacement(self, payment_id: bytes) -> bytes | None:
         """Return the id of the payment that replaces this one, or None."""
         query = "SELECT id FROM payment_record WHERE replaces = ? AND replaces <> x'' ORDER BY number DESC"

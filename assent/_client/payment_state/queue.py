@@ -27,6 +27,7 @@ from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 
 __all__ = [
     "QUEUE_TABLES",
+    "REVOKED",
     "UNSIGNED_REQUESTS",
     "BatchGroup",
     "PaymentQueue",
@@ -75,7 +76,7 @@ _GOING_ON = f"FROM payment_queue WHERE {NOT_DOUBTED}"
 _MAX_UNSIGNED = 100
 """The limit for payments that were queued without a token."""
 
-_REVOKED = "its token was revoked"
+REVOKED = "its token was revoked"
 
 
 class Stage(IntEnum):
@@ -213,7 +214,7 @@ def withdraw_revoked(db: Connection, entry: TokenRevokedRecord) -> list[StopReco
         (entry.id,),
     ).fetchall()
     unsigned += ((payment_id, b"") for payment_id in open_of_token(db, entry.id))
-    return [StopRecord(entry.at_ms, id_, txid, StopReason.WITHDRAW, _REVOKED) for id_, txid in unsigned]
+    return [StopRecord(entry.at_ms, id_, txid, StopReason.WITHDRAW, REVOKED) for id_, txid in unsigned]
 
 
 class PaymentQueue:

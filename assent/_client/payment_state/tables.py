@@ -71,6 +71,7 @@ CREATE INDEX IF NOT EXISTS payment_by_key ON payment_record (key) WHERE key <> '
 CREATE INDEX IF NOT EXISTS payment_by_outputs ON payment_record (fingerprint, number);
 CREATE INDEX IF NOT EXISTS payment_stopped ON payment_record (fingerprint, number)
     WHERE stop IS NOT NULL AND NOT is_replaced;
+CREATE INDEX IF NOT EXISTS payment_with_stop ON payment_record (number) WHERE stop IS NOT NULL;
 CREATE INDEX IF NOT EXISTS payment_by_replaced ON payment_record (replaces) WHERE replaces <> x'';
 CREATE INDEX IF NOT EXISTS payment_unclosed ON payment_record (number) WHERE NOT is_closed;
 CREATE INDEX IF NOT EXISTS payment_unpaid ON payment_record (number) WHERE NOT is_paid;

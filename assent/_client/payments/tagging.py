@@ -10,12 +10,10 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.tagged_spends import earlier_spends
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.messages.tags import Tags
+from cluster.protocol.messages.tags import TAG_BYTES, Tags
 from cluster.protocol.records.payments import Role
 
 __all__ = ["Tagger"]
-
-_TAG_BYTES = 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +29,7 @@ class Tagger:
 
     def tag(self, payment_id: bytes, key: str) -> bytes:
         """Return a payment's tag: the keyed hash of its idempotency key, or its id if it has no key."""
-        return hmac.digest(self.secret, key.encode(), "sha256")[:_TAG_BYTES] if key else payment_id
+        return hmac.digest(self.secret, key.encode(), "sha256")[:TAG_BYTES] if key else payment_id
 
     def for_attempt(self, ledger: Ledger, payment: Payment, attempt: Attempt) -> Tags | None:
         """Return the tags of an attempt's request, or None if nothing that a token or a key has done may block it."""

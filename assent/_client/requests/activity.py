@@ -40,6 +40,8 @@ _WAIT_S = 3.0
 _OTHERS_WAIT_S = 0.5
 """How long each page of the remaining coordinators is awaited once one has listed the other clients' requests."""
 
+_STOPS_WAIT_S = 1.0
+
 
 class OtherClientsUnknown(Event, frozen=True):
     """No coordinator listed the payments of the wallet's other clients."""
@@ -137,6 +139,10 @@ def fetch_own_requests(
         connection.send(step)
         deadline = math.inf if timed is None else time.monotonic() + _WAIT_S
         is_unfinished = not _wait_for_all(connection, search, deadline)
+        # The stops that an old copy has missed come back on this connection too.
+        connection.wait(
+            lambda: all(map(connection.client.board_sync.has_delivered, search.complete)), _STOPS_WAIT_S
+        )
     if search is None:
         return WalletActivity((), is_complete=False, silent=_silent(roster, ()))
     silent = _silent(roster, () if is_unfinished else search.complete)

@@ -1,4 +1,4 @@
-"""Revoke a token, and find out what that means for its payments, without any network access."""
+"""Revoke a token, and find out what that means for its payments."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.syncing.state import KnownWallet, open_wallet
+from assent._client.tokens.receipts import NodeReceipts, Unlock, tell_nodes
 from assent._client.tokens.tokens import StoredToken, revoke_token
 from assent._client.tokens.use import TokenInfo, token_info
 from assent.events import Progress
@@ -53,22 +54,27 @@ class Revocation(Struct, frozen=True):
     Attributes:
         withdrawn: the payments that its revocation withdrew, with a batch's members listed singly.
         signed: its signed payments that are not confirmed, with each batch as one.
+        nodes: which nodes have the revocation, or None on a viewer.
     """
 
     token: TokenInfo
     is_new: bool
     withdrawn: tuple[TokenPayment, ...]
     signed: tuple[TokenPayment, ...]
+    nodes: NodeReceipts | None
 
 
-def revoke_and_withdraw(progress: Progress, datadir: DataDir, name: str) -> Revocation:
-    """Revoke a token as `revoke_token` does, and update each wallet from which it could pay.
+def revoke_and_withdraw(
+    progress: Progress, datadir: DataDir, name: str, unlock: Unlock = lambda party: None
+) -> Revocation:
+    """Revoke a token as `revoke_token` does, tell the nodes, and update each wallet from which it could pay.
 
     If a wallet cannot be read, the error says that the token is revoked all the same.
     """
     token, is_new = revoke_token(datadir, name)
     try:
-        return _revocation(progress, datadir, token, is_new=is_new)
+        nodes = tell_nodes(progress, datadir, token.record.id, unlock)
+        return _revocation(progress, datadir, token, nodes, is_new=is_new)
     except ClusterError as error:
         raise type(error)(
             f"the token {token.record.name} is revoked, but its payments cannot be listed: {error}",
@@ -87,7 +93,9 @@ def _confirm(datadir: DataDir, token: StoredToken) -> None:
         ) from None
 
 
-def _revocation(progress: Progress, datadir: DataDir, token: StoredToken, *, is_new: bool) -> Revocation:
+def _revocation(
+    progress: Progress, datadir: DataDir, token: StoredToken, nodes: NodeReceipts | None, *, is_new: bool
+) -> Revocation:
     record, withdrawn, signed = token.record, list[TokenPayment](), list[TokenPayment]()
     with opened(datadir, "client") as party:
         wallets = wallets_of_client(party)
@@ -97,7 +105,7 @@ def _revocation(progress: Progress, datadir: DataDir, token: StoredToken, *, is_
                     state = refresh(wallet.ledger)
                     signed += (_described(name, state, p) for p in state.holders() if p.token == record.id)
                     withdrawn += _withdrawn(name, wallet.ledger, token)
-    return Revocation(token_info(token, wallets), is_new, tuple(withdrawn), tuple(signed))
+    return Revocation(token_info(token, wallets), is_new, tuple(withdrawn), tuple(signed), nodes)
 
 
 def _withdrawn(wallet: str, ledger: Ledger, token: StoredToken) -> Iterator[TokenPayment]:

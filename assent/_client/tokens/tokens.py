@@ -50,6 +50,7 @@ __all__ = [
     "has_expired",
     "parse_scopes",
     "read_tokens",
+    "record_revocations",
     "reissue_tokens",
     "revoke_token",
 ]
@@ -194,6 +195,12 @@ def revoke_token(datadir: DataDir, name: str) -> tuple[StoredToken, bool]:
         _write_stamp(datadir, {*_stamped_revocations(datadir), token.record.id})
         # Reading stores the record of each revocation in the stamp.
         return _find(read_tokens(party), token.record.id.hex()), token.revoked_ms is None
+
+
+def record_revocations(party: Party, token_ids: Collection[bytes]) -> None:
+    """Revoke the tokens with these ids, also those that the log lacks. Hold the client's lock."""
+    _write_stamp(party.datadir, {*_stamped_revocations(party.datadir), *token_ids})
+    party.append_records(*(TokenRevokedRecord(_now_ms(), token_id) for token_id in dict.fromkeys(token_ids)))
 
 
 def announce_new_log(datadir: DataDir) -> None:

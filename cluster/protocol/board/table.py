@@ -14,6 +14,7 @@ from cluster.protocol.messages.holds import HoldBody
 from cluster.protocol.messages.payees import PayeeName, PayeeReport, ProposedAmounts, ProposedPayee
 from cluster.protocol.messages.policies import CHANGE_LIFE_MS, PolicyChange, PolicyEnded
 from cluster.protocol.messages.rejections import Rejected
+from cluster.protocol.messages.tags import WithdrawnPayment
 
 DAY_MS = 86_400_000
 
@@ -100,7 +101,7 @@ RULES: dict[StatementKind, Rule] = {
     StatementKind.RELEASE: Rule(Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 8 * 1024),
     # Tags.
     StatementKind.REVOCATION: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512),
-    StatementKind.TAG_WITHDRAWAL: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512, 7 * DAY_MS, 65_536),
+    StatementKind.TAG_WITHDRAWAL: Rule(Sort.STOP, WithdrawnPayment, CLIENTS, NODES, 512, 7 * DAY_MS, 65_536),
 }
 
 RECEIPTED = frozenset(kind for kind, rule in RULES.items() if rule.sort is not Sort.FACT)

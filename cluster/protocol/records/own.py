@@ -30,6 +30,7 @@ class BehindSign(StrEnum):
 
     SPEND = "unrecorded-spend"
     REQUEST = "unrecorded-request"
+    STOP = "unrecorded-stop"
     QUARANTINE = "node-quarantined"
     STOLEN = "key-stolen"
     STORE_LEFT = "store-left"

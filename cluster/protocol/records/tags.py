@@ -1,4 +1,4 @@
-"""Records of the spends that were signed for a payment's tag (docs/internals/tags.md)."""
+"""Records about the tags of payments (docs/internals/tags.md)."""
 
 from __future__ import annotations
 
@@ -33,4 +33,14 @@ class SpendShown(Body, frozen=True):
     outputs: tuple[tuple[bytes, int], ...]
 
 
-TAG_KINDS: dict[str, type[Body]] = {"tags-signed": TagsSigned, "spend-shown": SpendShown}
+class WithdrawalsReturned(Body, frozen=True):
+    """This client has got back the statements with these ids, whose withdrawals its log lacked. Each holds it once."""
+
+    statements: tuple[Bytes32, ...]
+
+
+TAG_KINDS: dict[str, type[Body]] = {
+    "tags-signed": TagsSigned,
+    "spend-shown": SpendShown,
+    "withdrawals-returned": WithdrawalsReturned,
+}

@@ -94,6 +94,8 @@ def settle(command: PaymentCommand, plan: Plan, quoted: NewsLine | None = None) 
     """
     wallet = command.wallet
     wallet.locks.release(plan.payment.id)
+    if plan.stops:  # first, since the members may still be judging the request
+        command.send_stops()
     state, payment = _load(wallet, plan)
     if not (state.is_final(payment) or state.is_in_doubt(payment)):  # the host has no request of a held one
         _drive(command, plan, quoted)

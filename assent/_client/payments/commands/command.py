@@ -49,6 +49,7 @@ from assent._client.payments.results.results import (
 from assent._client.payments.results.standing import consequence
 from assent._client.payments.wording import explain_stop
 from assent._client.session import ClientSession
+from assent._client.stops.sending import StopsUnsigned, send_new_stops
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
 from cluster.protocol.records.payments import PaymentKind, Role
@@ -313,12 +314,24 @@ class PaymentCommand:
 
     def settle(self, plan: Plan, *, until_confirmed: bool = True) -> PaymentResult:
         """Drive a stored plan while the command waits; see `Wait.settle`."""
-        result = self._wait(plan).settle(until_confirmed=until_confirmed)
+        try:
+            result = self._wait(plan).settle(until_confirmed=until_confirmed)
+        except ClusterError:
+            self.send_stops()
+            raise
+        self.send_stops()
         if result.outcome is Outcome.NOT_PAID:
             self.wallet.locks.close()
             done = "the payment is stopped here, but do not pay another way until a repeat says that it has ended"
             keep_change(self.unlock().party, done, fresh=True)
         return result
+
+    def send_stops(self) -> None:
+        """Sign the new revocations and withdrawals. That comes last, and no failure changes the command's result."""
+        try:
+            send_new_stops(self.unlock(), self.wallet.ledger)
+        except ClusterError as error:
+            self.wallet.progress(StopsUnsigned(str(error)))
 
     @property
     def deadline(self) -> float:

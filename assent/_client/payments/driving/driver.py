@@ -33,7 +33,7 @@ from assent._client.signing.forbidden import forbidden_scripts
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused, Waiting
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.messages.tags import TAG_SIGNED
+from cluster.protocol.messages.tags import TAG_SIGNED, TAG_WITHDRAWN, TOKEN_REVOKED
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from cluster.protocol.requests.notes import write_note
@@ -44,7 +44,9 @@ from taproot.choose import Draft
 __all__ = ["Driver", "Signer", "note_of"]
 
 _SWEEPS_MORE = "its coins were replaced by larger ones, and sending those needs a new payment"
-_SIGNED_BEFORE = "nodes say that they have signed this payment before; see `assent service resume --list`"
+_OLD_COPY = (
+    "nodes say that a later copy of this client has paid or stopped this; see `assent service resume --list`"
+)
 
 
 class Signer(Protocol):
@@ -164,8 +166,8 @@ class Driver:
                 raise Waiting(
                     "the payment waits for the client's new key (`assent member list`)", code="member-pending"
                 ) from None
-            if attempt.record.role is Role.PAY and _is_signed_before(refusal):
-                raise Waiting(_SIGNED_BEFORE, code="payment-pending") from None
+            if attempt.record.role is Role.PAY and _shows_old_copy(refusal):
+                raise Waiting(_OLD_COPY, code="payment-pending") from None
             if not self._record_refusal(payment, attempt, refusal):
                 raise
 
@@ -188,10 +190,15 @@ class Driver:
         return bool(smaller)
 
 
-def _is_signed_before(refusal: Refused) -> bool:
-    """Return True if the payment may be paid. It must not fail then, or its bill would be paid with a new key."""
+def _shows_old_copy(refusal: Refused) -> bool:
+    """Return True if nodes have refused a request for its tags. The client's own request or stop then decides.
+
+    To fail the payment instead would call a paid bill unpaid, or end all other members of a withdrawn payment's batch.
+    """
     codes = refusal.facts.get("codes")
-    return isinstance(codes, dict) and TAG_SIGNED in codes and INVOICE_TWICE not in codes
+    if not isinstance(codes, dict) or INVOICE_TWICE in codes:
+        return False
+    return not codes.keys().isdisjoint((TAG_SIGNED, TAG_WITHDRAWN, TOKEN_REVOKED))
 
 
 def _sweeps_more(payment: Payment, displaced: Attempt, draft: Draft) -> bool:

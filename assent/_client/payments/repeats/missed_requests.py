@@ -8,6 +8,7 @@ from assent._client.payment_state.missed import MissedSpends
 from assent._client.requests.activity import TimedQuestion
 from assent._client.requests.lost_requests import LostRequests, NodeAnswer, find_lost_requests
 from assent._client.session import ClientSession
+from assent._client.stops.returned import apply_stops
 from assent._client.syncing.state import SyncedWallet
 from cluster.process.control_socket import process_at
 from taproot import CHANGE
@@ -42,6 +43,8 @@ def ask_for_missed(
         return True
     lost = find_lost_requests(client, wallet, timed)
     record_missed(ledger, lost)
+    if client is not None:
+        apply_stops(client, ledger)
     is_node_sure = lost.node not in (NodeAnswer.SILENT, NodeAnswer.UNPROVEN)
     has_all = not (lost.silent if timed is None or timed.unheard is None else timed.unheard)
     has_enough = has_all or (bool(lost.answered) and (not awaits_all or _is_noted(wallet, run + _PARTLY)))

@@ -12,6 +12,7 @@ from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import AnswerRecord
 from cluster.protocol.requests.bad_request import SUSPENDED
 from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.requests.stopped_tags import stop_codes
 from cluster.signer.node.requests.ticket import TicketTrace
 from cluster.signer.node.signing.orders import SIGNER_DOUBTED
 from cluster.signer.node.signing.signing import SigningHandler
@@ -29,6 +30,7 @@ class Withdrawals:
         self._membership, self._judge, self._paid, self._ends = membership, judge, judge.with_payments(), ends
         self._tickets, self._intake = signing.tickets, signing.intake
         self._refusals = signing.verdicts.refusals
+        self._board = signing.verdicts.board
         self.open = self._paid.open_of(membership.wallet_id)
         signing.tickets.booked[membership.wallet_id] = self
 
@@ -42,7 +44,7 @@ class Withdrawals:
         code = self._judge.suspensions.fault(trace.client, trace.wallet_id)
         if not code and booked is not None:
             code = self._rejection(booked) or self._suspension(booked)
-        return (code,) if code else ()
+        return (code,) if code else stop_codes(self._board, trace.client, trace.tags, None)
 
     def _is_approved(self, booked: PaymentBooked) -> bool:
         held = self._membership.state.paying(booked.request_id)

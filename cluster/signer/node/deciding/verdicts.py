@@ -51,6 +51,7 @@ from cluster.signer.node.deciding.own_refusals import OwnRefusals
 from cluster.signer.node.deciding.swaps import store_swaps
 from cluster.signer.node.deciding.verdict_queue import ROUND_MS, VerdictQueue
 from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.requests.stopped_tags import stop_codes
 from cluster.signer.node.requests.ticket import State, Ticket
 from cluster.signer.node.requests.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.signer.node.vault import Batch, Vault, nonces_of
@@ -90,6 +91,7 @@ class Verdicts:
     ) -> None:
         self._roster = roster
         self._me = board.me
+        self.board = board
         self.refusals = OwnRefusals(board, tickets.precedents.refused)
         self._vault = vault
         self._judge = judge
@@ -149,7 +151,9 @@ class Verdicts:
         """Return the codes with which a request is refused whatever the policy says, or none."""
         if self._tickets.commitments.reuses_nonces(subject):
             return (NONCES_USED,)
-        return self._tickets.signed_tags.refusal(subject, now)
+        # A signed spend comes first, since its client must learn that the payment may be paid.
+        signed = self._tickets.signed_tags.refusal(subject, now)
+        return signed or stop_codes(self.board, subject.client, subject.tags, now)
 
     def _is_stopped_by_freeze(self, ticket: Ticket, replies: Replies) -> bool:
         """Return True if a freeze asks about a partly signed request, which its owner can no longer approve."""

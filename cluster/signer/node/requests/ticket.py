@@ -30,6 +30,7 @@ from cluster.protocol.messages.kinds import (
     Verdict,
 )
 from cluster.protocol.messages.signing import MAX_TOLD_SET
+from cluster.protocol.messages.tags import Tags
 from cluster.protocol.records.journal import JudgedRecord, SignedRecord, WaitRecord
 from cluster.protocol.records.past import transfer_of
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
@@ -187,12 +188,14 @@ class TicketTrace(Trace):
     signed: dict[bytes, SignedRecord] = field(default_factory=dict)
     final: HeldFinal | None = None
     transfer_id: bytes = b""
+    tags: Tags | None = None  # only of a booked payment, whose verdict a stop still withdraws
 
 
 def trace_of(ticket: Ticket) -> TicketTrace:
     """Return the summary to keep of an ended request."""
     codes = {State.FINAL: ("request-final",), State.CLOSED: (ticket.closed,)}
-    judged = ticket.judged
+    judged, body = ticket.judged, ticket.letter.body
+    assert isinstance(body, Request)
     return TicketTrace(
         request_id=ticket.request_id,
         wallet_id=ticket.wallet.wallet_id,
@@ -208,6 +211,7 @@ def trace_of(ticket: Ticket) -> TicketTrace:
         signed=_repeatable(ticket.signed),
         final=ticket.final,
         transfer_id=transfer_of(ticket.request),
+        tags=body.tags if ticket.state is State.BOOKED else None,
     )
 
 

@@ -36,6 +36,7 @@ from cluster.signer.node.deciding.verdicts import Verdicts
 from cluster.signer.node.requests.ticket import State, Ticket
 from cluster.signer.node.requests.tickets import Tickets
 from cluster.signer.node.signing.orders import Orders
+from cluster.signer.node.signing.tag_stops import obey_tag_stops
 from cluster.signer.node.vault import Vault
 from cluster.signer.peers.heads import ROLLBACK, HeadHandler
 from cluster.signer.peers.heartbeats import BeatHandler
@@ -69,6 +70,7 @@ class SigningHandler:
         self.verdicts = Verdicts(roster, board, vault, judge, self.tickets, heads)
         self._peer_votes = PeerVotes(roster, me, judge, self.tickets, self.verdicts, heads)
         stops = RequestStops(board, judge, wallets, self.tickets, self.verdicts, self._peer_votes)
+        obey_tag_stops(board, self.tickets, self.verdicts)
         self.intake = Intake(roster, me, judge, wallets, self.tickets, self.verdicts, stops)
         self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
         self._early_finals: dict[bytes, Message] = {}

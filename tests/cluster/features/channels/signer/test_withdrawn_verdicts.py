@@ -9,9 +9,12 @@ from worlds.channel_members import HOST, OTHER
 from worlds.paying_members import DAY_MS, Payers, node_key, policy
 from worlds.policed import PolicedWorld
 from worlds.rejecting import hand, rejection
+from worlds.tagged import TAG, TOKEN
 
+from cluster.devices.tag_stops import TagStop
 from cluster.features.channels.protocol.payment_orders import AskLapsed
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Kind, PersonRelay
+from cluster.protocol.messages.tags import TAG_WITHDRAWN, TOKEN_REVOKED, Tags
 from cluster.protocol.requests.precedents import payees_of
 from cluster.protocol.requests.report_codes import people_in, repeat_in
 from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Suspend, Thaw
@@ -153,3 +156,21 @@ def test_a_verdict_on_a_new_channel_is_not_repeated_in_a_freeze_or_for_a_suspend
         assert world.order(name, ask).verdict
         world.answer(name, stop)
         assert world.order(name, ask).tag == tag
+
+
+@pytest.mark.parametrize(
+    ("stop", "code"), [(TagStop(TOKEN), TOKEN_REVOKED), (TagStop(TAG, b"p" * 16), TAG_WITHDRAWN)]
+)
+def test_a_stopped_tag_gets_no_verdict_whether_the_payment_is_booked_or_new(stop, code):
+    world = Payers()
+    tags = Tags(TOKEN, (TAG,), ())
+    booked = world.order(tags=tags)
+    assert world.tags(booked, [0]) == {None}
+    nodes = world.nodes
+    for name in ("coord", "client"):
+        nodes.restart(name)
+    nodes.perform("client", nodes.client.sign_stops([stop], nodes.now, nodes.entropy())[1])
+    assert nodes.run(lambda: len(stop.confirming_nodes(nodes.client.board)) == len(nodes.node_names))
+    assert world.tags(booked) == {code}
+    archive(world)
+    assert world.tags(booked, [0]) == {code}

@@ -1,0 +1,70 @@
+"""Reads from a client's records what it has revoked and withdrawn, and which of that it has signed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from assent._client.datadir.records import reading_records
+from assent._client.payment_state.doubts import can_pay_twice
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.model import LONG_LIFE_MS
+from assent._client.payment_state.queue import REVOKED
+from assent._client.payments.tagging import Tagger
+from cluster.devices.tag_stops import TagStop
+from cluster.process.party import Party
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.table import RULES
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.payments import PaymentRecord, StopReason, StopRecord
+from cluster.protocol.records.tokens import TokenRevokedRecord
+
+__all__ = ["is_withdrawal", "revocations", "stored_board", "withdrawals"]
+
+_LIFE_MS = RULES[StatementKind.TAG_WITHDRAWAL].life_ms or 0
+_PAGE = 200
+
+_STOPPED = """
+SELECT number, body, stop FROM payment_record WHERE stop IS NOT NULL AND number < ? ORDER BY number DESC LIMIT ?
+"""
+
+
+def stored_board(party: Party) -> Board:
+    """Return the statements in a client's log. This takes the client's lock, and needs no key."""
+    with reading_records(party):
+        return Board.of(party.standing, party.part.identity, party.need_roster)
+
+
+def revocations(party: Party) -> list[TagStop]:
+    """Return a stop for each revoked token, newest first. This takes the client's lock."""
+    with reading_records(party):
+        ids = [decode(it.body, TokenRevokedRecord).id for it in party.standing if it.kind == "token-revoked"]
+    return [TagStop(token_id) for token_id in dict.fromkeys(reversed(ids))]
+
+
+def withdrawals(ledger: Ledger, tagger: Tagger) -> Iterator[TagStop]:
+    """Yield a stop for each payment that was withdrawn or cancelled within a withdrawal's life, newest first.
+
+    A batch has no tag of its own, and passes its stop on to its members. A revocation covers what it has withdrawn.
+    """
+    since_ms = ledger.now_ms() - _LIFE_MS
+    for record, stop in _stopped_since(ledger, since_ms - LONG_LIFE_MS):
+        is_recent = is_withdrawal(stop) and stop.at_ms > since_ms and stop.detail != REVOKED
+        if is_recent and can_pay_twice(record) and record.reference != record.id:
+            yield TagStop(tagger.tag(record.id, record.key), record.id)
+
+
+def is_withdrawal(stop: StopRecord | None) -> bool:
+    """Return True for a stop that somebody chose, as opposed to a failure."""
+    return stop is not None and stop.reason in (StopReason.WITHDRAW, StopReason.CANCEL)
+
+
+def _stopped_since(ledger: Ledger, started_ms: int) -> Iterator[tuple[PaymentRecord, StopRecord]]:
+    """Yield the stopped payments that were started after a time. An old copy lets any earlier one expire."""
+    below = 2**62
+    while page := ledger.book.rows(_STOPPED, below, _PAGE):
+        records = [(decode(body, PaymentRecord), decode(stop, StopRecord)) for _, body, stop in page]
+        yield from ((record, stop) for record, stop in records if record.at_ms > started_ms)
+        if records[-1][0].at_ms <= started_ms:
+            return
+        below = page[-1][0]

@@ -1,0 +1,86 @@
+"""Has the wallet service sign its client's revocations and withdrawals, and apply those that its log has lost."""
+
+from __future__ import annotations
+
+import time
+from contextlib import closing
+from threading import Thread
+
+from assent._client.datadir.records import wallets_of_client
+from assent._client.datadir.stamps import log_stamp
+from assent._client.payments.all_wallets import AllWallets
+from assent._client.session import ClientSession
+from assent._client.stops.returned import apply_returned_stops
+from assent._client.stops.sending import exchange_stops, unsigned_stops
+from assent.events import Progress
+from assent.service.events import ServiceTrouble
+from assent.service.retrying import Retry
+from cluster.io.storage.datadir import DataDir
+from cluster.process.party import Party, opened
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.records.board import STATEMENT
+
+__all__ = ["StopKeeper", "start_keeping_stops"]
+
+_LOOK_EVERY_S = 1.0
+_LONGEST_RETRY_S = 600.0
+
+_KINDS = frozenset({"token-revoked", "payment-stop", "closed", STATEMENT})
+"""The kinds of record after which there may be a stop to sign or to apply. A refused request is `closed`."""
+
+
+def start_keeping_stops(progress: Progress, datadir: DataDir, keys: ConnectionKeys) -> None:
+    """Start the thread that runs a `StopKeeper`."""
+
+    def keep() -> None:
+        keeper, retry = StopKeeper(progress, datadir, keys), Retry(_LONGEST_RETRY_S)
+        while True:
+            try:
+                keeper.step()
+                retry.restart()
+            except Exception as error:
+                retry.postpone()
+                retry.report(progress, ServiceTrouble.of("revocations and withdrawals", error))
+                retry.wait()
+            time.sleep(_LOOK_EVERY_S)
+
+    Thread(target=keep, name="stops", daemon=True).start()
+
+
+class StopKeeper:
+    """Connects at the start and after each new stop, until every coordinator has had all statements."""
+
+    def __init__(self, progress: Progress, datadir: DataDir, keys: ConnectionKeys) -> None:
+        self._progress = progress
+        self._datadir = datadir
+        self._keys = keys
+        self._stamp: bytes | None = None
+        self._height: int | None = None
+        self._exchange: Retry | None = Retry(_LONGEST_RETRY_S)
+
+    def step(self) -> None:
+        """Look at the new records, if there are any, and connect if that is due."""
+        is_due = self._exchange is not None and self._exchange.is_due
+        if not is_due and log_stamp(self._datadir) == self._stamp:
+            return
+        with opened(self._datadir, "client") as party:
+            stamp, height = log_stamp(self._datadir), party.store.height
+            if party.is_viewer or party.roster is None:
+                self._exchange = None
+            elif is_due or self._has_news(party):
+                client = ClientSession(self._progress, party, self._keys, wallets_of_client(party))
+                self._sign_and_apply(client, is_due=is_due)
+        self._stamp = stamp
+        self._height = height
+
+    def _has_news(self, party: Party) -> bool:
+        return self._height is None or any(record.kind in _KINDS for record in party.store.read(self._height))
+
+    def _sign_and_apply(self, client: ClientSession, *, is_due: bool) -> None:
+        with closing(AllWallets(client.party, client.book)) as wallets:
+            stops = unsigned_stops(client, (ledger for _, ledger in wallets))
+        if stops or is_due:
+            retry = Retry(_LONGEST_RETRY_S) if stops or self._exchange is None else self._exchange
+            retry.postpone()
+            self._exchange = None if exchange_stops(client, stops) else retry
+        apply_returned_stops(client)
