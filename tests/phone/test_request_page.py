@@ -63,3 +63,19 @@ def test_a_coordinator_that_sends_no_votes_shows_verdicts_through_its_gateway(ha
     at.asks()
     at.phone.unfold()
     assert "Approved by home" in at.phone.text and "No word here from offline" in at.phone.text
+
+
+def test_a_treasurers_refusal_names_the_devices_that_have_confirmed_it_and_the_others(handler):
+    at = handler()
+    ask, delivery = at.worker.ask, {"said": False, "kept_by": ["home"], "unconfirmed": ["offline"]}
+
+    def as_at_a_treasurer(request, **how):
+        answer = ask(request, **how)
+        if request["do"] != "find":
+            return answer
+        return answer | {"found": [found | delivery for found in answer["found"]]}
+
+    at.asks()
+    at.worker.ask = as_at_a_treasurer
+    at.phone.press("Refuse")
+    at.phone.reads("Your refusal is confirmed by “home”. It is not yet confirmed by “offline”.")
