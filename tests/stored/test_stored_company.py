@@ -87,12 +87,15 @@ def test_a_withdrawn_payment_is_not_signed(company):
 
 
 def test_the_client_signs_its_earlier_withdrawal_and_the_nodes_confirm_it(company):
-    """The earlier tests have connected the client."""
-    with opened(DataDir(company.datadir(CLIENT), "regtest"), "client") as party:
-        board = Board.of(party.standing, party.part.identity, party.need_roster)
-    [withdrawal] = board.of_kind(StatementKind.WITHDRAWAL)
-    assert withdrawal.subject.hex() == company.facts["requests"]["withdrawn"]
-    assert len(board.receipts(withdrawal.id)) == len(NODES)
+    def receipts():
+        company.sign("rejected")  # any command that connects will do
+        with opened(DataDir(company.datadir(CLIENT), "regtest"), "client") as party:
+            board = Board.of(party.standing, party.part.identity, party.need_roster)
+        [withdrawal] = board.of_kind(StatementKind.WITHDRAWAL)
+        assert withdrawal.subject.hex() == company.facts["requests"]["withdrawn"]
+        return board.receipts(withdrawal.id)
+
+    eventually(lambda: len(receipts()) == len(NODES))
 
 
 def test_a_revoked_grant_pays_nothing(company):

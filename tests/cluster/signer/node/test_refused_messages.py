@@ -6,6 +6,7 @@ Each case changes one thing in a message that is otherwise valid and validly sig
 from types import SimpleNamespace
 
 import pytest
+from msgspec import structs
 from worlds import world as world_module
 from worlds.air_gapped import body, forged
 from worlds.channel_keys import make_channel_wallet
@@ -24,7 +25,7 @@ from worlds.world import World
 from cluster.features.phone.device.vault import LentVault
 from cluster.features.proofs.feature import PROOFS
 from cluster.main.node_features import NODE_FEATURES
-from cluster.protocol.messages.activity import Activity, ActivityEntry
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, MessageSigner, encode, stored_message
 from cluster.protocol.messages.drills import MAX_ROUNDS, DrillOrder, DrillPropose, DrillRequest
 from cluster.protocol.messages.dry_runs import DryRunRelay
@@ -58,7 +59,7 @@ from cluster.protocol.requests.drills import DRILL_LIFE_MS, copy_digest, drill_i
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.proof_requests import write_claim
 from cluster.protocol.requests.request_store import max_sessions
-from cluster.protocol.requests.subject import Signed, describe
+from cluster.protocol.requests.subject import Signed
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.scheme import Signer
 from cluster.protocol.wallets.scheme_table import SCHEMES
@@ -571,25 +572,24 @@ def test_a_node_without_the_code_for_proofs_stores_no_request_for_one(monkeypatc
     assert verdict.codes == ("proof-unsupported",)
 
 
-def test_an_owners_refusal_of_a_missed_request_counts_only_for_a_client_and_a_known_wallet():
+def test_an_owners_refusal_of_a_missed_request_counts_only_for_a_known_wallet():
     scene = staged(world=PolicedWorld(FRIENDS))
     world, disk = scene.world, scene.world.seats["node0"].disk
     request = world.request(scene.wallet, payment(scene.wallet, script=STRANGER, label="missed")).request
     scene.evil.propose("node1", request)
     world.answer("node1", Answer(stored_message(request).header.request_id, False))
-    [refusal] = scene.evil.propose("node1", request)
+    [refusal] = world.node("node1").board.of_kind(StatementKind.REFUSAL)
 
-    def shown(author, **header):
-        header["request_id"] = describe(scene.wallet, body(request), key_of(scene, author)).request_id
-        asked, verdict = forged(world, request, header, by=author), forged(world, refusal.signed, header)
-        entry = ActivityEntry(header["request_id"], asked, (verdict,), (), None)
-        return Kind.ACTIVITY, Activity((entry,), more=False)
+    def records_for(wallet_id):
+        signer = MessageSigner(world.seats["node1"].identity, world.roster.cluster_id, bytes(16))
+        signed = signer.sign_statement(structs.replace(refusal.statement, wallet_id=wallet_id))
+        node, height = world.node("node0"), len(disk)
+        step = node.visited(lambda turn: node.board.take([signed], turn), world.now, world.entropy())
+        world.perform("node0", step)
+        return [record.kind for record in disk[height:]]
 
-    assert replies_without_a_record(scene, *shown("coord")) == []
-    assert replies_without_a_record(scene, *shown("client", wallet_id=OTHER_ID)) == []
-    height = len(disk)
-    scene.evil.tell("node0", *shown("client"))
-    assert "refusal" in [record.kind for record in disk[height:]]
+    assert "refusal" not in records_for(OTHER_ID)
+    assert "refusal" in records_for(scene.wallet.wallet_id)
 
 
 def test_the_late_messages_of_removed_members_change_nothing_and_blame_nobody():
