@@ -155,10 +155,10 @@ class Connection:
     def repeat_now(self, now, entropy: bytes) -> Step:
         return Step()  # `wait` delivers every unsent request
 
-    def send_closes(self, wallet_id: bytes, request_ids: Sequence[bytes], *_: object) -> tuple[object, Step]:
+    def send_closes(self, wallet_id: bytes, request_ids: Sequence[bytes], *_, **__) -> tuple[object, Step]:
         for request_id in request_ids if self.heard else ():
             self._coordinator.expiries_ms.pop(request_id, None)
-        return SimpleNamespace(awaited=(), is_acknowledged=False), Step()
+        return SimpleNamespace(awaited=(), is_acknowledged=False, trouble=""), Step()
 
     def sign_stops(self, stops, *_: object) -> tuple[str, Step]:
         return "", Step()  # these nodes have no board, so the client's own records must suffice

@@ -181,14 +181,16 @@ def test_a_held_payment_can_be_withdrawn_but_is_not_called_unpaid(pocket):
         pocket("cancel", key)
     pocket.work()
     pocket.restore()
-    assert [pocket("cancel", key)["outcome"] for key in ("w1", "w2")] == ["pending"] * 2
+    assert pocket("cancel", "w1")["outcome"] == "pending"
+    assert pocket.outcomes(2, 3) == ["pending"] * 2
+    assert pocket.statuses(2, 3) == ["cancelling"] * 2  # the later copy's withdrawals have come back
     pocket.resume()
     assert pocket.codes(submission(1, pocket.shop, key="retry", replaces="w1")) == ["payment-still-open"]
     pocket.resume("--paid", "w1", "--unpaid", "w2", "--unpaid", "w3")
     pocket.work()
     assert (pocket.statuses(1, 2, 3), pocket.payees(mined=True)) == (
-        ["confirmed", "withdrawn", "confirmed"],
-        [1, 3],
+        ["confirmed", "withdrawn", "withdrawn"],
+        [1],
     )
 
 

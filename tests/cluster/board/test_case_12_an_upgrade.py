@@ -2,14 +2,19 @@
 
 import pytest
 from msgspec.structs import replace
+from service.test_restored_client import make
 from worlds.changing import HOUR_MS, OWNER_ALONE, ChangingWorld, looser
 
+from assent.events import ignore
+from assent.service.stops import StopKeeper
 from assent_migrations.policy_messages import consent_in
 from cluster.admin.policies import changes_shown, upgraded_changes
+from cluster.process.party import opened
 from cluster.protocol.messages.kinds import Kind, PolicyChange, PolicyConsent
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeProposed, ConsentRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note
+from cluster.protocol.records.tokens import TokenRevokedRecord
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 
@@ -70,3 +75,19 @@ def test_the_audit_counts_an_old_consent_only_as_it_was_signed(author, node, yes
     record = ConsentRecord(1, change_id, signer.public, True, message)
     assert consent_in(record, world.roster, me) == ((change_id, signer.public) if counts else None)
     assert consent_in(replace(record, letter=replace(message, signature=bytes(64))), world.roster, me) is None
+
+
+# Revocations. tests/stored/test_stored_company.py has the same with real data.
+
+
+def test_the_service_signs_an_old_revocation_so_that_a_later_restore_does_not_lose_it(
+    tmp_path, monkeypatch, capsys
+):
+    pocket = make(tmp_path, monkeypatch, capsys)
+    pocket.queue_and_copy()
+    with opened(pocket.datadir, "client") as party:
+        party.append_records(TokenRevokedRecord(pocket.world.now.wall_ms, pocket.shop.id))
+    StopKeeper(ignore, pocket.datadir, pocket.world.keys["client"]).step()
+    pocket.restore()
+    StopKeeper(ignore, pocket.datadir, pocket.world.keys["client"]).step()
+    assert pocket("token", "list")["tokens"][0]["revoked_ms"] is not None

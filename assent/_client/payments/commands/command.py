@@ -49,6 +49,7 @@ from assent._client.payments.results.results import (
 from assent._client.payments.results.standing import consequence
 from assent._client.payments.wording import explain_stop
 from assent._client.session import ClientSession
+from assent._client.stops.returned import apply_stops
 from assent._client.stops.sending import StopsUnsigned, send_new_stops
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
@@ -327,9 +328,10 @@ class PaymentCommand:
         return result
 
     def send_stops(self) -> None:
-        """Sign the new revocations and withdrawals. That comes last, and no failure changes the command's result."""
+        """Sign the new stops, and apply those that have come back. No failure changes the command's result."""
         try:
             send_new_stops(self.unlock(), self.wallet.ledger)
+            apply_stops(self.unlock(), self.wallet.ledger)
         except ClusterError as error:
             self.wallet.progress(StopsUnsigned(str(error)))
 
