@@ -189,7 +189,7 @@ def test_a_node_that_cannot_load_the_code_says_so_once_signs_on_and_catches_up_a
     for name in ("ann", "ben"):
         world.look_up(name)
         world.says(name, view.subject.request_id, True)
-    assert world.run(lambda: view.final is not None, ms=700_000)  # node0 confirms nothing, so it is behind
+    assert world.run(lambda: view.final is not None)
     world.restart("node0")
     world.settle(11_000)
     assert world.ends(payee_id, "node0") == {("pending", "none")}

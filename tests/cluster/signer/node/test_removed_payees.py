@@ -18,7 +18,7 @@ from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.payees import PayeeName, PayeeReport
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_drafts import Draft
-from cluster.protocol.requests.payee_proposals import MAX_REMOVED_A_DAY, Action
+from cluster.protocol.requests.payee_proposals import MAX_OPEN, MAX_REMOVED_A_DAY, Action
 from cluster.protocol.requests.precedents import warning_kinds
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import Freeze, GrantGiven
@@ -669,3 +669,16 @@ def test_the_removal_of_an_author_who_has_left_needs_two_nodes_reports(witnesses
     assert world.ends(key, "node2") == {("not-taken", "proposer")}
     world.push(reports, to=("node2",))
     assert ("node2" not in world.listing()) is is_removed
+
+
+def test_a_flood_of_removals_that_wait_asks_an_owner_about_a_few_and_loses_none():
+    payees = [address(number) for number in range(100, 140)]
+    world = SupplierWorld(listing(*payees))
+    made = [world.made_up_removal("ivy", addresses=(to,)) for to in payees]
+    world.push(*(statements for _, statements in made))
+    assert len(world.asked("node1")) == MAX_OPEN
+    world.reply(made[-1][0], "ben")
+    assert (world.listing(payees[-1]), world.listing(payees[0])) == (set(), world.everyone)
+    world.suspend("ivy", "node1")
+    world.settle(11_000)
+    assert world.node("node1").policies.payees.pending() == []

@@ -25,8 +25,12 @@ class PhoneCompany(Proposing, MemberWorld):
     pass
 
 
-def lists_it(world, node: str = "node2") -> bool:
-    return ACME in [it for it in map(read, world.seats[node].disk) if isinstance(it, PolicyRecord)][-1].text
+def policy_on_disk(world) -> str:
+    return [it for it in map(read, world.seats["node2"].disk) if isinstance(it, PolicyRecord)][-1].text
+
+
+def lists_it(world) -> bool:
+    return ACME in policy_on_disk(world)
 
 
 @pytest.mark.parametrize("yes", [True, False, None])
@@ -111,3 +115,25 @@ def test_new_amounts_of_the_three_tiers_take_one_proposal_and_one_approval_on_th
     on_phone = [it for it in map(read, world.seats["node2"].disk) if isinstance(it, PolicyRecord)][-1].text
     assert on_phone == world.text("node0") != tiers
     assert world.ends(proposal, "node1") == {("not-taken", "no-tier")}
+
+
+def test_a_phone_takes_a_lowering_without_asking(monkeypatch) -> None:
+    world = PhoneCompany(COMPANY, people=PEOPLE)
+    with closing(SeatedPhone(world, "node2", monkeypatch)) as phone:
+        world.wallet = world.make_wallet()
+        world.reply(world.propose_amounts({"usual": "1000sat"}), "ann", "ben")
+        phone.open()
+        world.settle(11_000)
+        assert (policy_on_disk(world), phone.asks("pending")["pending"]) == (world.text("node0"), [])
+        assert "sent_up_to: 1_000sat" in world.text("node0")
+
+
+def test_an_air_gapped_signer_takes_a_lowering_with_its_next_bundle_a_year_later() -> None:
+    world = SafeCompany(policy=COMPANY, safe=COMPANY, people=PEOPLE).with_wallet()
+    lowering = world.propose_amounts({"usual": "1000sat"})
+    world.reply(lowering, "ann", "ben")
+    world.later(365 * DAY_MS)
+    world.keepers["node2"].yes = None
+    world.round_trip()
+    assert "sent_up_to: 1_000sat" in policy_on_disk(world)
+    assert [node.state for node in world.seen_by("ann", lowering).nodes] == ["in-force"] * 3
