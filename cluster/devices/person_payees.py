@@ -27,6 +27,8 @@ class PersonPayees:
         """Return how this approver may reply: `consent`, `cancel`, both or none. Each node checks that again."""
         said, is_withdrawn = dossier.replies.get(self.me), not dossier.replies[dossier.proposer]
         has_ended = is_withdrawn or not any(dossier.is_open_at(node.identity) for node in roster.nodes)
+        if dossier.is_lowering and has_ended and dossier.state(wall_ms) == PayeeState.IN_FORCE:
+            return ["consent"] * (said is None)  # it still counts at a node that is restored or joins later
         if said is False or has_ended or dossier.has_expired(wall_ms):
             return []
         rules = [rule_in(report) for report in dossier.waiting().values()]

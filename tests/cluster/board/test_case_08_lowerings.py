@@ -37,6 +37,8 @@ def test_a_lowering_binds_as_soon_as_it_has_its_consents():
     assert world.seen_by("ben", lowering).missing == ["ben or cara"]
     world.reply(lowering, "ben")
     assert (world.usual(), world.is_paid_unasked()) == ([LOW] * 5, False)
+    assert not world.seen_by("cara", lowering).is_asked
+    world.reply(lowering, "cara")
     assert not blamed(audit_of(world))
     assert not unlike(world)
 
