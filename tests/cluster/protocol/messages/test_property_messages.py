@@ -17,6 +17,7 @@ from worlds.outside import Outsiderly
 from worlds.policed import PolicedWorld
 from worlds.spends import payment
 from worlds.suppliers import ACME
+from worlds.tagged import TAG, ask
 from worlds.wire import Envelope
 
 from cluster.protocol.machine.step import Outgoing
@@ -124,6 +125,8 @@ class Stage:
         view = self.world.request(wallet, payment(wallet))
         assert self.world.run(lambda: view.final is not None)
         self.finished = view.request
+        for coin in ("paid", "paid again"):  # the nodes refuse the second, and show the first
+            ask(self.world, wallet, coin, TAG)
         self.world.hook = lambda e: [] if e.kind is Kind.PARTIAL_SIGNATURES else self.keep(e)
         self.open = self.world.request(wallet, payment(wallet, label="open"))
         self.world.says("ann", self.open.subject.request_id, True)
