@@ -144,6 +144,7 @@ nav:
           - internals/keys-and-secrets.md
           - internals/wallets-and-schemes.md
           - internals/the-wire.md
+          - internals/board.md
           - internals/members.md
           - internals/resharing.md
           - internals/backups-and-epochs.md
