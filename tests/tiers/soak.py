@@ -11,6 +11,7 @@ LAST_RELEASE = Path(__file__).parents[2] / "build" / "releases" / "15"
 
 LONG = {
     "ASSENT_API_EXAMPLES": "500",  # Schemathesis' requests to each HTTP route
+    "ASSENT_BOARD_HISTORIES": "2000",  # in which somebody says no
     "ASSENT_CHANNEL_HISTORIES": "100",  # whose export and balance must add up
     "ASSENT_COMPANY_HISTORIES": "300",
     "ASSENT_CHANNEL_KILLS": "10",  # kills in each stage with lnd; `all` is about 750, and `all:2/8` an eighth of them

@@ -1,0 +1,48 @@
+"""No "no" is lost in random histories. `ASSENT_BOARD_HISTORIES` says how many run."""
+
+import os
+
+import pytest
+from worlds.stop_histories import Broken, History
+
+from cluster.protocol.board.sync import BoardSync
+from cluster.protocol.messages.board import StatementKind
+from cluster.signer.peers.catch_up import CatchUp
+
+COUNT = int(os.environ.get("ASSENT_BOARD_HISTORIES", "8"))
+SEARCHED = 200
+
+FIRST_SEEDS = {StatementKind.WITHDRAWAL: 0, StatementKind.REFUSAL: 0, StatementKind.CANCELLATION: 0}
+"""Where each search begins. Any seed will do, but these find the fault at once."""
+
+
+@pytest.mark.parametrize("seed", range(COUNT))
+def test_no_stop_is_lost(seed):
+    History(seed).run_all()
+
+
+def first_finding(first_seed):
+    for seed in range(first_seed, first_seed + SEARCHED):
+        try:
+            History(seed).run_all()
+        except Broken as broken:
+            print("found with the seed", seed)
+            return broken
+    return None
+
+
+@pytest.mark.parametrize("kind", FIRST_SEEDS)
+def test_the_search_finds_a_kind_that_nodes_do_not_hand_back(kind, monkeypatch):
+    is_current = BoardSync._is_current
+
+    def is_passed_on(self, kept, wall_ms):
+        is_withheld = self._board.role == "node" and kept.kind is kind and kept.author != self._board.me
+        return not is_withheld and is_current(self, kept, wall_ms)
+
+    monkeypatch.setattr(BoardSync, "_is_current", is_passed_on)
+    assert first_finding(FIRST_SEEDS[kind]).kind is kind
+
+
+def test_the_search_finds_a_node_that_does_not_catch_up(monkeypatch):
+    monkeypatch.setattr(CatchUp, "may_ripen", lambda *_: True)
+    assert "has caught up without it" in str(first_finding(0))
