@@ -428,6 +428,7 @@ class Changes:
         """Activate a profile for a proposal to all nodes. The caller must have checked that this is allowed."""
         self._store_policy(texts, wallet_id, turn)
         turn.store(PolicyAmended(turn.now.wall_ms), wallet_id)
+        self._follow_policies(turn)  # now, since the owner's second approval may come before the next tick
 
     def _store_policy(self, texts: Texts, wallet_id: bytes, turn: Turn) -> None:
         policy_ms = self._judge.budget_time(turn.now)

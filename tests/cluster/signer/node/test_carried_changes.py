@@ -5,13 +5,15 @@ from pathlib import Path
 import pytest
 from btclib.b32 import address_from_witness
 from worlds.changing import HOUR_MS, ChangingWorld
+from worlds.rejecting import hand
 from worlds.suppliers import COMPANY, SupplierWorld
 
 from cluster.admin.payee_views import shown_at_node
 from cluster.io.settings.payees import with_payee, without_payee
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Texts
-from cluster.signer.node.owner_commands import PolicyProposed
+from cluster.signer.node.owner_commands import Answer, PolicyProposed
 from policy.profile.payee_lists import packed, payees_digest
 
 OLD, NEW = (address_from_witness(0, bytes([number]) * 32, "regtest") for number in (1, 2))
@@ -144,3 +146,17 @@ def test_the_approval_of_a_lowering_names_the_change_that_it_ends(old, new, is_c
     world.settle()
     assert "sent_up_to: 0.5btc" not in world.text("node1")
     assert bool(own.find(change_id)) == is_carried
+
+
+def test_a_second_approval_right_after_a_lowering_keeps_the_lowering():
+    world = SupplierWorld()
+    own = world.node("node1").policies.own
+    own.is_offline = True
+    world.propose_policy("node1", COMPANY.replace("max: 2_000_000sat", "max: 3_000_000sat"))
+    change_id = own.pending[NO_WALLET].terms.id
+    world.push([world.signed(who, StatementKind.CONSENT, change_id) for who in ("ann", "ben")])
+    world.wait(49 * HOUR_MS)
+    _, lowering = world.made_up_amounts("ann", world.parts({"usual": "1000sat"}), "ben")
+    hand(world, "node1", *lowering)
+    world.answer("node1", Answer(change_id, True))
+    assert ("max: 3_000_000sat" in world.text("node1"), world.usual("node1")) == (True, [1_000])
