@@ -3,6 +3,8 @@
 import pytest
 from worlds.rejecting import QUORUM, Firm
 
+from cluster.protocol.roster.roster import Roster
+
 
 @pytest.mark.parametrize("survivor", ["node0", "ann"])
 def test_one_surviving_copy_binds_the_quorum(survivor):
@@ -17,3 +19,20 @@ def test_one_surviving_copy_binds_the_quorum(survivor):
     again = firm.pay(coins="b")
     assert not firm.approve(again, "bob", "tom")
     assert firm.awaited(again) == {"ann"}
+
+
+def test_a_rejection_binds_a_node_that_learns_only_later_that_its_author_counts(monkeypatch):
+    firm = Firm()
+    firm.missed()
+    firm.forget()
+    firm.stop("node0")
+    ann, counts_in = firm.world.key("ann"), Roster.counts_in
+    with monkeypatch.context() as earlier:
+        earlier.setattr(
+            Roster, "counts_in", lambda roster, who, wallet: who != ann and counts_in(roster, who, wallet)
+        )
+        firm.start(*QUORUM)
+    assert not firm.kept(QUORUM[0])
+    firm.stop("coord")
+    firm.start(*QUORUM, "coord")
+    assert firm.needs_ann()

@@ -27,7 +27,7 @@ _FEWEST_TO_OVERRULE = 2
 
 
 class RejectionHandler(Part):
-    """Stores the effect of each statement whose author is an approver of its wallet when it arrives."""
+    """Stores the effect of each statement whose author is an approver of its wallet, or becomes one while it runs."""
 
     def __init__(self, roster: Roster, board: Board, signing: SigningHandler) -> None:
         self._roster = roster
@@ -38,6 +38,7 @@ class RejectionHandler(Part):
         self._rejections.is_overruled = self._is_overruled
         self._due_ms = 0
         self._ends_by_date = False
+        self._has_read_board = False
         board.watch([StatementKind.REJECTION], self._rejected)
         board.watch([StatementKind.RELEASE], self._released)
         board.watch([StatementKind.HOLD, StatementKind.RELEASE], self._follow_suspensions)
@@ -106,6 +107,10 @@ class RejectionHandler(Part):
 
     def tick(self, turn: Turn) -> int | None:
         """Note which rejections have ended, and judge the requests that waited for their authors."""
+        if not self._has_read_board:  # a new roster starts a new handler, and may have come after a rejection
+            self._has_read_board = True
+            stored = self._board.of_kind(StatementKind.REJECTION)
+            self._rejected([kept for kept in stored if turn.now.wall_ms < kept.statement.until_ms], turn)
         if not self._rejections.by_id:
             return None
         if turn.now.monotonic_ms >= self._due_ms:
