@@ -6,7 +6,7 @@ Its end of a proposal is stored, so an id serves once.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import islice
@@ -45,11 +45,9 @@ from cluster.signer.node.policies.payees.payee_ends import report_of
 from cluster.signer.node.policies.payees.payee_rule import TAKEN, PayeeRule
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import is_among
+from cluster.signer.node.policies.payees.stop_queue import TURN_MS, StopQueue
 from cluster.signer.peers.ages import Age, AgeHandler
 from policy.profile.wording import utc_date
-
-_STOPS_A_TICK = 32
-"""How many of one proposer's waiting stops a tick assesses again. They take turns, so a flood delays no payment."""
 
 _FORGET_EVERY_MS = 3_600_000
 
@@ -63,6 +61,7 @@ class PayeeHandler(PayeeRule):
         self._asked: set[bytes] = set()
         self._open: dict[bytes, None] = {}
         """The ids of the pending proposals, the least recently assessed first."""
+        self._queue = StopQueue(self._is_backed)
         self._may_be_undone = True
         self._forgotten_ms: int | None = None
         node.board.watch([StatementKind.PAYEE_NAME], lambda stored, turn: self._check_again())
@@ -262,7 +261,8 @@ class PayeeHandler(PayeeRule):
             self._note_undone(turn)
         # Stops come first, so that no permit which fails to name them takes effect.
         due = sorted(
-            self._due(has_news), key=lambda it: (not it.is_stop, it.statement.number if it.statement else 0)
+            self._due(has_news, turn),
+            key=lambda it: (not it.is_stop, it.statement.number if it.statement else 0),
         )
         for dossier in due:
             self._advance(dossier, turn)
@@ -275,7 +275,9 @@ class PayeeHandler(PayeeRule):
         if self._forgotten_ms is None or turn.now.monotonic_ms - self._forgotten_ms >= _FORGET_EVERY_MS:
             self._forgotten_ms = turn.now.monotonic_ms
             self.decisions.forget(self._judge.budget_time(turn.now))
-        waits_ms = (self.dossiers[key].reports[self._me].due_ms - turn.now.wall_ms for key in self._open)
+        waits_ms = [self.dossiers[key].reports[self._me].due_ms - turn.now.wall_ms for key in self._open]
+        if self._queue.unread:
+            waits_ms.append(TURN_MS)
         return min((turn.now.monotonic_ms + wait_ms for wait_ms in waits_ms if wait_ms > 0), default=None)
 
     def _take_news(self, turn: Turn) -> set[bytes]:
@@ -310,15 +312,21 @@ class PayeeHandler(PayeeRule):
         elif dossier.kind is Action.ADD and self.state_of(dossier) == PayeeState.IN_FORCE:
             self._name(dossier.wallet_id, PayeeName(dossier.addresses, dossier.name, True), turn)
 
-    def _due(self, has_news: set[bytes]) -> Iterator[Dossier]:
-        stops = Counter[bytes]()
-        for dossier in [self.dossiers[key] for key in self._open]:
-            if dossier.is_stop and dossier.id not in has_news:
-                stops[dossier.proposer] += 1
-                if stops[dossier.proposer] > _STOPS_A_TICK:
-                    continue
-                self._open[dossier.id] = self._open.pop(dossier.id)
-            yield dossier
+    def _due(self, has_news: set[bytes], turn: Turn) -> list[Dossier]:
+        dossiers = self.dossiers
+        self._queue.unread |= has_news
+        due = self._queue.due([dossiers[key] for key in self._open], turn.now.monotonic_ms)
+        for dossier in due:
+            self._open[dossier.id] = self._open.pop(dossier.id)
+        for key in has_news & self._queue.unread:
+            dossiers[key].reports.setdefault(self._me, PayeeReport(PayeeState.PENDING))
+        return due
+
+    def _is_backed(self, stop: Dossier) -> bool:
+        """Return True if this node's owner or a second party wants a stop, or if two other nodes have applied it."""
+        if len(stop.consenters) > 1 or self._me in stop.consenters:
+            return True
+        return len(stop.reports) >= 2 and len(self._removals.witnesses(stop)) >= 2
 
     def _ask(self, turn: Turn) -> None:
         asked = self.asked(turn.now.wall_ms)
