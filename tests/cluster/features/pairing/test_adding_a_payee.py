@@ -116,6 +116,30 @@ def test_two_parties_must_both_consent_and_wait(kind, proposer, second, nodes):
     assert (world.listing(), world.names()) == (nodes, {ACME: "acme"})
 
 
+def test_a_partners_late_consent_leaves_her_the_whole_wait_to_cancel():
+    world = SetUp("couple")
+    payee = world.propose_payee(FIRST)
+    world.wait(WAITS_MS["couple"] + MINUTES_MS)
+    world.reply(payee, SECOND)
+    world.wait(WAITS_MS["couple"] - MINUTES_MS)
+    assert world.listing() == {FIRST}
+    world.wait(2 * MINUTES_MS)
+    assert world.listing() == {FIRST, SECOND}
+
+
+@pytest.mark.parametrize("what", ["a payee", "a raise"])
+def test_a_thief_gains_nothing_by_suspending_the_device_that_cancels(what):
+    world = SetUp("solo")
+    before = world.text()
+    proposal = (
+        world.propose_payee(FIRST) if what == "a payee" else world.propose_amounts({"fee.max": "0.1btc"})
+    )
+    world.suspend_alone(SECOND, FIRST)
+    world.reply(proposal, SECOND, yes=False)
+    world.wait(WAITS_MS["solo"] + MINUTES_MS)
+    assert (world.text(), world.ends(proposal, FIRST)) == (before, {("cancelled", "none")})
+
+
 def test_a_partner_and_the_spare_cannot_add_it_without_the_other_partner():
     world = SetUp("couple")
     world.reply(world.propose_payee(SPARE), FIRST)

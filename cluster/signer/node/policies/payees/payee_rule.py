@@ -18,7 +18,7 @@ from cluster.protocol.messages.payees import (
     ProposedPayee,
 )
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.consenters import may_send
+from cluster.protocol.requests.consenters import may_send, roles_of
 from cluster.protocol.requests.payee_book import PayeeBook
 from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_names import payees_named
@@ -131,10 +131,25 @@ class PayeeRule(Part):
         return self._progress(dossier, profile, turn)
 
     def _cancelled(self, dossier: Dossier, rule: ChangeRule) -> PayeeReport | None:
-        for who in sorted(self._judge.suspensions.heeded(dossier.said(yes=False), dossier.wallet_id)):
+        heeded = [who for who in dossier.said(yes=False) if self._roster.counts_in(who, dossier.wallet_id)]
+        if heeded and not self._owner_loosens(dossier, rule):
+            heeded = list(self._judge.suspensions.heeded(heeded, dossier.wallet_id))
+        for who in sorted(heeded):
             if who in {self._me, dossier.proposer} or may_send(rule, self._roster, who, yes=False):
                 return PayeeReport(PayeeState.CANCELLED, by=who)
         return None
+
+    def _owner_loosens(self, dossier: Dossier, rule: ChangeRule) -> bool:
+        """Return True for a loosening that rests on this node's owner.
+
+        A suspended member still cancels that, or a thief at this node would suspend the others first.
+        """
+        place = self._node.place(dossier)
+        if place is None or dossier.is_stop or not needs_owner(rule, self._roster, self._agreed(dossier)):
+            return False
+        return dossier.kind is Action.ADD or (
+            place in self._judge.profiles.kept and self._edit(dossier, place).loosens
+        )
 
     def _was_tightened_since(self, dossier: Dossier, place: bytes | None) -> bool:
         """Return True if the owner has tightened the policy while a permit was pending, or withheld.
@@ -307,7 +322,10 @@ class PayeeRule(Part):
         profile = None if place is None else self._judge.profiles.profile_for(place)
         if profile is None or dossier.kind is not Action.ADD or self._node.changes.is_offline:
             return False
-        return needs_owner(rule_of(profile), self._roster, self._agreed(dossier))
+        rule, agreed = rule_of(profile), self._agreed(dossier)
+        lacking = (it for it in demands_of(rule, self._roster, agreed - {self._me}) if it.lacking)
+        is_demanded = any(it.of_nodes and it.role in roles_of(self._roster, self._me) for it in lacking)
+        return is_demanded or needs_owner(rule, self._roster, agreed)
 
     def _behind(self, report: PayeeReport, rule: ChangeRule, turn: Turn) -> PayeeReport:
         """Return the report for a proposal whose cooldown has ended while this node may lack a cancellation."""
