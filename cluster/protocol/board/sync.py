@@ -56,7 +56,7 @@ class BoardSync(Part):
         self._roster = board.roster()
         self._generation = 0
         self._runs: dict[bytes, dict[bytes, _Run]] = {}
-        self._listings = defaultdict[bytes, RateLimit](lambda: RateLimit(64, 250))
+        self._listings = defaultdict[bytes, RateLimit](lambda: RateLimit(24, 250))
         self._rounds = defaultdict[bytes, RateLimit](lambda: RateLimit(512, 10))
         self._due_ms: int | None = None
         board.watch(RULES, self._stored)

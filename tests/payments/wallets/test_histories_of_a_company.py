@@ -46,7 +46,7 @@ FAULTS = {
     "a returning node does not catch up": (
         "6: .* adopts what was cancelled",
         7,
-        {"cluster.signer.peers.catch_up.CatchUp.may_ripen": lambda *_: True},
+        {"cluster.protocol.board.board.Board.shared_with": lambda *_: []},
     ),
     "a refused link turns to its address": (
         "6: .* was refused, and is paid",
