@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from cluster.coordinator.presence import SILENT_AFTER_MS, Presence
+from cluster.coordinator.presence import Presence
 from cluster.protocol.board.sync import BoardSync
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Now
@@ -37,17 +37,13 @@ class Gathering:
         self._sync = sync
         self._members = members
         self._is_usually_off = is_usually_off
-        self._last: Now | None = None
         self._began_ms = 0
         self._is_over = False
 
     def see_clock(self, now: Now) -> bool:
-        """Begin to gather after a start or a sleep, and return True then. Call this before each event."""
-        last, self._last = self._last, now
-        if last is not None and _slept_ms(last, now) <= SILENT_AFTER_MS:
+        """Begin to gather after a start, a sleep or a jump of the clock, and return True then. Call this first."""
+        if not self._sync.see_clock(now):
             return False
-        if last is not None:
-            self._sync.renew()
         self._began_ms = now.monotonic_ms
         self._is_over = False
         return True
@@ -74,8 +70,3 @@ class Gathering:
         for peer in self._sync.peers:
             if self._presence.serves(peer, now_ms) and self._presence.silent_ms(peer, now_ms) < CONNECTED_MS:
                 yield peer
-
-
-def _slept_ms(last: Now, now: Now) -> int:
-    ran_ms = now.monotonic_ms - last.monotonic_ms
-    return max(now.asleep_ms - last.asleep_ms, now.wall_ms - last.wall_ms - ran_ms)

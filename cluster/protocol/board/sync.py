@@ -12,6 +12,7 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.pacing import RateLimit
 from cluster.protocol.machine.parts import Pace, Part
+from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import MAX_ROUND, NEVER, BoardMessage, Round, RoundAnswer
 from cluster.protocol.messages.codec import Message
@@ -19,6 +20,11 @@ from cluster.protocol.messages.kinds import KINDS, Header, Kind
 
 SILENT_AFTER_MS = 15_000
 """Nothing is repeated to a peer that has neither answered nor sent anything else for this long."""
+
+_MAX_JUMP_MS = 15_000
+"""A longer sleep, or a larger jump of the wall clock, counts as a restart."""
+
+_GENERATIONS = 2**31
 
 _MAX_RUNS = 8
 """How many processes of one client or approver take part at once."""
@@ -59,6 +65,7 @@ class BoardSync(Part):
         self._listings = defaultdict[bytes, RateLimit](lambda: RateLimit(24, 250))
         self._rounds = defaultdict[bytes, RateLimit](lambda: RateLimit(512, 10))
         self._due_ms: int | None = None
+        self._last: Now | None = None
         board.watch(RULES, self._stored)
 
     # What a peer has.
@@ -111,9 +118,24 @@ class BoardSync(Part):
 
     # Events.
 
+    def see_clock(self, now: Now) -> bool:
+        """Return True at the first event, and after a sleep or a jump of the clock, which voids all confirmations.
+
+        A clock that was fast has skipped stops as expired, and a memory snapshot lacks some that were confirmed.
+        """
+        last, self._last = self._last, now
+        if last is None:
+            return True
+        jumped_ms = (now.wall_ms - now.monotonic_ms) - (last.wall_ms - last.monotonic_ms)
+        if max(abs(jumped_ms), now.asleep_ms - last.asleep_ms) <= _MAX_JUMP_MS:
+            return False
+        self._generation += now.wall_ms  # a snapshot must not repeat a number that was used after it
+        self.renew()
+        return True
+
     def renew(self) -> None:
         """Void all confirmations in both directions, as a restart does."""
-        self._generation += 1
+        self._generation = (self._generation + 1) % _GENERATIONS
         self._due_ms = 0
         for run in self._all_runs():
             run.link = None
@@ -187,6 +209,7 @@ class BoardSync(Part):
 
     def tick(self, turn: Turn) -> int | None:
         """Send the answers and rounds that are due, and return the next deadline."""
+        self.see_clock(turn.now)
         # Under another roster this machine keeps statements that it has dropped, and others may read them.
         if (roster := self._board.roster()) is not self._roster:
             if roster != self._roster:

@@ -114,7 +114,7 @@ class RoundAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 class BoardMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A round, an answer or both, for the process with the boot id `to_boot`.
 
-    A sender raises its `generation` to void its confirmations without a restart. `peer_generation` is the latest
+    A sender changes its `generation` to void its confirmations without a restart. `peer_generation` is the latest
     that it has seen of the receiver.
     """
 
