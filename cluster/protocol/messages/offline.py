@@ -109,7 +109,8 @@ Carried = Annotated[tuple[SignedStatement, ...], Meta(max_length=MAX_CARRIED)]
 class BundledBoard(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The board's statements in a bundle, and by the starts of their ids those that it leaves out.
 
-    `omitted_own` has the recipient's own permits and facts. `has_more_stops` is True if `omitted_stops` is cut short.
+    `omitted_own` has the recipient's own permits and facts. `has_more_stops` is True if `omitted_stops` has no room
+    for a stop that the recipient has not confirmed.
     """
 
     statements: Carried = ()

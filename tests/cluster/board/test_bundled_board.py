@@ -7,6 +7,7 @@ from worlds.boards import sign
 
 from cluster.features.airgap.coordinator import packing
 from cluster.features.airgap.device.attend import BEHIND
+from cluster.features.airgap.protocol import bundled_board
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import stored_message
 
@@ -56,6 +57,27 @@ def test_a_signer_whose_stops_do_not_fit_is_behind_until_further_bundles_have_br
     world.round_trip(None, SPARE)
     assert held(world) == 100
     assert not is_told_behind(world) and world.keepers[SPARE].visit.node.catch_up.may_ripen()
+
+
+def test_a_signer_that_has_more_stops_than_a_bundle_can_list_is_not_behind(world, monkeypatch):
+    monkeypatch.setattr(bundled_board, "MAX_OMITTED", 20)
+    sign(world, "client", STOP, 30)
+    world.settle()
+    world.hand_in(world.visit(world.export(None, SPARE, drill=bytes(32))))
+    world.round_trip(None, SPARE)
+    assert not is_told_behind(world) and world.keepers[SPARE].visit.node.catch_up.may_ripen()
+
+
+def test_a_flood_hides_no_other_stop_from_the_list_of_a_bundle(world, monkeypatch):
+    monkeypatch.setattr(bundled_board, "MAX_OMITTED", 20)
+    (unsent,) = sign(world, "client", StatementKind.TAG_WITHDRAWAL)
+    (older,) = sign(world, "client", STOP)
+    sign(world, "client", StatementKind.TAG_WITHDRAWAL, 30)
+    world.settle()
+    board, spare = world.coordinator.board, world.key(SPARE)
+    monkeypatch.setattr(board, "receipts", lambda key: set() if key == unsent.id else {spare})
+    listed = bundled_board.for_bundle(board, spare, bytes(32), b"", world.now.wall_ms, 0).omitted_stops
+    assert unsent.id[:8] in listed and older.id[:8] in listed
 
 
 def test_a_restored_signer_asks_for_what_it_has_confirmed_before(world):

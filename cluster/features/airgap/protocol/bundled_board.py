@@ -6,6 +6,7 @@ A signer's receipts show what it has. Since it may have been restored, a bundle 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import chain, zip_longest
 
 from cluster.protocol.board.backlog import Backlog
 from cluster.protocol.board.board import Board
@@ -33,13 +34,15 @@ def for_bundle(
     on_request = [kept for kept in due if kept.subject == request_id and kept.rule.sort is Sort.STOP]
     carried = _fitting((*on_request, *_in_order(due)), room)
     omitted = [kept for kept in reversed(shared) if kept.id not in carried]
-    stops = [_prefix(kept) for kept in omitted if kept.rule.sort is Sort.STOP]
+    stops = [kept for kept in omitted if kept.rule.sort is Sort.STOP]
+    unconfirmed = set(due).intersection(stops)
+    listed = sorted(_in_turns(stops), key=lambda kept: kept not in unconfirmed)[:MAX_OMITTED]
     own = [_prefix(kept) for kept in omitted if kept.rule.sort is not Sort.STOP and kept.author == node]
     return BundledBoard(
         statements=tuple(carried.values()),
-        omitted_stops=b"".join(stops[:MAX_OMITTED]),
+        omitted_stops=b"".join(map(_prefix, listed)),
         omitted_own=b"".join(own[:MAX_OMITTED]),
-        has_more_stops=len(stops) > MAX_OMITTED,
+        has_more_stops=len(unconfirmed) > MAX_OMITTED,
     )
 
 
@@ -55,7 +58,7 @@ def unknown_to_coordinator(
     """Return this signer's own statements that a bundle does not show, and without a payment others' stops too."""
     listed = _prefixes_in(bundled.omitted_stops + bundled.omitted_own)
     listed.update(statement_id(signed)[:PREFIX_BYTES] for signed in bundled.statements)
-    hands_back = request_id == NO_ID and not bundled.has_more_stops
+    hands_back = request_id == NO_ID and len(bundled.omitted_stops) < PREFIX_BYTES * MAX_OMITTED
     return [
         kept
         for kept in _without_receipts(board.shared_with(board.me, wall_ms))
@@ -81,6 +84,14 @@ def _without_receipts(statements: Iterable[Kept]) -> list[Kept]:
 
 def _in_order(statements: Iterable[Kept]) -> Iterator[Kept]:
     return iter(Backlog(statements).pop, None)
+
+
+def _in_turns(statements: Iterable[Kept]) -> Iterator[Kept]:
+    """Yield one of each author and kind in turn, so that a list which is cut short loses only part of a flood."""
+    groups: dict[tuple[bytes, StatementKind], list[Kept]] = {}
+    for kept in statements:
+        groups.setdefault((kept.author, kept.kind), []).append(kept)
+    return filter(None, chain.from_iterable(zip_longest(*groups.values())))
 
 
 def _fitting(statements: Iterable[Kept], room: int) -> dict[bytes, SignedStatement]:
