@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import takewhile
 from typing import Protocol
@@ -10,7 +10,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from cluster.protocol.board.statements import Kept, check_signed, may_write, parse, statement_id
-from cluster.protocol.board.table import RULES, Sort
+from cluster.protocol.board.table import REPORTED, RULES, Sort
 from cluster.protocol.machine.pacing import RateLimit
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
@@ -30,6 +30,9 @@ _REPLACED_EVERY_MS = 20_000
 """Beyond a burst, one fact of a node and kind is replaced in this time, so that no node can fill the disks."""
 
 _PRUNE_EVERY_MS = 60_000
+
+_NAMED_BYTES = 400
+"""The memory that the index needs for each id in `after`."""
 
 
 class SafeClock(Protocol):
@@ -61,6 +64,8 @@ class Board:
         self._clock = clock
         self._by_id: dict[bytes, Kept] = {}
         self._index: dict[Hashable, dict[bytes, Kept]] = {}
+        self._used = Counter[tuple[StatementKind, bytes]]()
+        """How much of its `Rule.space` each kind and author takes."""
         self._watchers: list[tuple[frozenset[StatementKind], Watcher]] = []
         self._replacing = defaultdict[Hashable, RateLimit](
             lambda: RateLimit(_REPLACED_AT_ONCE, _REPLACED_EVERY_MS)
@@ -110,14 +115,15 @@ class Board:
         return any(kind in self._index for kind, rule in RULES.items() if rule.sort is Sort.STOP)
 
     def is_running(self, kept: Kept, now: Now) -> bool:
-        """Return True until a statement expires. At a node, a stop also lasts until its time has safely passed."""
-        until_ms = kept.statement.until_ms
-        if now.wall_ms < until_ms:
-            return True
-        if self._clock is None or kept.rule.sort is not Sort.STOP:
-            return False
+        """Return True until a statement expires. At a node, a stop also lasts until its time has safely passed.
+
+        It lasts no longer there than the life of its kind, although its author can date it ahead.
+        """
+        until_ms, life_ms = kept.statement.until_ms, kept.rule.life_ms
+        if self._clock is None or kept.rule.sort is not Sort.STOP or life_ms is None:
+            return now.wall_ms < until_ms
         passed_ms = self._clock.corrections.elapsed_ms(kept.since, self._clock.moment(now).policy_ms)
-        return passed_ms < min(until_ms - kept.stored_ms, kept.rule.life_ms or NEVER)
+        return passed_ms < life_ms and (now.wall_ms < until_ms or passed_ms < until_ms - kept.stored_ms)
 
     def may_read(self, member: bytes, role: str, statement: Statement) -> bool:
         """Return True if a member of this role keeps the statement."""
@@ -179,8 +185,9 @@ class Board:
             salt=turn.random()[:16],
         )
         if not self._has_room(statement, turn.now):
+            count = len(self.of_kind(kind, self.me))
             raise ValueError(
-                f"this device has signed {RULES[kind].quota:,} statements of the kind `{kind}`, and the others keep "
+                f"this device has signed {count:,} statements of the kind `{kind}`, and the others keep "
                 "no more; use another device, or give this one a new key"
             )
         signed = turn.sign_statement(statement)
@@ -238,6 +245,8 @@ class Board:
             subject = self.get(statement.subject)
             if subject is None or subject.rule.sort is Sort.FACT:
                 return False
+            if statement.kind is StatementKind.REPORT and subject.kind not in REPORTED:
+                return False
         if rule.sort is Sort.FACT and (
             kept := self._fact(statement.kind, statement.subject, statement.author)
         ):
@@ -248,10 +257,13 @@ class Board:
         rule = RULES[statement.kind]
         if rule.follows_subject or self._replaced_by(statement):
             return True
-        bucket = ("by", statement.kind, statement.author)
-        if len(self._index.get(bucket, ())) >= rule.quota and self._pruning.take(now.monotonic_ms):
+        if self._is_full(statement.kind, statement.author) and self._pruning.take(now.monotonic_ms):
             self.prune(now)
-        return len(self._index.get(bucket, ())) < rule.quota
+        return not self._is_full(statement.kind, statement.author)
+
+    def _is_full(self, kind: StatementKind, author: bytes) -> bool:
+        count = len(self._index.get(("by", kind, author), ()))
+        return count >= RULES[kind].quota or self._used[kind, author] >= RULES[kind].space
 
     def _must_wait(self, statement: Statement, now: Now) -> bool:
         is_replacement = self._replaced_by(statement) is not None
@@ -278,7 +290,8 @@ class Board:
     def prune(self, now: Now) -> None:
         """Forget the statements that have ended, and the facts about them. Call this before a snapshot."""
         for kept in [kept for kept in self._by_id.values() if not kept.rule.follows_subject]:
-            if not self.is_running(kept, now):
+            # Before its date a peer would hand it back, and it would run again.
+            if kept.statement.until_ms <= now.wall_ms and not self.is_running(kept, now):
                 for gone in (*self._facts_on(kept), kept):
                     self._remove(gone)
 
@@ -299,11 +312,13 @@ class Board:
         self.count += 1
         since = Moment(entry.policy_ms, entry.is_sure)
         kept = self._by_id[key] = Kept(key, entry.signed, statement, body, self.count, entry.at_ms, since)
+        self._used[kept.kind, kept.author] += _space_of(kept)
         for place in _places(statement):
             self._index.setdefault(place, {})[key] = kept
 
     def _remove(self, kept: Kept) -> None:
         del self._by_id[kept.id]
+        self._used[kept.kind, kept.author] -= _space_of(kept)
         for place in _places(kept.statement):
             del self._index[place][kept.id]
             if not self._index[place]:
@@ -321,6 +336,10 @@ class Board:
 
     def _facts_on(self, kept: Kept) -> list[Kept]:
         return self._listed(("about", kept.id))
+
+
+def _space_of(kept: Kept) -> int:
+    return len(kept.signed.data) + _NAMED_BYTES * len(kept.statement.after)
 
 
 def _places(statement: Statement) -> Iterator[Hashable]:

@@ -7,7 +7,7 @@ from functools import lru_cache
 
 from msgspec import Struct
 
-from cluster.protocol.board.table import RULES, Rule
+from cluster.protocol.board.table import RULES, Rule, Sort
 from cluster.protocol.messages.board import NEVER, SignedStatement, Statement, StatementKind
 from cluster.protocol.messages.codec import STATEMENT_PURPOSE, BadMessage, decode, verify_signature
 from cluster.protocol.roster.roster import ClientEntry, NodeEntry, PersonEntry, Roster
@@ -78,6 +78,8 @@ def parse(signed: SignedStatement) -> tuple[Statement, Struct]:
         )
     if not _has_valid_life(statement, rule):
         raise BadMessage("statement-form", f"a {statement.kind} has an expiry that its kind does not allow")
+    if rule.sort is Sort.FACT and statement.after:
+        raise BadMessage("statement-form", f"a {statement.kind} cannot come after other statements")
     return statement, body
 
 

@@ -17,6 +17,7 @@ from cluster.protocol.messages.rejections import Rejected
 from cluster.protocol.messages.tags import WithdrawnPayment
 
 DAY_MS = 86_400_000
+MIB = 1024 * 1024
 
 LASTING_QUOTA = 4_096
 """How many statements of a kind that never expires are kept of one author."""
@@ -43,6 +44,7 @@ class Rule:
         size: the limit of the encoded statement, in bytes.
         life_ms: the longest life, or None if it never expires.
         quota: how many are kept of one author.
+        space: the bytes at which that quota is full sooner, so that the largest statements cannot exhaust memory.
         follows_subject: True for a fact about the statement whose id is its subject. It is kept only beside that
             statement and for as long, so it needs no quota. That statement's author reads it.
     """
@@ -54,6 +56,7 @@ class Rule:
     size: int
     life_ms: int | None = None
     quota: int = LASTING_QUOTA
+    space: int = 8 * MIB
     follows_subject: bool = False
 
 
@@ -66,13 +69,15 @@ RULES: dict[StatementKind, Rule] = {
     StatementKind.NOTE: Rule(Sort.FACT, SignedNote, NODES, NODES, MAX_NOTE_BYTES + 512, quota=1),
     StatementKind.RECEIPT: Rule(Sort.FACT, NoBody, NODES, NOBODY, 512, follows_subject=True),
     # Requests.
-    StatementKind.WITHDRAWAL: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512, 90 * DAY_MS, 65_536),
+    StatementKind.WITHDRAWAL: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512, 90 * DAY_MS, 65_536, 32 * MIB),
     StatementKind.REFUSAL: Rule(Sort.STOP, Refusal, NODES, NODES, 16 * 1024, 90 * DAY_MS),
-    StatementKind.NODE_REFUSAL: Rule(Sort.STOP, Refusal, NODES, NODES, 6 * 1024, 7 * DAY_MS, 16_384),
+    StatementKind.NODE_REFUSAL: Rule(
+        Sort.STOP, Refusal, NODES, NODES, 6 * 1024, 7 * DAY_MS, 16_384, 16 * MIB
+    ),
     StatementKind.REFUSAL_RELEASE: Rule(Sort.PERMIT, Refused, NODES, NODES, 48 * 1024, 90 * DAY_MS),
     # Changes of a policy.
     StatementKind.POLICY_PROPOSAL: Rule(
-        Sort.PERMIT, PolicyChange, NODES, NODES | PEOPLE, 514 * 1024, CHANGE_LIFE_MS, 256
+        Sort.PERMIT, PolicyChange, NODES, NODES | PEOPLE, 514 * 1024, CHANGE_LIFE_MS, 256, 16 * MIB
     ),
     StatementKind.POLICY_END: Rule(Sort.STOP, PolicyEnded, NODES, NODES | PEOPLE, 1024, CHANGE_LIFE_MS),
     # Replies to proposals.
@@ -95,14 +100,26 @@ RULES: dict[StatementKind, Rule] = {
     StatementKind.LOWERING_CONSENT: Rule(Sort.STOP, NoBody, NODES | PEOPLE, NODES | PEOPLE, 1024),
     StatementKind.PAYEE_NAME: Rule(Sort.FACT, PayeeName, NODES, NODES | PEOPLE | CLIENTS, 3 * 1024),
     # Approvers' rejections.
-    StatementKind.REJECTION: Rule(Sort.STOP, Rejected, PEOPLE, NODES, 6 * 1024, 7 * DAY_MS),
+    StatementKind.REJECTION: Rule(Sort.STOP, Rejected, PEOPLE, NODES, 6 * 1024, 7 * DAY_MS, space=24 * MIB),
     # Owners' decisions.
     StatementKind.HOLD: Rule(Sort.STOP, HoldBody, NODES, NODES | PEOPLE, 8 * 1024),
     StatementKind.RELEASE: Rule(Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 8 * 1024),
     # Tags.
     StatementKind.REVOCATION: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512),
-    StatementKind.TAG_WITHDRAWAL: Rule(Sort.STOP, WithdrawnPayment, CLIENTS, NODES, 512, 7 * DAY_MS, 65_536),
+    StatementKind.TAG_WITHDRAWAL: Rule(
+        Sort.STOP, WithdrawnPayment, CLIENTS, NODES, 512, 7 * DAY_MS, 65_536, 32 * MIB
+    ),
 }
+
+REPORTED = frozenset(
+    {
+        StatementKind.PAYEE_PROPOSAL,
+        StatementKind.AMOUNTS_PROPOSAL,
+        StatementKind.REMOVAL,
+        StatementKind.LOWERING,
+    }
+)
+"""The kinds that can be the subject of a report. Their quotas are all that limits reports."""
 
 RECEIPTED = frozenset(kind for kind, rule in RULES.items() if rule.sort is not Sort.FACT)
 """The kinds for which a node signs a receipt."""

@@ -125,6 +125,42 @@ def test_a_fast_clock_ends_no_stop_at_a_node_even_if_its_owner_confirms_it(world
     assert not node.board.is_running(node.board.get(kept.id), later)
 
 
+def test_a_stop_that_is_dated_ahead_lasts_no_longer_than_its_kind_allows(world):
+    (kept,) = sign(world, "client", STOP, until_ms=world.now.wall_ms + 3_650 * DAY_MS)
+    world.settle()
+    world.wait(7 * DAY_MS - 600_000)
+    assert world.node("node0").board.is_running(world.node("node0").board.get(kept.id), world.now)
+    world.wait(1_200_000)
+    world.snapshot("node0")
+    world.restart("node0")
+    world.settle(6_000)
+    board = world.node("node0").board
+    assert not board.is_running(board.get(kept.id), world.now)
+
+
+def test_large_statements_fill_a_quota_sooner_and_free_it_when_they_end(world):
+    kind = StatementKind.REFUSAL_RELEASE
+    (kept,) = sign(world, "node0", kind)
+    names = (tuple(world.entropy() for _ in range(1_400)) for _ in range(20))
+    results = take(world, *(forged(world, kept, by="node0", after=after) for after in names))
+    assert results[0] == (True, True) and results[-1] == (True, False)
+    world.settle()
+    with pytest.raises(ValueError, match="the others keep no more"):
+        sign(world, "node0", kind, after=[world.entropy() for _ in range(1_400)])
+    assert sign(world, "node1", kind)
+    world.wait(90 * DAY_MS)
+    assert sign(world, "node0", kind, after=[world.entropy() for _ in range(1_400)])
+
+
+def test_facts_cannot_be_multiplied_beyond_the_quotas(world):
+    (other,) = sign(world, "client", STOP)
+    world.settle()
+    (report,) = sign(world, "node0", StatementKind.REPORT, subject=other.id)
+    assert take(world, report.signed) == [(True, False)]
+    with pytest.raises(BadMessage):
+        take(world, forged(world, report, by="node0", after=(other.id,)))
+
+
 def test_stops_go_first_the_last_stored_first_and_authors_take_turns(world):
     stops = sign(world, "client", STOP, 3)
     (permit,) = sign(world, "ann", StatementKind.CONSENT)
