@@ -273,3 +273,21 @@ def test_the_audit_finds_a_payee_that_was_added_without_its_consents() -> None:
     [consent] = [it for it in statements if parse(read(it).signed)[0].kind is StatementKind.CONSENT]
     findings = blamed(audit_of(world, node0=[record for record in disk if record is not consent]))
     assert ("node0", "added a payee to its policy with too few consents") in findings
+
+
+@pytest.mark.parametrize("is_obeyed", [True, False])
+def test_a_cancellation_outlasts_its_author_only_if_two_nodes_have_obeyed_it(is_obeyed) -> None:
+    world = SupplierWorld()
+    world.stop("node2")
+    payee = world.propose_payee()
+    world.reply(payee, "ben")
+    cancellation = [world.signed("cara", StatementKind.CANCELLATION, payee)]
+    if is_obeyed:
+        world.push(cancellation, to=("node0",))
+    world.vote(world.propose_members("ann", world.edits(removed=["cara"])), "ben", "node0", "node1")
+    world.wait(20 * DAY_MS)
+    world.push(cancellation, to=("node0",))
+    world.carry("node0", "node2")
+    world.settle(30_000)
+    world.wait(COOLDOWN_MS)
+    assert (world.epochs(), world.listing()) == ({2}, set() if is_obeyed else world.everyone)
