@@ -162,3 +162,17 @@ def test_a_node_whose_tier_lacks_one_amount_takes_the_others_and_says_so():
     lowering = world.propose_amounts({"usual": "1000sat", "usual.each": "1000sat"})
     world.reply(lowering, "ann", "ben")
     assert (world.usual(), world.ends(lowering, "node1")) == ([LOW] * 3, {("in-force", "partly")})
+
+
+def test_a_waiting_policy_does_not_undo_a_lowering_at_a_node_that_was_lower_already():
+    world = SupplierWorld()
+    world.propose_policy("node1", BARE.replace("to: 0.5btc", "to: 500sat"))
+    world.propose_policy("node1", BARE.replace("to: 0.5btc", "to: 2btc"))
+    own = world.node("node1").policies.own
+    [change_id] = (pending.terms.id for pending in own.pending.values())
+    world.push([world.signed(who, StatementKind.CONSENT, change_id) for who in ("ann", "ben")])
+    lowering = lower(world, "ann")
+    assert own.find(change_id)
+    world.reply(lowering, "ben")
+    world.wait(COOLDOWN_MS)
+    assert (world.usual(), own.ended[change_id].code) == ([LOW, 500, LOW], "overtaken")

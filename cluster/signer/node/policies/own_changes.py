@@ -344,6 +344,10 @@ class Changes:
             raise ValueError("this node has no pending change with that id")
         self._end(pending, ChangeState.CANCELLED, by or self._me, turn)
 
+    def overtake(self, pending: Pending, turn: Turn) -> None:
+        """End a change that would undo a stop, and tell the owner."""
+        self._end(pending, ChangeState.OVERTAKEN, self._me, turn)
+
     # The board.
 
     def _stored(self, _: Sequence[Kept], __: Turn) -> None:

@@ -60,11 +60,10 @@ class AmountEdits:
                 self._edits[key] = AmountEdit(None, "invalid")
         return self._edits[key]
 
-    def is_above(self, lowering: Dossier, place: bytes) -> bool:
-        """Return True if the policy under `place` has a higher amount than a lowering."""
-        record = self._node.judge.profiles.kept[place]
-        own = self._node.editor.own_parts(record.text, record.base, lowering.parts)
-        return any(row.new for part in _lowered(lowering, own, frozenset())[0] for row in part.rows)
+    def is_above(self, lowering: Dossier, texts: Texts, lifted: frozenset[str] = frozenset()) -> bool:
+        """Return True if a policy has a higher amount than a lowering, other than those in `lifted`."""
+        own = self._node.editor.own_parts(texts.text, texts.base, lowering.parts)
+        return any(row.new for part in _lowered(lowering, own, lifted)[0] for row in part.rows)
 
 
 def fitted(

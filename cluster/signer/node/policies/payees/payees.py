@@ -359,6 +359,7 @@ class PayeeHandler(PayeeRule):
             self.decisions.publish(dossier, turn)
         else:
             self._end(dossier, report, turn)
+            self._end_raises(dossier, turn)
             if report.why == "tightened":
                 self._tell(dossier, "; your tighter policy has ended that at this node", turn)
 
@@ -397,10 +398,23 @@ class PayeeHandler(PayeeRule):
         if texts != texts_of(self._judge.profiles.kept[place]):  # a listed payee gains only its name
             self._node.changes.adopt(texts, place, turn)
             self._node.judge_again(turn)
+        self._end_raises(dossier, turn)
         if dossier.kind is Action.ADD:
             self._name(dossier.wallet_id, PayeeName(dossier.addresses, dossier.name, True), turn)
         self._open.pop(dossier.id, None)
         self.decisions.publish(dossier, turn)
+
+    def _end_raises(self, dossier: Dossier, turn: Turn) -> None:
+        """End the waiting changes that would undo a lowering, also where this node's amount was low already."""
+        end, place, changes = self.decisions.ends[dossier.id], self._node.place(dossier), self._node.changes
+        if not dossier.is_lowering or place is None or end.state != PayeeState.IN_FORCE or not end.is_final:
+            return
+        lifted = self.decisions.lifted(dossier, place)
+        for wallet_id, pending in list(changes.pending.items()):
+            with suppress(ValueError):  # it no longer loads, so it will not take effect
+                is_concerned = self._judge.profiles.place(wallet_id) == place
+                if is_concerned and self._amounts.is_above(dossier, pending.texts, lifted):
+                    changes.overtake(pending, turn)
 
     def _name(self, wallet_id: bytes, name: PayeeName, turn: Turn) -> None:
         with suppress(ValueError):  # with a full quota, the payee is paid by its address
@@ -429,7 +443,9 @@ class PayeeHandler(PayeeRule):
         if dossier.kind is Action.REMOVE:
             return self._removals.is_undone(dossier)
         place = self._node.place(dossier)
-        return dossier.is_lowering and place is not None and self._amounts.is_above(dossier, place)
+        if not dossier.is_lowering or place is None:
+            return False
+        return self._amounts.is_above(dossier, texts_of(self._judge.profiles.kept[place]))
 
     def _lacks(self, addresses: tuple[str, ...], wallet_id: bytes) -> bool:
         profiles = self._judge.profiles
