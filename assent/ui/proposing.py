@@ -45,7 +45,7 @@ class Proposing:
         return {"proposals": to_builtins(proposals), "can_propose": can_propose}
 
     def upgrades(self, wallet: str) -> Facts:
-        """Return the newer ready policies that fit this device's node. Those of earlier releases take no proposals."""
+        """Return the newer ready policies that fit this device's node. An outdated one may take no proposals."""
         found = offered_upgrades(self.seat, wallet) if isinstance(self.seat, NodeSeat) else []
         return {"upgrades": to_builtins(found)}
 

@@ -81,7 +81,7 @@ def policy_allow(
     if not here and not wallet:
         from assent._device.policies.upgrade import report_upgrade
 
-        report_upgrade(node, call.output.report)  # the ready policies of earlier releases take no proposals
+        report_upgrade(node, call.output.report)  # an outdated ready policy may take no proposals
     call.output.talk(f"{plan.payee.note or 'the payee'}: {plan.payee.text}")
     call.output.talk("Verify it with the payee over a different channel than the one it arrived by.")
     confirm(call, "Allow it?", "not allowed", skip=yes)

@@ -62,7 +62,7 @@ const proposalsCard = (app, open) => open.length > 0 && card(
 
 let newer = {};
 
-// Ready rules of an earlier release take no proposals until they are upgraded.
+// Outdated ready rules may take no proposals until they are upgraded.
 function upgradeOffer(app) {
   const { wallet } = app;
   app.chores.every(60_000, `upgrades ${wallet}`, async () => { newer = { ...(await app.phone.act("upgrades", { wallet })), wallet }; });
