@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator
 from functools import partial
 
@@ -19,6 +20,9 @@ from taproot import Network
 
 _REPLIES = (StatementKind.CONSENT, StatementKind.LOWERING_CONSENT, StatementKind.CANCELLATION)
 _ABOUT = (*_REPLIES, StatementKind.REPORT)
+
+_MAX_EXPANDED = 32
+"""How many of one proposer's removed descriptors are searched. Each takes 100 derivations, and a payment waits."""
 
 
 class PayeeBook:
@@ -114,12 +118,19 @@ class PayeeBook:
         """Return the removals of any of these scripts, the latest last."""
         self.refresh()
         removals = {removal for script in scripts for removal in self._removals.get(script, ())}
-        for removal in self._removals.get(None, ()):
-            is_void = {report.why for report in removal.reports.values()} == {NO_PROPOSER}
-            if not is_void and not removal.scripts.isdisjoint(scripts):
-                removals.add(removal)
+        removals.update(it for it in self._descriptor_removals() if not it.scripts.isdisjoint(scripts))
         kept = (removal for removal in removals if removal.id in self._dossiers)
         return sorted(kept, key=lambda removal: (removal.made_at_ms, removal.id))
+
+    def _descriptor_removals(self) -> Iterator[Dossier]:
+        """Yield each proposer's latest removals of descriptors, and all that have changed this node's policy."""
+        later = Counter[bytes]()
+        for removal in reversed(self._removals.get(None, ())):
+            if {report.why for report in removal.reports.values()} == {NO_PROPOSER}:
+                continue
+            later[removal.proposer] += 1
+            if later[removal.proposer] <= _MAX_EXPANDED or self.board.me in removal.changed_at():
+                yield removal
 
     def stops_on(self, permit: Dossier) -> list[Dossier]:
         """Return the removals of a proposed payee, or the lowerings of any of the proposed amounts, the latest last."""

@@ -1,5 +1,6 @@
 """One party's flood of lowerings or removals costs a node little at a time, and delays nobody else's stop."""
 
+import re
 from unittest.mock import patch
 
 import pytest
@@ -7,8 +8,12 @@ from worlds.rejecting import hand
 from worlds.suppliers import ACME, SupplierWorld, address
 from worlds.values import replace
 
+from cluster.protocol.inputs.proposed_payees import scripts_of
+from cluster.protocol.requests import payee_book
 from cluster.signer.node.policies.payees import stop_queue
 from cluster.signer.node.policies.payees.payees import PayeeHandler
+from taproot import Network
+from taproot.checksum import with_checksum
 
 FLOOD, AT_ONCE = 24, 4
 
@@ -58,3 +63,17 @@ def test_it_delays_neither_anothers_stop_nor_one_of_its_own_that_has_the_consent
     hand(world, "node0", *world.made_up_removal("ann")[1])
     hand(world, "node0", *world.made_up_amounts("ivy", world.parts({"usual": "1000sat"}), "ann", "ben")[1])
     assert (ACME in world.text(), world.usual("node0")) == (False, [1_000])
+
+
+def test_a_payment_expands_only_each_partys_latest_removed_descriptors(world, monkeypatch):
+    monkeypatch.setattr(payee_book, "_MAX_EXPANDED", 2)
+    xpub = re.search(r"tpub\w+", world.wallet.public.descriptor())[0]
+    descriptors = [with_checksum(f"tr({xpub}/{branch}/*)") for branch in range(5, 11)]
+    authors = ["ann", *["ivy"] * 5]
+    made = dict(
+        world.made_up_removal(who, addresses=(it,)) for who, it in zip(authors, descriptors, strict=True)
+    )
+    hand(world, "node0", *(signed for [signed] in made.values()))
+    scripts = {min(scripts_of(it, Network.REGTEST)) for it in descriptors}
+    removals = world.node("node0").policies.payees.book.removals_of(scripts)
+    assert {it.addresses[0] for it in removals} == {descriptors[0], *descriptors[-2:]}
