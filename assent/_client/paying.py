@@ -7,12 +7,10 @@ from typing import ClassVar
 
 from assent._client.keeping import NotKept, keep
 from assent._client.payments.authority import Authority
-from assent._client.payments.commands.adopting import AdoptionPlanner, instruct_finish
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.dry_run import Preview, preview_plan
 from assent._client.payments.commands.following import at_repeated, synced_earlier
 from assent._client.payments.commands.other_half import check_before_queueing, check_invoice_half
-from assent._client.payments.commands.payment_search import look_for_payments
 from assent._client.payments.driving.waiting import has_service
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Intending, Order
@@ -141,6 +139,9 @@ def start_cancel(
     """
     command.sync()
     if (spend := named_elsewhere(command.wallet, name)) is not None:
+        # Imported late: few spends are signed elsewhere.
+        from assent._client.payments.commands.adopting import AdoptionPlanner
+
         return command.instruct(AdoptionPlanner(command.wallet, spend, fee, intent or Intending()))
     command.payment_id = payment_to_cancel(command.wallet, name)
     return command.instruct(
@@ -154,7 +155,11 @@ def start_finish(command: PaymentCommand, name: str, *, again: bool) -> Plan:
     """Sync, and store a transaction that was signed elsewhere as a payment, which the driver then broadcasts."""
     command.sync()
     command.wallet.online()
+    from assent._client.payments.commands.payment_search import look_for_payments
+
     look_for_payments(command.unlocked(), command.wallet)
+    from assent._client.payments.commands.adopting import instruct_finish
+
     return instruct_finish(command, name, again=again)
 
 

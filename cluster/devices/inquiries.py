@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Unpack
+from typing import TYPE_CHECKING, Unpack
 
 from cluster.devices.activity import ActivitySearch, OwnRequestSearch
 from cluster.devices.device import Device, Enrolled
 from cluster.devices.exchanges import Exchange, Exchanges
 from cluster.devices.host_call import HostCall
 from cluster.devices.host_news import HostNews
-from cluster.devices.service_call import ServiceCall
-from cluster.devices.swap_search import SwapSearch
-from cluster.devices.wallet_search import WalletSearch
 from cluster.protocol.machine.courier import Courier
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Step
@@ -20,6 +17,11 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.offline import BundleAsk
 from cluster.protocol.records.channels import HostNamed
 from cluster.protocol.wallets.wallet import Wallet
+
+if TYPE_CHECKING:
+    from cluster.devices.service_call import ServiceCall
+    from cluster.devices.swap_search import SwapSearch
+    from cluster.devices.wallet_search import WalletSearch
 
 
 class InquiringDevice(Device):
@@ -38,6 +40,8 @@ class InquiringDevice(Device):
     def look_for_wallets(self, now: Now, entropy: bytes) -> tuple[WalletSearch, Step]:
         """Ask every coordinator for the cluster's wallets. The returned `WalletSearch` collects the replies."""
         turn = self._turn(now, entropy)
+        from cluster.devices.wallet_search import WalletSearch  # imported late: few commands search
+
         self.search = WalletSearch(self.roster_store, turn.random(), self._turning.all)
         self.search.ask(turn)
         return self.search, self._said(turn)
@@ -45,6 +49,8 @@ class InquiringDevice(Device):
     def look_for_swaps(self, wallet: Wallet, now: Now, entropy: bytes) -> tuple[SwapSearch, Step]:
         """Ask every node, through every coordinator, for the Lightning swaps of a wallet."""
         turn = self._turn(now, entropy)
+        from cluster.devices.swap_search import SwapSearch
+
         self._swaps = SwapSearch(wallet, turn.random())
         self._swaps.ask(self._turning.all, turn)
         self._backoff.reset()
@@ -54,6 +60,8 @@ class InquiringDevice(Device):
     def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
         """Send a signed request to the wallet service beside each coordinator. The returned call has the replies."""
         turn = self._turn(now, entropy)
+        from cluster.devices.service_call import ServiceCall
+
         self._call = ServiceCall(turn.random(), request, self._turning.all)
         self._call.ask(turn)
         self._backoff.reset()

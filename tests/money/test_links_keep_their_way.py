@@ -85,7 +85,7 @@ def made(tmp_path_factory):
 @pytest.fixture
 def purse(made, monkeypatch, capsys):
     # The coordinator still lists the requests of earlier tests, which would hold this copy of the client.
-    monkeypatch.setattr("assent._client.payments.commands.command.ask_for_missed", lambda *_: True)
+    monkeypatch.setattr("assent._client.payments.repeats.missed_requests.ask_for_missed", lambda *_: True)
     return funded(*made, monkeypatch, capsys)
 
 

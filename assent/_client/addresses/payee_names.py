@@ -11,7 +11,6 @@ from contextlib import suppress
 
 from assent._client.session import ClientSession
 from assent.node import Node
-from cluster.admin.late_replies import why_unnamed
 from cluster.devices.client import Client
 from cluster.errors import AuthenticationError, ClusterError, PeerError, UsageError
 from cluster.io.storage.datadir import DataDir
@@ -151,6 +150,8 @@ def learn_from_cluster(client: ClientSession, charter: Charter, labels: Labels) 
     """Fetch the names from a coordinator, and label their payees. Raise PeerError if none can be reached."""
     device = _fetch(client)
     _store(added_names(device.board, charter), labels)
+    from cluster.admin.late_replies import why_unnamed  # imported late: most names are known
+
     return lambda name: why_unnamed(PayeeBook(device.board), name, charter, device.roster, now().wall_ms)
 
 

@@ -13,7 +13,6 @@ from assent._client.payment_state.model import Payment
 from assent._client.payment_state.swaps import unconfirmed_lockup_sats
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.drafting.coins import Use, classify
-from assent._client.payments.driving.broadcasting import Broadcaster
 from assent._client.payments.results.output_info import OutputInfo
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
@@ -213,6 +212,9 @@ def require_known(wallet: SyncedWallet) -> None:
 
 def resend(wallet: SyncedWallet) -> None:
     """Broadcast the open payments that the chain backend may lack, without waiting long."""
+    # Imported late: a balance broadcasts nothing.
+    from assent._client.payments.driving.broadcasting import Broadcaster
+
     Broadcaster(wallet, patient=False).resend_all()
     refresh(wallet.ledger)
 

@@ -11,8 +11,8 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.device_notes import Device, DeviceNote
-from cluster.protocol.wallets.backup import MAX_FILE_BYTES
 from cluster.protocol.wallets.backup_channels import rules_in
+from cluster.protocol.wallets.backup_contents import MAX_FILE_BYTES
 
 __all__ = ["files_with_notes", "noted_phones"]
 

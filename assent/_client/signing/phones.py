@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 
-from assent._client.datadir.noted import noted_phones
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
@@ -23,6 +22,8 @@ def known_phones(client: DataDir) -> list[str]:
     for device in devices:
         with suppress(OSError):  # the names only word advice, so they must not stop a payment
             stored += PhoneBackups(device.beside("coordinator").path).names()
+    from assent._client.datadir.noted import noted_phones
+
     return list(dict.fromkeys((*stored, *(name for device in devices for name in noted_phones(device)))))
 
 

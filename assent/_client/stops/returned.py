@@ -17,7 +17,6 @@ from assent._client.payments.planning.batches import batch_without
 from assent._client.payments.tagging import Tagger
 from assent._client.session import ClientSession
 from assent._client.stops.present import is_withdrawal, revocations, stored_board
-from assent._client.tokens.tokens import record_revocations
 from cluster.errors import StateError
 from cluster.process.device_connection import now
 from cluster.process.party import Party
@@ -56,6 +55,9 @@ def apply_returned_stops(client: ClientSession) -> None:
     revoked = {stop.tag for stop in revocations(party)} if own_revocations else set()
     if lost := [kept for kept in own_revocations if tag_in(kept.subject) not in revoked]:
         _hold_if_old(party, lost)
+        # Imported late: only a restored client needs it.
+        from assent._client.tokens.tokens import record_revocations
+
         record_revocations(party, [tag_in(kept.subject) for kept in lost])
     signed = board.of_kind(StatementKind.TAG_WITHDRAWAL, board.me)
     if running := [kept for kept in signed if board.is_running(kept, now())]:

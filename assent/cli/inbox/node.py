@@ -12,7 +12,6 @@ from assent._device.inbox.at_node import find_at_node, inbox_at_node, is_blocked
 from assent._device.inbox.found import Found
 from assent.cli.call import Call
 from assent.cli.entry_rows import payee_text
-from assent.cli.inbox.proofs import confirm_proof
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import matter_rows, print_inbox
 from assent.cli.output import Output
@@ -128,6 +127,8 @@ def _approve_proof(call: Call, node: Node, request: RequestShown, reply: Reply) 
     for text, level in matter_rows(request, people_in(members_if_known(node.datadir))):
         output.talk(text, level)
     others = {part.id: part.proof for part in waiting_parts(node, request) if part.proof}
+    from assent.cli.inbox.proofs import confirm_proof  # imported late: few requests are proofs
+
     also = confirm_proof(call, reply, request.proof.text, others)
     if call.passphrase.asks and request.number and not number:
         number = click.prompt("Number shown on the requesting device", err=True).strip()

@@ -22,7 +22,6 @@ from cluster.admin.pending import (
     RequestShown,
     WalletProposed,
 )
-from cluster.admin.proof_shown import proof_summary
 from cluster.errors import one_line
 from policy.profile.wording import sats
 
@@ -72,6 +71,8 @@ def other_request(
     request_id: str, asked: ProofShown | int, approvals: Approvals | None, expires_at_ms: int
 ) -> str:
     """Return the short form of a request that waits for others. `asked` is a proof, or the sats that it pays."""
+    from cluster.admin.proof_shown import proof_summary  # imported late: few requests are proofs
+
     what = proof_summary(asked) if isinstance(asked, ProofShown) else f"pays {sats(asked)}"
     rows = [f"request {request_id[:16]} {what}, and expires {local_date(expires_at_ms)}"]
     rows += [f"  refused by: {', '.join(approvals.refused)}"] if approvals and approvals.refused else []

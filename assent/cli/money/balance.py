@@ -12,7 +12,6 @@ import click
 from msgspec.structs import asdict
 
 from assent._client.books import holdings
-from assent._client.books.channel_rows import TITLES
 from assent._client.books.channels import ChannelFunds
 from assent._client.books.holdings import Balance, Freshness, History, HistoryEntry, Utxo
 from assent._client.channels.stored_capacity import Capacity
@@ -234,6 +233,8 @@ def _print_history(output: Output, result: History, freshness: Freshness) -> Non
 
 
 def _lightning_text(output: Output, result: History) -> str:
+    from assent._client.books.channel_rows import TITLES  # imported late: only the history has such rows
+
     def line(entry: LightningEntry) -> tuple[int, int, str, str]:
         if entry.is_loop_out:
             return entry.time, entry.msat - (entry.fee_msat or 0), entry.payment or "", TITLES["loop-out-fee"]
@@ -386,6 +387,8 @@ def _history_notes(entry: HistoryEntry, *, is_unsent: bool) -> str:
 
 def _payees(entry: HistoryEntry) -> str:
     if entry.channel_kind:
+        from assent._client.books.channel_rows import TITLES
+
         return TITLES[entry.channel_kind]
     if entry.payees > 1:
         total = f"{sats(entry.paid_sats)} to {entry.payees:,} payees"

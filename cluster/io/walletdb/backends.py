@@ -11,7 +11,6 @@ from chain.agreeing import CrossChecked
 from chain.connection import Address, parse_peer_address
 from chain.connector import Connector
 from chain.discovery import PublicPeers
-from chain.nodes import Nodes
 from chain.seeds import SEEDS
 from chain.source import SILENT, ChainFault, Reporter, Source
 from cluster.errors import ConfigError, StateError
@@ -35,7 +34,7 @@ def connect_backends(
     if nodes := nodes_of(
         headers.parent, network, places, connector
     ):  # all P2P nodes form one source, which cross-checks their block filters
-        connects.append(lambda file: Nodes(file, network, nodes, connector, reporter))
+        connects.append(partial(_nodes, network, nodes, connector, reporter))
     for backend in places:
         if isinstance(backend, ElectrumBackend):
             connects.append(partial(_electrum, network, backend, connector, reporter))
@@ -97,6 +96,18 @@ def nodes_of(
     file = folder / "peers.sqlite3"
     create_private(file)
     return PublicPeers(file, network, connector)
+
+
+def _nodes(
+    network: Network,
+    nodes: Sequence[Address] | PublicPeers,
+    connector: Connector,
+    reporter: Reporter,
+    file: Path,
+) -> Source:
+    from chain.nodes import Nodes
+
+    return Nodes(file, network, nodes, connector, reporter)
 
 
 def _electrum(

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import agreed_sats
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
-from policy.profile.read_values import unsigned_payee
 from policy.profile.wording import shown, shown_in_ascii
 from taproot import Invoice, Network, address_to_script, read_payee
 from taproot.invoices import NotProven, is_lightning, is_offer, read_invoice
@@ -133,6 +132,8 @@ def offer_typed(text: str, where: str) -> str:
 
 def read_policy_payee(text: str, network: Network, where: str) -> Destination:
     """Parse like `read_destination`, but also accept a policy's Lightning payees: `node:KEY`, an offer, `offer:ID`."""
+    from policy.profile.read_values import unsigned_payee  # imported late: a payment reads no policy
+
     if problem := unsigned_payee(text):
         raise UsageError(f"{where}: {problem}", code="invalid-address")
     if not ((offer := offer_typed(text, where)) or text.startswith(("node:", "offer:"))):

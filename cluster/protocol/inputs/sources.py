@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from cluster.errors import Misbehaviour, UsageError
 from cluster.protocol.inputs.destinations import parse_link, payee_name, read_destination
@@ -11,8 +12,10 @@ from cluster.protocol.inputs.lnurl import Lnurl, is_lnurl, read_lnurl
 from curve import tagged_hash
 from taproot import Invoice, Network
 from taproot.invoices import NotProven, is_offer
-from taproot.offers import Offer, read_offer
 from taproot.uri import PaymentLink, is_link, read_link
+
+if TYPE_CHECKING:
+    from taproot.offers import Offer
 
 __all__ = ["Source", "linked_source", "names_source", "read_source"]
 
@@ -88,6 +91,8 @@ def _read_bare(text: str, network: Network) -> Source:
         ):  # a name that is cut would hide its domain from the approvers
             raise UsageError("this address is too long to store; ask for an invoice", code="invalid-lnurl")
         return Source(tagged_hash("assent/payment/lnurl", lnurl.text.encode()), lnurl.shown, lnurl)
+    from taproot.offers import read_offer  # imported late: few payees are offers
+
     try:
         offer = read_offer(text, network)
     except NotProven as error:

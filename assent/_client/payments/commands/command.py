@@ -32,7 +32,6 @@ from assent._client.payments.planning.screening import screen_plan
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.planning.summary import report_plan
 from assent._client.payments.planning.unstored import unstored_outcome
-from assent._client.payments.repeats.missed_requests import ask_for_missed
 from assent._client.payments.repeats.other_clients import (
     SIGNED_ELSEWHERE,
     OtherClientFollowed,
@@ -281,6 +280,9 @@ class PaymentCommand:
         ledger = self.wallet.ledger
         is_queued = plan.role is Role.PAY and plan.transaction is None
         if not ledger.has_asked and (is_queued or (plan.order is not None and plan.order.relies_on_key)):
+            # Imported late: only a keyed or queued payment asks.
+            from assent._client.payments.repeats.missed_requests import ask_for_missed
+
             ask_for_missed(self.unlock(), self.wallet)
 
     def _look_at_others(self) -> bool:

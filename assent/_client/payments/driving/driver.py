@@ -27,7 +27,6 @@ from assent._client.payments.events import BatchReplaced, BatchSplit, PaymentRed
 from assent._client.payments.planning.batches import BatchLimit, batch_without_payees, split_if_too_large
 from assent._client.payments.planning.plan import superseding
 from assent._client.payments.planning.replacing import draft_cancel
-from assent._client.payments.programs.queued import draft_one
 from assent._client.payments.tagging import Tagger
 from assent._client.signing.forbidden import forbidden_scripts
 from assent._client.syncing.state import SyncedWallet
@@ -108,6 +107,9 @@ class Driver:
             state = refresh(ledger, payment_id)
             payment = state.payments[payment_id]
             if state.to_draft(payment):
+                # Imported late: few payments are queued.
+                from assent._client.payments.programs.queued import draft_one
+
                 draft_one(self.wallet, self.authority, state, payment)
             displaced = state.to_redraft(payment)
             if displaced is None:
