@@ -6,9 +6,9 @@ import os
 from collections.abc import Iterable
 from contextlib import nullcontext
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from cluster.io.settings.files import profile_of_texts
-from cluster.io.storage.anchor import Anchor
 from cluster.io.storage.archive import Archive
 from cluster.main.node_features import NODE_FEATURES
 from cluster.process.party import Party
@@ -22,6 +22,9 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.node import Node
 from cluster.signer.node.vault import Vault
+
+if TYPE_CHECKING:
+    from cluster.io.storage.anchor import Anchor
 
 
 def policy_judge(roster: Roster, me: bytes, chain: RecordLog) -> PolicyJudge:
@@ -40,6 +43,8 @@ def anchor_of(party: Party, keys: Keys) -> Anchor | None:
     """Open the rollback-detection (anchor) file, if configured. Raise ConfigError if the file is something else."""
     if not party.config.anchor:
         return None
+    from cluster.io.storage.anchor import Anchor  # imported late: few nodes have an anchor file
+
     anchor = Anchor(Path(party.config.anchor), keys.anchor_key())
     anchor.check_file()
     return anchor

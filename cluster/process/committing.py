@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from cluster.io.storage.anchor import Anchor
 from cluster.io.storage.store import Store
 from cluster.protocol.records.log import Head, Record
 
 if TYPE_CHECKING:
     from cluster.io.state_store.mirror import Mirror
+    from cluster.io.storage.anchor import Anchor
     from cluster.signer.node.node import Node
 
 

@@ -15,7 +15,6 @@ from mnemonic import Mnemonic
 from nacl.bindings import crypto_scalarmult_base
 from nacl.signing import SigningKey
 
-from cluster.protocol.keys.seed_phrase import SeedPhrase
 from cluster.protocol.messages.types import LISTED_KEYS
 from curve import SecretScalar, lone_child
 
@@ -69,6 +68,8 @@ class Seed(_Redacted):
         Raises:
             SeedWordsError: the word count or the checksum is wrong, or a word is not on the BIP 39 list.
         """
+        from cluster.protocol.keys.seed_phrase import SeedPhrase  # imported late: only a recovery reads words
+
         words = SeedPhrase()
         words.read(text)
         return cls(words.entropy())
