@@ -12,7 +12,6 @@ from cluster.admin.end_replies import ChangeEnd
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.protocol.machine.member_sync import MemberSync
-from cluster.protocol.members.describing import lines
 from cluster.protocol.members.finality import acknowledged_loser
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.minor_changes import is_minor
@@ -180,6 +179,7 @@ def _listed(roster_store: RosterStore, node: AtNode | None) -> Iterator[Change]:
 
 def _change(change: Change, roster_store: RosterStore, node: AtNode | None, wall_ms: int) -> MemberChange:
     from cluster.admin.node_changes import node_change  # imported late: most clusters have no change to show
+    from cluster.protocol.members.describing import lines
 
     edits, votes = change.body.edits, roster_store.votes(change.id)
     standing = None if node is None or node.standings is None else node.standings.get(change.id)
