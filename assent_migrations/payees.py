@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.messages.codec import BadMessage, Message, encode, open_inner, stored_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.payees import PayeeReport
@@ -13,7 +14,6 @@ from cluster.protocol.messages.stored_payees import (
     StoredReport,
 )
 from cluster.protocol.records.payees import LIFE_MS, PayeeStatement
-from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash

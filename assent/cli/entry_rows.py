@@ -4,11 +4,21 @@ from __future__ import annotations
 
 import time
 
+from assent.cli.output import Output
+from assent.events import Level
 from cluster.admin.dates import local_date
-from cluster.admin.pending import AmountsProposed, PayeeProposed, RemovalProposed
+from cluster.admin.pending import (
+    AmountsProposed,
+    Approvals,
+    ChangeShown,
+    DecisionResult,
+    PayeeProposed,
+    RemovalProposed,
+    RequestShown,
+)
 from cluster.errors import one_line
 
-__all__ = ["is_ahead", "lacking_at", "payee_entry", "payee_text", "to_answer", "to_stop"]
+__all__ = ["is_ahead", "lacking_at", "payee_entry", "payee_text", "print_decision", "to_answer", "to_stop"]
 
 
 def to_answer(entry_id: str, until_ms: int | None = None) -> str:
@@ -69,3 +79,30 @@ def payee_entry(payee: PayeeProposed) -> str:
         )
         rows.append(to_stop(payee.id, min(dues, default=None)))
     return "\n".join(rows)
+
+
+def print_decision(
+    output: Output,
+    result: DecisionResult,
+    approvals: Approvals | None,
+    answer: str,
+    level: Level,
+    change: ChangeShown | None = None,
+    *,
+    withdrawn: str = "",
+) -> None:
+    """Print the result of an owner's approval or refusal at a node."""
+    matter = result.about
+    current = matter.decision if isinstance(matter, RequestShown) else matter.state
+    facts: dict[str, object] = {"id": matter.id, "answer": answer, "state": matter.state, "now": current}
+    if approvals is not None:
+        facts["approvals"] = approvals
+    if withdrawn:
+        facts["withdrawn"] = withdrawn
+    if change is not None:
+        facts["destinations"] = change.destinations or []
+    if isinstance(matter, PayeeProposed):
+        facts["payee"] = matter
+    output.give(facts, output.styled(f"{answer} {matter.id}", level))
+    if isinstance(matter, PayeeProposed):
+        output.talk(payee_text(matter))

@@ -10,7 +10,7 @@ from assent._client.hold.review import held_payments
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import has_unfinished_swaps
-from assent._client.payments.repeats.missed_requests import ask_for_missed
+from assent._client.payments.commands.missed_requests import ask_for_missed
 from assent._client.requests.activity import TimedQuestion
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import service_file

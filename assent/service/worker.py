@@ -19,9 +19,9 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.drafting.frozen_coins import find_frozen_coins
 from assent._client.payments.driving.broadcasting import state_version
 from assent._client.payments.driving.driver import Driver
-from assent._client.payments.tagging import Tagger
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import ServiceConfig
+from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from assent.service.events import ChainChecked, LoopOutsChecked, ServiceTrouble, StatusChanged
 from assent.service.holding import HoldWatch

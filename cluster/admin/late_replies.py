@@ -8,9 +8,9 @@ from cluster.admin.dates import local_date
 from cluster.admin.payee_views import payee_shown, title_of
 from cluster.admin.pending import AmountsProposed, PayeeProposed, RemovalProposed
 from cluster.errors import StateError
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_names import AddedPayee, payees_named
 from cluster.protocol.messages.payees import PayeeState
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_names import AddedPayee, payees_named
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 

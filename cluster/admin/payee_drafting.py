@@ -10,10 +10,10 @@ from cluster.admin.payee_requests import FindPayee, PayeeFound, ProposeAmounts, 
 from cluster.admin.policies import wallet_named
 from cluster.errors import StateError
 from cluster.io.settings.amount_edits import with_parts
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.node.node import Node
 

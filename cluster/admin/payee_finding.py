@@ -6,11 +6,11 @@ from collections.abc import Iterable
 
 from cluster.admin.payee_requests import PayeeFound
 from cluster.errors import UsageError
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_names import added_payees, payees_named
 from cluster.protocol.inputs.destinations import looks_like_payee, read_policy_payee
 from cluster.protocol.inputs.proposed_payees import is_descriptor
 from cluster.protocol.messages.payees import PayeeState
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_names import added_payees, payees_named
 from cluster.protocol.roster.roster import Roster
 from policy.profile.wording import shown
 from taproot import Network, payee_text

@@ -23,7 +23,8 @@ from cluster.admin.verbs import Controlled, Proof, Result, Verb, query
 from cluster.errors import PeerError, StateError
 from cluster.protocol.machine.step import Now
 from cluster.signer.node.node import Node
-from cluster.signer.node.policies.payees.payee_gate import PayeeGate, PolicyPast
+from cluster.signer.node.policies.payees.payee_gate import PayeeGate
+from cluster.signer.node.policies.payees.policy_past import PolicyPast
 
 if TYPE_CHECKING:
     from cluster.signer.node.policies.payees.payees import PayeeHandler
@@ -119,7 +120,7 @@ def _names(node: Node, request: GetPayeeNames, now: Now) -> PayeeNames:
     if handler is None:
         return PayeeNames({})
     from cluster.admin.late_replies import why_unnamed  # loaded with the handler
-    from cluster.protocol.requests.payee_names import added_names
+    from cluster.protocol.board.payee_names import added_names
 
     return PayeeNames(
         added_names(node.board, charter),

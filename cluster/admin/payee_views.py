@@ -11,14 +11,9 @@ from msgspec.structs import asdict, replace
 from cluster.admin.dates import local_date
 from cluster.admin.pending import AmountShown, AmountsProposed, PayeeAtNode, PayeeProposed, RemovalProposed
 from cluster.admin.status_replies import Alarm
-from cluster.protocol.messages.payees import PayeeState
-from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.payees import LIFE_MS
-from cluster.protocol.requests.amount_changes import AmountChange, amount_warnings
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_dossier import Dossier
-from cluster.protocol.requests.payee_proposals import Action
-from cluster.protocol.requests.payee_words import (
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_words import (
     addresses_shown,
     amounts_shown,
     describe_payee,
@@ -31,6 +26,11 @@ from cluster.protocol.requests.payee_words import (
     title,
     unnamed_lines,
 )
+from cluster.protocol.messages.payees import PayeeState
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.payees import LIFE_MS
+from cluster.protocol.requests.amount_changes import AmountChange, amount_warnings
+from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 
 from cluster.admin.dates import local_date
 from cluster.admin.news_requests import NewsItem, Outcome
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_words import REASONS, headline, missing_at
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.messages.states import ChangeState
@@ -13,9 +15,7 @@ from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeEnded
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import PayeeStatement, ProposalEnded
-from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_proposals import UNCHANGED
-from cluster.protocol.requests.payee_words import REASONS, headline, missing_at
 from cluster.protocol.requests.policy_changes import Terms
 from cluster.signer.node.node import Node
 from cluster.signer.node.policies.own_changes import ENDED_BY_ITSELF

@@ -13,6 +13,7 @@ from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.presence import Presence
+from cluster.protocol.board.votes import is_owners_refusal
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import MAX_ENTRIES, Activity, ActivityEntry, ActivityQuery
 from cluster.protocol.messages.codec import Message, encode
@@ -21,7 +22,6 @@ from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.payment_orders import is_order
 from cluster.protocol.requests.recent import RecentlySigned, RecentRequest
-from cluster.protocol.requests.votes import is_owners_refusal
 
 PAGE_BYTES = KINDS[Kind.ACTIVITY].cap - 1_024
 """The most bytes of entries in one message, which leaves space for its header."""

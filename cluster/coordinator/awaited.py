@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 from cluster.coordinator.job import Job
 from cluster.coordinator.keygens import Stage
 from cluster.protocol.board.announced_changes import announcements
+from cluster.protocol.board.payee_words import ASKS_NOW
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Answer
 from cluster.protocol.messages.kinds import NO_ID, Decision, SignedMessage
 from cluster.protocol.messages.payees import PayeeState
-from cluster.protocol.requests.payee_words import ASKS_NOW
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
 if TYPE_CHECKING:

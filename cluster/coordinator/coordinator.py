@@ -40,6 +40,7 @@ from cluster.coordinator.stop_gate import StopGate
 from cluster.coordinator.wallet_relay import WalletForwarder
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.notes import Notes
+from cluster.protocol.board.payee_book import PayeeBook
 from cluster.protocol.board.sync import BoardSync
 from cluster.protocol.machine.complaints import Complaints
 from cluster.protocol.machine.lie_watch import LieWatch
@@ -80,7 +81,6 @@ from cluster.protocol.records.log import Body, Head
 from cluster.protocol.records.past import RecordLog
 from cluster.protocol.records.standing import snapshot_of
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.payee_book import PayeeBook
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.scheme_table import SCHEMES
 

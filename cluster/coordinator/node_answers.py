@@ -12,6 +12,7 @@ from cluster.coordinator.news import PaymentNotifier
 from cluster.coordinator.node_calls import NodeCalls
 from cluster.coordinator.sessions import Sessions
 from cluster.coordinator.signing_replies import SigningReplies
+from cluster.protocol.board.votes import is_owners_refusal, verdict_order
 from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, LONGEST_PAUSE_MS
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
@@ -31,7 +32,6 @@ from cluster.protocol.messages.kinds import (
 from cluster.protocol.messages.tags import EarlierRequest
 from cluster.protocol.records.journal import ComplaintRecord
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, read_verdict
-from cluster.protocol.requests.votes import is_owners_refusal, verdict_order
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 

@@ -21,6 +21,7 @@ from cluster.coordinator.presence import Presence
 from cluster.coordinator.send_queues import SendQueues
 from cluster.coordinator.signing_replies import SigningReplies
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.rejections import rejections_of
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.pacing import FIRST_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import Turn
@@ -44,7 +45,6 @@ from cluster.protocol.messages.kinds import (
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.approvals import check_person_about, read_approval_by_person
-from cluster.protocol.requests.rejections import rejections_of
 from cluster.protocol.roster.roster import Roster
 
 MAX_REPLIES = 16

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
+from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.activity import Activity, ActivityEntry, ActivityQuery
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
@@ -16,7 +17,6 @@ from cluster.protocol.messages.kinds import NO_ID, Kind, Request
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.subject import Signed, Subject, read_once
-from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.asked import ClientRequest
+from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
@@ -33,7 +34,6 @@ from cluster.protocol.requests.approvals import read_verdict
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.drills import next_signers, proven
 from cluster.protocol.requests.subject import Signed, Subject, check_parts
-from cluster.protocol.requests.votes import Votes
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.scheme import Blame, KeygenError, Known
 from cluster.protocol.wallets.scheme_table import SCHEMES

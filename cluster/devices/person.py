@@ -23,6 +23,8 @@ from cluster.devices.person_requests import RequestView
 from cluster.devices.policy_search import PolicySearch
 from cluster.devices.polling import Polling
 from cluster.devices.service_call import ServiceCall
+from cluster.protocol.board.payee_drafts import Draft
+from cluster.protocol.board.rejections import sign_rejection, sign_release
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
@@ -56,10 +58,8 @@ from cluster.protocol.records.log import Body
 from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.requests.policy_changes import ReadTexts
-from cluster.protocol.requests.rejections import sign_rejection, sign_release
 from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.charter import Charter, check_charter

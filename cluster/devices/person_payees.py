@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_drafts import Draft, propose
+from cluster.protocol.board.payee_words import title
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_dossier import Dossier
-from cluster.protocol.requests.payee_drafts import Draft, propose
 from cluster.protocol.requests.payee_proposals import Action, rule_in
-from cluster.protocol.requests.payee_words import title
 from cluster.protocol.roster.roster import Roster
 
 

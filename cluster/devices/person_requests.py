@@ -6,11 +6,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from cluster.devices.client_views import ENDED, NodeView, receive_nodes
+from cluster.protocol.board.votes import Votes
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage, Status
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.requests.votes import Votes
 
 
 @dataclass(slots=True)

@@ -28,8 +28,8 @@ from worlds.provider import Provider
 import assent
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.following import wallet_beside
+from assent._client.payments.commands.missed_requests import record_missed
 from assent._client.payments.commands.remembered import ask_members
-from assent._client.payments.repeats.missed_requests import record_missed
 from assent._client.requests.lost_requests import LostRequests, NodeAnswer
 from assent.cli.commands import run
 from assent.phone.instructions import DeviceInstructions
@@ -85,7 +85,7 @@ def made(tmp_path_factory):
 @pytest.fixture
 def purse(made, monkeypatch, capsys):
     # The coordinator still lists the requests of earlier tests, which would hold this copy of the client.
-    monkeypatch.setattr("assent._client.payments.repeats.missed_requests.ask_for_missed", lambda *_: True)
+    monkeypatch.setattr("assent._client.payments.commands.missed_requests.ask_for_missed", lambda *_: True)
     return funded(*made, monkeypatch, capsys)
 
 

@@ -12,8 +12,8 @@ from worlds.btcd import MINER
 from worlds.two_offices import Offices
 
 from assent._client.datadir.held_programs import hold_of
+from assent._client.payments.commands.missed_requests import ask_for_missed
 from assent._client.payments.planning.batches import BatchLimit
-from assent._client.payments.repeats.missed_requests import ask_for_missed
 from assent._client.requests.lost_requests import LostRequests, NodeAnswer, find_lost_requests
 from assent._client.settings.service_config import ServiceConfig
 from assent.service.holding import HoldWatch
@@ -113,7 +113,7 @@ def restored(alone, monkeypatch) -> Offices:
     for module in ("holding", "retrying"):
         monkeypatch.setattr(f"assent.service.{module}.time", clock)
     monkeypatch.setattr("assent._client.requests.node_activity.node_beside", lambda _: None)
-    monkeypatch.setattr("assent._client.payments.repeats.missed_requests._service_run", lambda _: "run")
+    monkeypatch.setattr("assent._client.payments.commands.missed_requests._service_run", lambda _: "run")
     return alone
 
 

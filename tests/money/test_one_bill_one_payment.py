@@ -50,7 +50,7 @@ def adopt(cluster, name):
 @pytest.fixture
 def purse(made, monkeypatch, capsys):
     # The coordinator still lists the requests of earlier tests, which would hold this copy of the client.
-    monkeypatch.setattr("assent._client.payments.repeats.missed_requests.ask_for_missed", lambda *_: True)
+    monkeypatch.setattr("assent._client.payments.commands.missed_requests.ask_for_missed", lambda *_: True)
     purse = Purse(*made, monkeypatch, capsys)
     cluster = purse.cluster
     cluster.peer.network.is_holding = False

@@ -15,6 +15,7 @@ from cluster.devices.activity import ListedRequest
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.process.party import Party
+from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.step import Step
 from cluster.protocol.messages.codec import Identity, MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request, Verdict
@@ -23,7 +24,6 @@ from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestR
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.table import note
 from cluster.protocol.requests.subject import Signed, Subject
-from cluster.protocol.requests.votes import Votes
 from taproot import SignedTransaction
 
 NODES = ("approve", "ask", "withhold", "refuse", "unproven refusal", "delay", "unreachable")

@@ -18,8 +18,8 @@ from assent._client.payments.driving.requesting import CommandSigner
 from assent._client.payments.driving.steps import Steps
 from assent._client.payments.planning.plan import commit
 from assent._client.payments.planning.starting import PaymentPlanner
-from assent._client.payments.tagging import Tagger
 from assent._client.signing.verdicts import NodeVerdict
+from assent._client.stops.tagging import Tagger
 from assent.cli.hints import with_hint
 from cluster.devices.client_views import NodeView
 from cluster.errors import ClusterError

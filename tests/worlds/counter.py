@@ -14,8 +14,8 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.driving.broadcasting import Broadcaster
 from assent._client.payments.driving.driver import Driver
 from assent._client.payments.driving.requesting import CommandSigner
-from assent._client.payments.tagging import Tagger
 from assent._client.session import ClientSession
+from assent._client.stops.tagging import Tagger
 from assent.events import ignore
 from assent.phone.wallet_service import PhoneWalletService
 from cluster.errors import ClusterError

@@ -157,7 +157,7 @@ class Pocket:
         """Do not wait for the answers that come before a payment is stored, since no coordinator listens."""
         patch.setattr("assent._client.addresses.payee_names._LOOK_S", 0)
         patch.setattr("assent._client.signing.forbidden._refusals", lambda *_: {})
-        patch.setattr("assent._client.payments.repeats.missed_requests.ask_for_missed", lambda *_: True)
+        patch.setattr("assent._client.payments.commands.missed_requests.ask_for_missed", lambda *_: True)
         patch.setattr("assent._client.stops.sending.exchange_stops", lambda *_: False)
         patch.setattr("assent._client.tokens.receipts.exchange_stops", lambda *_: False)
 

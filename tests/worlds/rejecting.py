@@ -6,11 +6,11 @@ from worlds.refusing import PEOPLE, READY, Office
 from worlds.spends import STRANGER, sweep
 from worlds.values import replace
 
+from cluster.protocol.board.rejections import payee_hash
 from cluster.protocol.messages.board import NEVER, NoBody, Statement, StatementKind
 from cluster.protocol.messages.codec import MessageSigner, encode
 from cluster.protocol.messages.rejections import Rejected
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.rejections import payee_hash
 from cluster.signer.node.owner_commands import ClockConfirmed
 
 QUORUM = ("node1", "node2")

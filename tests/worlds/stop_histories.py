@@ -17,6 +17,7 @@ from worlds.world import START_MS
 
 from assent._device.policies.ready import built_in_policy_texts
 from cluster.features.pairing.protocol.set_ups import ready_policy
+from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.board.table import RULES, Sort
 from cluster.protocol.machine.step import Now
@@ -24,7 +25,6 @@ from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.records.board import STATEMENT
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.node.owner_commands import Answer, Freeze, NothingToAnswer, QuarantineEnded, Thaw
 from taproot import Network, address_to_script

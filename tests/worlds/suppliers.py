@@ -12,6 +12,9 @@ from cluster.admin.node_facts import heads_facts
 from cluster.admin.payee_views import payee_at_approver
 from cluster.admin.pending import PayeeProposed
 from cluster.io.settings.named_amounts import typed_parts
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_drafts import Draft
+from cluster.protocol.board.payee_names import added_names
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.turn import Turn
@@ -22,9 +25,6 @@ from cluster.protocol.messages.payees import ProposedAmounts, ProposedPayee
 from cluster.protocol.records.log import NO_WALLET, Head
 from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.requests.amount_changes import WalletShape, is_lowering
-from cluster.protocol.requests.payee_dossier import Dossier
-from cluster.protocol.requests.payee_drafts import Draft
-from cluster.protocol.requests.payee_names import added_names
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.node.owner_commands import Answer
 from taproot import Network, address_to_script, script_to_address

@@ -16,10 +16,10 @@ from cluster.errors import AuthenticationError, ClusterError, PeerError, UsageEr
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.labels import Labels
 from cluster.process.device_connection import now
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_names import added_names
 from cluster.protocol.inputs.proposed_payees import check_name
 from cluster.protocol.inputs.text import name_key
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_names import added_names
 from cluster.protocol.wallets.charter import Charter
 from policy.profile.wording import shown
 

@@ -28,6 +28,7 @@ from cluster.features.airgap.protocol.bundles import answered_date_ms, read_answ
 from cluster.features.airgap.protocol.refusals import refusal_warnings
 from cluster.io.presence import exists
 from cluster.io.storage.files import read_private, write_private
+from cluster.protocol.board.votes import is_owners_refusal
 from cluster.protocol.members.describing import summary
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.roster_store import Change, RosterStore
@@ -37,7 +38,6 @@ from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, Si
 from cluster.protocol.messages.offline import BundleAnswer, BundleAsk, BundleReply, Drilled, Outcome, Reserved
 from cluster.protocol.requests.drills import proves_alone
 from cluster.protocol.requests.proof_requests import is_proof
-from cluster.protocol.requests.votes import is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 
 __all__ = [

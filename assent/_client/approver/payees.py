@@ -18,9 +18,9 @@ from cluster.admin.payee_views import payee_at_approver, shown_at_approver, titl
 from cluster.admin.pending import PayeeProposed, RemovalProposed
 from cluster.errors import PeerError, StateError, Waiting
 from cluster.process.device_connection import PersonConnection, now
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_dossier import Dossier
-from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 
 __all__ = [

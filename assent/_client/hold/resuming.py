@@ -16,7 +16,7 @@ from assent._client.hold.deciding import Decided, Decisions
 from assent._client.hold.review import HoldReview, review_hold
 from assent._client.keeping import keep_all
 from assent._client.payment_state.upkeep import refresh
-from assent._client.payments.repeats.missed_requests import ask_for_missed
+from assent._client.payments.commands.missed_requests import ask_for_missed
 from assent._client.syncing.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from cluster.errors import Refused, StateError, UsageError

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, Refused, UsageError
+from cluster.protocol.board.votes import is_owners_refusal
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.votes import is_owners_refusal
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from taproot.message_text import text_fault

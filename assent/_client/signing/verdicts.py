@@ -39,6 +39,7 @@ from assent._client.signing.verdict_words import clock_problem, owners_advice, s
 from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.process.clock import system_clock
+from cluster.protocol.board.votes import Votes
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
@@ -49,7 +50,6 @@ from cluster.protocol.requests.report_codes import (
     repeat_in,
 )
 from cluster.protocol.requests.still_needed import StillNeeded
-from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER, awaits_news
 

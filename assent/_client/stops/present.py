@@ -9,7 +9,7 @@ from assent._client.payment_state.doubts import can_pay_twice
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import LONG_LIFE_MS
 from assent._client.payment_state.queue import REVOKED
-from assent._client.payments.tagging import Tagger
+from assent._client.stops.tagging import Tagger
 from cluster.devices.tag_stops import TagStop
 from cluster.process.party import Party
 from cluster.protocol.board.board import Board

@@ -9,9 +9,9 @@ from itertools import islice
 from typing import ClassVar
 
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payments.tagging import Tagger
 from assent._client.session import ClientSession
 from assent._client.stops.present import revocations, stored_board, withdrawals
+from assent._client.stops.tagging import Tagger
 from assent.events import Event, Level
 from cluster.devices.client import Client
 from cluster.devices.tag_stops import TagStop

@@ -11,6 +11,7 @@ from msgspec import Struct
 from assent._device.node_log.entries import Change, utc_time
 from assent._device.node_log.scratch import Scratch
 from assent._device.node_log.state import NodeState, PastPolicy
+from cluster.protocol.board.payee_words import amount_line
 from cluster.protocol.board.statements import parse, statement_id
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.changed_parts import ChangedPart
@@ -25,7 +26,6 @@ from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, Proposal
 from cluster.protocol.requests.amount_changes import amount_changes
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.protocol.requests.payee_proposals import ACTIONS, Action
-from cluster.protocol.requests.payee_words import amount_line
 from cluster.protocol.requests.policy_changes import Terms
 from policy.comparing.edits import edits
 

@@ -15,6 +15,7 @@ from assent._device.node_log.scratch import Scratch
 from assent._device.node_log.state import NodeState
 from assent._device.node_log.tiers import why_unasked
 from assent._device.node_log.trail import Trail
+from cluster.protocol.board.rejections import payee_hash
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Decision
@@ -23,7 +24,6 @@ from cluster.protocol.records.precedents import RefusalRecord
 from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.requests.precedents import BINDS_MS, payments_in
 from cluster.protocol.requests.proof_requests import text_id
-from cluster.protocol.requests.rejections import payee_hash
 from cluster.protocol.roster.roster import PersonEntry
 from policy.budget.clock import ClockReading
 from policy.judging import tags

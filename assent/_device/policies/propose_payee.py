@@ -11,8 +11,8 @@ from cluster.admin.dates import local_date
 from cluster.admin.pending import AmountsProposed, PayeeProposed, RemovalProposed
 from cluster.errors import ClusterError, Refused, UsageError, Waiting
 from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.board.payee_words import ASKS_LATER
 from cluster.protocol.inputs.proposed_payees import check_name
-from cluster.protocol.requests.payee_words import ASKS_LATER
 from cluster.protocol.requests.policy_changes import rule_of
 
 __all__ = [

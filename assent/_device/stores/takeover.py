@@ -8,7 +8,7 @@ from assent._client.datadir.held_programs import Hold, hold_of
 from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import NotKept, keep_all, unlock_store
 from assent._client.members.known import node_beside
-from assent._client.payments.repeats.missed_requests import ask_for_missed
+from assent._client.payments.commands.missed_requests import ask_for_missed
 from assent._client.session import ClientSession
 from assent._client.stored_log.remote import Remote, last_writer, local_log
 from assent._client.stored_log.role import Role, place_of, read_role

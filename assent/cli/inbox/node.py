@@ -11,10 +11,9 @@ from assent._device.approving.approvals import approve_matter, check_approval, t
 from assent._device.inbox.at_node import find_at_node, inbox_at_node, is_blocked, waiting_parts
 from assent._device.inbox.found import Found
 from assent.cli.call import Call
-from assent.cli.entry_rows import payee_text
+from assent.cli.entry_rows import print_decision
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import matter_rows, print_inbox
-from assent.cli.output import Output
 from assent.cli.owner import owner_signer
 from assent.cli.prompts import after_approval
 from assent.cli.request_rows import (
@@ -33,7 +32,6 @@ from cluster.admin.pending import (
     Approvals,
     ChangeShown,
     CopyAwaited,
-    DecisionResult,
     Matter,
     PayeeProposed,
     RequestShown,
@@ -109,7 +107,7 @@ def _approve(call: Call, node: Node, found: Found[Matter], reply: Reply) -> None
         accept_unreviewed=is_accepted,
     )
     approvals = _approvals_now(node, matter)
-    _print_result(call.output, result, approvals, "approved", Level.APPROVAL)
+    print_decision(call.output, result, approvals, "approved", Level.APPROVAL)
     if rows := _answer_rows(node, approvals):
         call.output.talk("\n".join(rows))
     check_approval(result)
@@ -135,7 +133,7 @@ def _approve_proof(call: Call, node: Node, request: RequestShown, reply: Reply) 
     signer = owner_signer(call, node)
     result = node.approve(request.id, signer, number=number)
     approvals = _approvals_now(node, request)
-    _print_result(output, result, approvals, "approved", Level.APPROVAL)
+    print_decision(output, result, approvals, "approved", Level.APPROVAL)
     for request_id in also:
         node.approve(request_id, signer)
         output.talk(f"approved {request_id}", Level.APPROVAL)
@@ -155,7 +153,7 @@ def _consent(call: Call, node: Node, change: ChangeShown, reply: Reply) -> None:
     require_consent_wanted(reviewed.change)
     reply.confirm(call, Found(change, change.id), "Approve?")
     result = consent_to(node, reviewed, owner_signer(call, node))
-    _print_result(call.output, result, None, "approved", Level.APPROVAL, reviewed.change)
+    print_decision(call.output, result, None, "approved", Level.APPROVAL, reviewed.change)
     if not change.own:
         call.output.talk(after_consent(change))
 
@@ -176,7 +174,7 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
         if (payment := withdrawing.withdraw_refused(call, matter)) is not None:
             withdrawn = payment.id if withdrawing.is_withdrawn(payment) else ""
             outcome = withdrawing.withdrawal_text(payment)
-    _print_result(call.output, result, approvals, "refused", Level.REFUSAL, withdrawn=withdrawn)
+    print_decision(call.output, result, approvals, "refused", Level.REFUSAL, withdrawn=withdrawn)
     if approvals is not None and (approvals.refusal_confirmed or approvals.refusal_unconfirmed):
         call.output.talk(
             confirmations_text("your refusal", approvals.refusal_confirmed, approvals.refusal_unconfirmed)
@@ -219,29 +217,3 @@ def _approvals_once_confirmed(node: Node, matter: Matter) -> Approvals | None:
 
 def _answer_rows(node: Node, approvals: Approvals | None) -> list[str]:
     return approval_rows(approvals, people_in(members_if_known(node.datadir))) if approvals else []
-
-
-def _print_result(
-    output: Output,
-    result: DecisionResult,
-    approvals: Approvals | None,
-    answer: str,
-    level: Level,
-    change: ChangeShown | None = None,
-    *,
-    withdrawn: str = "",
-) -> None:
-    matter = result.about
-    current = matter.decision if isinstance(matter, RequestShown) else matter.state
-    facts: dict[str, object] = {"id": matter.id, "answer": answer, "state": matter.state, "now": current}
-    if approvals is not None:
-        facts["approvals"] = approvals
-    if withdrawn:
-        facts["withdrawn"] = withdrawn
-    if change is not None:
-        facts["destinations"] = change.destinations or []
-    if isinstance(matter, PayeeProposed):
-        facts["payee"] = matter
-    output.give(facts, output.styled(f"{answer} {matter.id}", level))
-    if isinstance(matter, PayeeProposed):
-        output.talk(payee_text(matter))

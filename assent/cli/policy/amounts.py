@@ -41,7 +41,7 @@ def policy_amounts(call: Call, *, pairs: tuple[str, ...], wallet: str, yes: bool
     """
     from assent._device.policies.propose_payee import proposal_waits, with_receipts
     from cluster.io.settings.named_amounts import read_pairs
-    from cluster.protocol.requests.payee_words import amount_line
+    from cluster.protocol.board.payee_words import amount_line
 
     node, output = Node(call.locate()), call.output
     node.require_running()

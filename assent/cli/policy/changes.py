@@ -12,7 +12,7 @@ import click
 from assent._device.approving.approvals import hex_prefix, only_match
 from assent._device.policies.reviewing import consent_to, require_consent_wanted, review_change
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.entry_rows import payee_entry
+from assent.cli.entry_rows import payee_entry, print_decision
 from assent.cli.owner import owner_signer
 from assent.cli.policy.shown import (
     NO_CHANGES,
@@ -23,7 +23,7 @@ from assent.cli.policy.shown import (
 )
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.pending import ChangeShown
+from cluster.admin.pending import ChangeShown, PayeeProposed
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
@@ -103,15 +103,25 @@ def policy_cancel(call: Call, *, change_id: str) -> None:
     node = Node(datadir)
     prefix = hex_prefix(change_id, "assent policy changes", "CHANGE-ID")
     if any(proposal.id.startswith(prefix) for proposal in node.payees()):
-        from assent.cli.inbox.node import answer
-        from assent.cli.inbox.reply import Reply
-
-        answer(call, Reply(change_id, approves=False))
+        _cancel_proposal(call, node, change_id)
         return
     result = node.refuse(_find(node, change_id).id).about
     call.output.give(
         {"id": result.id, "state": result.state}, call.output.styled(f"cancelled: {result.id}", Level.REFUSAL)
     )
+
+
+def _cancel_proposal(call: Call, node: Node, typed: str) -> None:
+    from assent._device.inbox.at_node import find_at_node
+    from cluster.admin.late_replies import check_refusal, require_open
+
+    proposal = find_at_node(node, typed).entry
+    assert isinstance(proposal, PayeeProposed)  # the id fits a proposal, and an ambiguous one raises
+    require_open(proposal, consent=False)
+    result = node.refuse(proposal.id)
+    if isinstance(result.about, PayeeProposed):
+        check_refusal(result.about)
+    print_decision(call.output, result, None, "refused", Level.REFUSAL)
 
 
 CHANGES: tuple[click.Command, ...] = (policy_changes, policy_consent, policy_cancel)

@@ -17,6 +17,7 @@ from cluster.features.audit.standing import Standing
 from cluster.io.settings.carried_edits import with_edits
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.payees import with_payee
+from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.statements import check_signed, parse
 from cluster.protocol.inputs.proposed_payees import list_item
 from cluster.protocol.messages.board import StatementKind
@@ -26,7 +27,6 @@ from cluster.protocol.records.changes import ChangeListsProposed, ChangeProposed
 from cluster.protocol.records.journal import PolicyListsRecord, PolicyRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.carried_changes import carried
-from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.requests.policy_changes import Terms, missing_consents, rule_of
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet

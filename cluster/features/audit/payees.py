@@ -10,8 +10,11 @@ from collections.abc import Collection
 from cluster.features.audit.record_logs import Entry
 from cluster.io.settings.amount_edits import own_parts, with_parts
 from cluster.io.settings.files import profile_of_texts
-from cluster.io.settings.payees import with_payee, without_payee, without_scripts
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.fitted_amounts import parts_to_change, with_changed
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_ends import Decisions
 from cluster.protocol.board.statements import check_signed, may_write, parse
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.board import StatementKind
@@ -23,19 +26,12 @@ from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import PayeeStatement, ProposalEnded
 from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_proposals import ACTIONS, UNCHANGED, Action, demands_of, needs_owner
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.roster.roster import Roster
-from cluster.signer.judge.profiles import Texts
-from cluster.signer.node.policies.payees.payee_amounts import fitted
-from cluster.signer.node.policies.payees.payee_ends import Decisions
-from cluster.signer.node.policies.payees.payee_texts import PolicyEditor
 from policy.comparing.diff import Direction, compare
 from policy.profile.change_rule import ChangeRule
 
-_EDITOR = PolicyEditor(with_payee, without_payee, without_scripts, with_parts, own_parts)
 _KINDS = {*ACTIONS, StatementKind.CONSENT, StatementKind.LOWERING_CONSENT, StatementKind.CANCELLATION}
 
 
@@ -152,9 +148,9 @@ class AddedPayees:
 
 def with_amounts(dossier: Dossier, record: PolicyRecord) -> tuple[str, str]:
     """Return a policy's text and base with a proposal's amounts where they fit. Raise ValueError if it is invalid."""
-    old = Texts(record.text, record.base)
-    new = fitted(dossier, old, _EDITOR).texts or old
-    return new.text, new.base
+    text, base = record.text, record.base
+    changed, _ = parts_to_change(dossier, own_parts(text, base, dossier.parts))
+    return with_changed(text, base, changed, with_parts)
 
 
 def _only_tightens(dossier: Dossier, record: PolicyRecord) -> bool:

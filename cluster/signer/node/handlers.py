@@ -52,7 +52,6 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.deciding.chain import ChainHandler
 from cluster.signer.node.deciding.dry_runs import DryRunHandler
 from cluster.signer.node.deciding.intake import PROOFS_FEATURE
-from cluster.signer.node.deciding.rejections import RejectionHandler
 from cluster.signer.node.deciding.rescue_gate import RescueGate
 from cluster.signer.node.deciding.swaps import SwapHandler
 from cluster.signer.node.freezes.freezes import FreezeHandler
@@ -65,6 +64,7 @@ from cluster.signer.node.recovery.device_notes import NoteKeeper
 from cluster.signer.node.recovery.holds import HoldKeeper
 from cluster.signer.node.recovery.kept_settings import SettingsKeeper
 from cluster.signer.node.recovery.rebuilding import HoldingHandler
+from cluster.signer.node.signing.rejections import RejectionHandler
 from cluster.signer.node.signing.signing import SigningHandler
 from cluster.signer.node.vault import Vault
 from cluster.signer.node.wallets.drills import DrillHandler

@@ -3,7 +3,7 @@
 import pytest
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, SupplierWorld
 
-from cluster.protocol.requests.payee_drafts import Draft
+from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 
 MINUTE_MS = 60_000

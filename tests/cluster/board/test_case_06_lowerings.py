@@ -8,8 +8,8 @@ from worlds.rejecting import hand
 from worlds.suppliers import ACME, SupplierWorld, address
 from worlds.values import replace
 
+from cluster.protocol.board import payee_book
 from cluster.protocol.inputs.proposed_payees import scripts_of
-from cluster.protocol.requests import payee_book
 from cluster.signer.node.policies.payees import stop_queue
 from cluster.signer.node.policies.payees.payees import PayeeHandler
 from taproot import Network

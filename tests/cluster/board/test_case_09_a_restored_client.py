@@ -12,9 +12,9 @@ from worlds.paper_service import ServedPocket
 from worlds.two_offices import PAID, Offices
 
 from assent._client.datadir.records import wallets_of_client
-from assent._client.payments.tagging import Tagger
 from assent._client.session import ClientSession
 from assent._client.stops.sending import unsigned_stops
+from assent._client.stops.tagging import Tagger
 from assent._client.tokens.tokens import read_tokens
 from assent.cli.commands import run
 from assent.events import ignore
@@ -129,7 +129,7 @@ def test_a_client_with_a_store_applies_its_stops_and_is_not_held(pocket, monkeyp
     pocket.queue_and_copy(1, 2)
     pocket("cancel", "w1")
     pocket.restore()
-    monkeypatch.setattr("assent._client.stops.returned.uses_store", lambda _: True)
+    monkeypatch.setattr("assent._client.payments.commands.returned_stops.uses_store", lambda _: True)
     pocket.work()
     assert (pocket.payees(mined=True), pocket.statuses(1), pocket.held()) == ([2], ["withdrawn"], [])
 

@@ -14,10 +14,10 @@ from assent._client.signing.verdicts import Verdicts
 from cluster.coordinator import activity
 from cluster.devices.activity import ActivitySearch, OwnRequestSearch, read_activity
 from cluster.devices.client_views import SigningView
+from cluster.protocol.board.votes import Votes
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import seal_message, stored_message
 from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
-from cluster.protocol.requests.votes import Votes
 from cluster.signer.node.owner_commands import Answer
 
 

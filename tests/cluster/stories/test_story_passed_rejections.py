@@ -17,10 +17,10 @@ from assent.cli import people
 from cluster.admin.answered import Answered
 from cluster.coordinator.job import State
 from cluster.features.phone.device.person_views import ApproverViews
+from cluster.protocol.board import rejections
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.requests import rejections
 from cluster.signer.node.owner_commands import ClockConfirmed, QuarantineEnded
 from taproot import WalletPath
 

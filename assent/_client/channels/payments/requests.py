@@ -18,7 +18,7 @@ from assent._client.payment_state.model import Payment
 from assent._client.payments.authority import Authority
 from assent._client.payments.driving.request_notes import note_text, origin_name
 from assent._client.payments.programs.request_share import RequestShare
-from assent._client.payments.tagging import Tagger
+from assent._client.stops.tagging import Tagger
 from cluster.errors import StateError
 from cluster.features.channels.protocol.payments import News
 from cluster.features.channels.protocol.subjects import payment_of

@@ -14,6 +14,7 @@ from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.change_wait import ChangeWait
+from assent._client.payments.commands.returned_stops import apply_stops
 from assent._client.payments.drafting.frozen_coins import find_frozen_coins
 from assent._client.payments.driving.broadcasting import Broadcaster
 from assent._client.payments.driving.requesting import collect_signatures
@@ -48,7 +49,6 @@ from assent._client.payments.results.results import (
 from assent._client.payments.results.standing import consequence
 from assent._client.payments.wording import explain_stop
 from assent._client.session import ClientSession
-from assent._client.stops.returned import apply_stops
 from assent._client.stops.sending import StopsUnsigned, send_new_stops
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
@@ -281,7 +281,7 @@ class PaymentCommand:
         is_queued = plan.role is Role.PAY and plan.transaction is None
         if not ledger.has_asked and (is_queued or (plan.order is not None and plan.order.relies_on_key)):
             # Imported late: only a keyed or queued payment asks.
-            from assent._client.payments.repeats.missed_requests import ask_for_missed
+            from assent._client.payments.commands.missed_requests import ask_for_missed
 
             ask_for_missed(self.unlock(), self.wallet)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.payments.repeats.missed_requests import record_missed
+from assent._client.payments.commands.missed_requests import record_missed
 from assent._client.payments.repeats.other_clients import look_at_other_clients
 from assent._client.requests.lost_requests import NodeAnswer, find_lost_requests
 from assent._client.session import ClientSession

@@ -27,8 +27,8 @@ from assent._client.payments.events import BatchReplaced, BatchSplit, PaymentRed
 from assent._client.payments.planning.batches import BatchLimit, batch_without_payees, split_if_too_large
 from assent._client.payments.planning.plan import superseding
 from assent._client.payments.planning.replacing import draft_cancel
-from assent._client.payments.tagging import Tagger
 from assent._client.signing.forbidden import forbidden_scripts
+from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused, Waiting
 from cluster.io.walletdb.database import WalletDb

@@ -25,10 +25,10 @@ from assent._client.payments.errors import frozen_coin_advice, perhaps_paid
 from assent._client.payments.planning.plan import Plan
 from assent._client.payments.results import standing
 from assent._client.payments.results.results import PaymentResult, payment_result
-from assent._client.payments.tagging import Tagger
 from assent._client.payments.wording import cancel_advice, shown_txid
 from assent._client.session import ClientSession
 from assent._client.signing.events import ApprovalAwaited, NumberNeeded, RequestIdentified, needs_owner
+from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at

@@ -130,7 +130,7 @@ def tell_if_ended(run: OfflineRun, change_id: bytes, owner: Owner) -> bool:
     """Show how a change of this device's policy has ended. Return False if it is not such a change."""
     payees = run.node.policies.payees
     if payees is not None and change_id in payees.dossiers:
-        from cluster.protocol.requests.payee_words import title  # loaded with the handler
+        from cluster.protocol.board.payee_words import title  # loaded with the handler
 
         dossier = payees.dossiers[change_id]
         state = payees.state_of(dossier).replace("-", " ")

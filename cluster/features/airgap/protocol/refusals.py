@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
+from cluster.protocol.board.votes import Votes, is_owners_refusal
 from cluster.protocol.messages.activity import Activity
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Propose, SignedMessage, Verdict
@@ -14,7 +15,6 @@ from cluster.protocol.requests.precedents import labelled
 from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.requests.report_codes import refusals_in
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.requests.votes import Votes, is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 from policy.quorum import NO_DEMANDS
 

@@ -18,10 +18,10 @@ from cluster.admin.requests import Decide
 from cluster.devices.person import Person
 from cluster.devices.person_changes import ChangeView
 from cluster.errors import StateError
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_dossier import Dossier
-from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 
 __all__ = ["ApproverProposals", "proposals_stamp", "propose_removal", "reply_to_proposal"]

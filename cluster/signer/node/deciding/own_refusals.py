@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.closings import refused_in, standing_refusals
 from cluster.protocol.board.statements import Kept
+from cluster.protocol.board.votes import is_policy_refusal
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.board import StatementKind
@@ -18,7 +19,6 @@ from cluster.protocol.messages.kinds import MAX_CODES, NO_ID, Decision, Kind, Ve
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.precedents import refused_by
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.requests.votes import is_policy_refusal
 from cluster.signer.node.requests.refused_payees import RefusedPayees
 from cluster.signer.node.requests.ticket import State, Ticket
 from policy.judging.tags import OWNER_NO

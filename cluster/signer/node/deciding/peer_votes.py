@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from cluster.protocol.board.votes import is_owners_refusal
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.journal import PeerRefusedRecord
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
-from cluster.protocol.requests.votes import is_owners_refusal
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.deciding.verdicts import Verdicts

@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
+from cluster.protocol.board.votes import is_policy_refusal
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import SignedMessage, Verdict
 from cluster.protocol.records.journal import PeerRefusedRecord
 from cluster.protocol.requests.approvals import check_verdict_about
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.requests.votes import is_policy_refusal
 
 
 def refusing_nodes(verdicts: Iterable[SignedMessage], subject: Subject) -> Iterator[bytes]:

@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Container, Iterator
 from dataclasses import dataclass, field
 
+from cluster.protocol.board.rejections import payee_hash
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.messages.board import Statement
 from cluster.protocol.messages.rejections import Rejected
@@ -23,7 +24,6 @@ from cluster.protocol.requests.precedents import (
     PayeeRefused,
     payees_of,
 )
-from cluster.protocol.requests.rejections import payee_hash
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 

@@ -17,6 +17,7 @@ from enum import StrEnum
 
 from msgspec.structs import replace
 
+from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import (
@@ -38,7 +39,6 @@ from cluster.protocol.requests.psbt_id import psbt_id
 from cluster.protocol.requests.report_codes import age_code
 from cluster.protocol.requests.request_store import MAY_BE_SIGNED, Trace, used_up
 from cluster.protocol.requests.subject import Subject, parse_request
-from cluster.protocol.requests.votes import Votes
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judgement
 from cluster.signer.node.vault import Batch

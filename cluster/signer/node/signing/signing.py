@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import Activity, ActivityEntry
@@ -24,7 +25,6 @@ from cluster.protocol.messages.kinds import (
 )
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.records.past import RecordLog
-from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge

@@ -16,7 +16,7 @@ from cluster.features.pairing.protocol.set_ups import SET_UPS, node_policies
 from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
 from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.payees import with_payee
-from cluster.protocol.requests.payee_names import added_names
+from cluster.protocol.board.payee_names import added_names
 from policy.comparing.diff import Direction, compare
 
 FIRST, SECOND, SPARE = "node0", "node1", "node2"

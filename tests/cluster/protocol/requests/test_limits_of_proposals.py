@@ -9,6 +9,8 @@ from worlds.world import World
 
 from cluster.errors import UsageError
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_drafts import Draft, propose
 from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
@@ -16,8 +18,6 @@ from cluster.protocol.messages.changed_parts import MAX_PARTS, MAX_ROWS, Changed
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.payees import MAX_ADDRESSES, Demand, PayeeReport, PayeeState
 from cluster.protocol.records.log import Head
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_drafts import Draft, propose
 from cluster.protocol.requests.payee_proposals import Action
 from taproot import Network, payee_text
 

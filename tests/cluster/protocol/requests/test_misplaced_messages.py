@@ -13,6 +13,7 @@ from worlds.swaps import invoice
 from worlds.world import World
 
 from cluster.errors import PeerError
+from cluster.protocol.board.rejections import is_by_approver
 from cluster.protocol.members.effective import effective_roster
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.messages.kinds import NO_ID, Request, SignerPart
@@ -21,7 +22,6 @@ from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.requests.payment_orders import MAGIC, PaymentOrder, read_order, write_order
-from cluster.protocol.requests.rejections import is_by_approver
 from cluster.protocol.requests.subject import Signed, check_parts, describe, joined
 from cluster.protocol.wallets.charter import LeafPlan
 

@@ -11,12 +11,12 @@ from worlds.twins import unlike
 
 from cluster.admin.pending import AmountsProposed
 from cluster.errors import UsageError
+from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.changed_parts import PartRow
 from cluster.protocol.messages.payees import PayeeReport, ProposedAmounts
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.judge.profiles import Texts
 from policy.profile.wording import sats

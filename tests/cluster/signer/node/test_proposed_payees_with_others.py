@@ -24,11 +24,11 @@ from worlds.twins import unlike
 
 from cluster.admin.payee_views import shown_at_approver, shown_at_node
 from cluster.errors import StateError
+from cluster.protocol.board.payee_names import added_names, added_payees
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.payees import PayeeReport
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note
-from cluster.protocol.requests.payee_names import added_names, added_payees
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Freeze, QuarantineEnded, Thaw
 

@@ -14,10 +14,10 @@ from cluster.admin.payee_finding import find_payee
 from cluster.admin.payee_views import shown_at_node
 from cluster.admin.pending import RemovalProposed
 from cluster.admin.precedent_lines import precedents_at_approver, precedents_at_node
+from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.payees import PayeeName, PayeeReport
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_drafts import Draft
 from cluster.protocol.requests.payee_proposals import MAX_OPEN, MAX_REMOVED_A_DAY, Action
 from cluster.protocol.requests.precedents import warning_kinds
 from cluster.signer.judge.grants import GrantBody, sign_grant

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from cluster.errors import StateError
@@ -13,12 +12,9 @@ from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
-from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
-from cluster.signer.node.policies.own_changes import is_set_at_once
+from cluster.signer.node.policies.payees.policy_past import PolicyPast
 
 if TYPE_CHECKING:
     from cluster.signer.node.policies.payees.payees import PayeeHandler
@@ -30,46 +26,6 @@ _KINDS = (
     StatementKind.LOWERING,
     StatementKind.PAYEE_NAME,
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Tightening:
-    """When an owner set a policy at once, and the number of the last statement that her node had then."""
-
-    at_ms: int
-    number: int
-
-
-class PolicyPast:
-    """When a node was last restored, and when its owner last tightened the policy of each wallet id."""
-
-    def __init__(self, board: Board) -> None:
-        self._board = board
-        self.restored_ms = 0
-        self.tightenings: dict[bytes, Tightening] = {}
-        self._is_newly_restored = False
-        """True from a recovery with an unconfirmed date until the next start."""
-        self._previous: Body | None = None
-
-    def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Take a new or replayed record."""
-        match entry:
-            case RecoveredRecord():
-                self._is_newly_restored = not entry.confirmed
-                self.restored_ms = entry.at_ms if entry.confirmed else max(self.restored_ms, entry.at_ms)
-            case NodeJoined():
-                self.restored_ms = max(self.restored_ms, entry.at_ms)
-            case BootRecord() if self._is_newly_restored:
-                # The clock may have been slow at the recovery, and proposals can arrive before peers confirm it.
-                self._is_newly_restored = False
-                self.restored_ms = max(self.restored_ms, entry.at_ms)
-            case PolicyRecord() if is_set_at_once(entry, self._previous) and not self._was_proposed(entry):
-                self.tightenings[wallet_id] = Tightening(entry.at_ms, self._board.count)
-        self._previous = entry
-
-    def _was_proposed(self, policy: PolicyRecord) -> bool:
-        """The records must tell, because an owner can also tighten a policy while the node is stopped."""
-        return isinstance(self._previous, ProposalEnded | PayeeTimed) and self._previous.at_ms == policy.at_ms
 
 
 class PayeeGate(Part):

@@ -12,15 +12,17 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_ends import Decisions
+from cluster.protocol.board.payee_names import added_payees
+from cluster.protocol.board.payee_words import AWAITS_POLICY, DAILY_LIMIT, LOOSENS, OWNER_ONLY
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.payees import MAX_PARTIES, MAX_WORDS, PayeeReport, PayeeState
 from cluster.protocol.records.journal import GrantRevoked
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import PayeeTimed
 from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_dossier import Dossier
-from cluster.protocol.requests.payee_names import added_payees
 from cluster.protocol.requests.payee_proposals import (
     MAX_REMOVED_A_DAY,
     NEEDS_PARTY,
@@ -29,12 +31,10 @@ from cluster.protocol.requests.payee_proposals import (
     Action,
     demands_of,
 )
-from cluster.protocol.requests.payee_words import AWAITS_POLICY, DAILY_LIMIT, LOOSENS, OWNER_ONLY
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.signer.judge.grants import ActiveGrant
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.own_changes import DAY_MS
-from cluster.signer.node.policies.payees.payee_ends import Decisions
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import (
     is_in_growing_list,

@@ -7,32 +7,11 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.protocol.machine.parts import Part
-from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.payees import (
-    MAX_PARTIES,
-    MAX_UNNAMED,
-    MAX_WORDS,
-    PayeeReport,
-    PayeeState,
-    ProposedPayee,
-)
-from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.consenters import may_send, roles_of
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_dossier import Dossier
-from cluster.protocol.requests.payee_names import payees_named
-from cluster.protocol.requests.payee_proposals import (
-    DISALLOWED,
-    MAX_OPEN,
-    NO_PROPOSER,
-    UNCHANGED,
-    Action,
-    demands_of,
-    lacks_consents,
-    needs_owner,
-)
-from cluster.protocol.requests.payee_words import (
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_ends import Decisions
+from cluster.protocol.board.payee_names import payees_named
+from cluster.protocol.board.payee_words import (
     AFTER_EARLIER,
     ASKS_LATER,
     ASKS_NOW,
@@ -45,11 +24,32 @@ from cluster.protocol.requests.payee_words import (
     OWN_CHANGE,
     STARTS_WAIT,
 )
+from cluster.protocol.machine.parts import Part
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.payees import (
+    MAX_PARTIES,
+    MAX_UNNAMED,
+    MAX_WORDS,
+    PayeeReport,
+    PayeeState,
+    ProposedPayee,
+)
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.consenters import may_send, roles_of
+from cluster.protocol.requests.payee_proposals import (
+    DISALLOWED,
+    MAX_OPEN,
+    NO_PROPOSER,
+    UNCHANGED,
+    Action,
+    demands_of,
+    lacks_consents,
+    needs_owner,
+)
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.policies.payees.payee_amounts import AmountEdit, AmountEdits
-from cluster.signer.node.policies.payees.payee_ends import Decisions
 from cluster.signer.node.policies.payees.payee_removals import Removals
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import paying_tiers, with_proposed

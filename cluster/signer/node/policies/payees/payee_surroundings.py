@@ -6,14 +6,14 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.policies.own_changes import Changes
-from cluster.signer.node.policies.payees.payee_gate import PolicyPast
 from cluster.signer.node.policies.payees.payee_texts import PolicyEditor, place_of
+from cluster.signer.node.policies.payees.policy_past import PolicyPast
 
 
 @dataclass(frozen=True, slots=True)

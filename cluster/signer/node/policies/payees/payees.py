@@ -13,20 +13,11 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
-from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payees import PayeeName, PayeeReport, PayeeState
-from cluster.protocol.records.journal import PolicyRecord, WalletRecord
-from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.records.payees import LIFE_MS, PayeeTimed
-from cluster.protocol.requests.amount_changes import amount_changes
-from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_dossier import Dossier
-from cluster.protocol.requests.payee_drafts import Draft, propose
-from cluster.protocol.requests.payee_names import sign_name
-from cluster.protocol.requests.payee_proposals import MAX_OPEN, NO_PROPOSER, Action, rule_in
-from cluster.protocol.requests.payee_words import (
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_drafts import Draft, propose
+from cluster.protocol.board.payee_ends import report_of
+from cluster.protocol.board.payee_names import sign_name
+from cluster.protocol.board.payee_words import (
     LAST_APPROVAL,
     OTHER_AMOUNTS,
     PARTLY,
@@ -37,11 +28,20 @@ from cluster.protocol.requests.payee_words import (
     stopped_before,
     title,
 )
+from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.payees import PayeeName, PayeeReport, PayeeState
+from cluster.protocol.records.journal import PolicyRecord, WalletRecord
+from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.payees import LIFE_MS, PayeeTimed
+from cluster.protocol.requests.amount_changes import amount_changes
+from cluster.protocol.requests.consenters import may_send
+from cluster.protocol.requests.payee_proposals import MAX_OPEN, NO_PROPOSER, Action, rule_in
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.requests.precedents import PayeeRemoved, paid_outputs
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.profiles import texts_of
-from cluster.signer.node.policies.payees.payee_ends import report_of
 from cluster.signer.node.policies.payees.payee_rule import TAKEN, PayeeRule
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import is_among

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 
+from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.machine.pacing import RateLimit
-from cluster.protocol.requests.payee_dossier import Dossier
 
 _MANY = 32
 """A proposer with more open stops than this has them assessed in turns."""

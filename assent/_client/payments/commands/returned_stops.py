@@ -14,9 +14,9 @@ from assent._client.payment_state.model import Payment
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.planning.batches import batch_without
-from assent._client.payments.tagging import Tagger
 from assent._client.session import ClientSession
 from assent._client.stops.present import is_withdrawal, revocations, stored_board
+from assent._client.stops.tagging import Tagger
 from cluster.errors import StateError
 from cluster.process.device_connection import now
 from cluster.process.party import Party

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor
 from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.amount_changes import AmountChange, WalletShape, amount_changes
 from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_proposals import (
     DISALLOWED,
     MAX_REMOVED_A_DAY,

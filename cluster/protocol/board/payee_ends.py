@@ -6,6 +6,8 @@ from collections import defaultdict
 
 from msgspec.structs import replace
 
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.statements import Kept, parse, statement_id
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
@@ -13,8 +15,6 @@ from cluster.protocol.messages.payees import PayeeReport, PayeeState
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_dossier import Dossier
 from policy.budget.elapsed import Moment
 
 _DATE_SLACK_MS = 60_000

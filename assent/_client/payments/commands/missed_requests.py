@@ -5,10 +5,10 @@ from __future__ import annotations
 from assent._client.datadir.stamps import file_stamp
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.missed import MissedSpends
+from assent._client.payments.commands.returned_stops import apply_stops
 from assent._client.requests.activity import TimedQuestion
 from assent._client.requests.lost_requests import LostRequests, NodeAnswer, find_lost_requests
 from assent._client.session import ClientSession
-from assent._client.stops.returned import apply_stops
 from assent._client.syncing.state import SyncedWallet
 from cluster.process.control_socket import process_at
 from taproot import CHANGE

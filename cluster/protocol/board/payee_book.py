@@ -8,13 +8,13 @@ from functools import partial
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.holds import suspenders
+from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.inputs.proposed_payees import is_descriptor
 from cluster.protocol.inputs.text import name_key
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.payees import PayeeReport
-from cluster.protocol.requests.payee_dossier import Dossier
 from cluster.protocol.requests.payee_proposals import ACTIONS, NO_PROPOSER, Action, check_proposal
 from taproot import Network
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.holds import suspenders
+from cluster.protocol.board.rejections import is_by_approver, payee_hash, releases_of
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.step import Now
@@ -14,7 +15,6 @@ from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.rejections import Rejected
 from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.requests.precedents import payees_of
-from cluster.protocol.requests.rejections import is_by_approver, payee_hash, releases_of
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.requests.rejections import Rejection

@@ -7,6 +7,9 @@ from dataclasses import dataclass
 from itertools import islice
 
 from cluster.errors import UsageError
+from cluster.protocol.board.payee_book import PayeeBook
+from cluster.protocol.board.payee_dossier import Dossier
+from cluster.protocol.board.payee_names import payees_named
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.changed_parts import ChangedPart
@@ -14,9 +17,6 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.payees import MAX_ADDRESSES, PayeeState, ProposedAmounts, ProposedPayee
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.amount_changes import check_parts, is_lowering
-from cluster.protocol.requests.payee_book import PayeeBook
-from cluster.protocol.requests.payee_dossier import Dossier
-from cluster.protocol.requests.payee_names import payees_named
 from cluster.protocol.requests.payee_proposals import MAX_OPEN, Action, check_proposal, lacks_consents
 from curve import tagged_hash
 from taproot import Network
