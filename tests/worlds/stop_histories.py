@@ -7,6 +7,7 @@ read the board's table, so they cover a new kind by themselves.
 
 from contextlib import suppress
 from functools import cache
+from random import Random
 
 from worlds.boards import authors_of, board_messages, sign
 from worlds.members import MemberWorld
@@ -36,6 +37,7 @@ LOSS_EVERY_MS = 20_000
 COORDINATORS = ("coord", "second")
 TREASURERS = {"ann": ("treasurer",), "ben": ("treasurer",), "cara": ("treasurer",)}
 SHAPES = (("company", 2, 3), ("solo", 2, 3), ("company", 2, 3), ("company", 3, 5))
+MATTERS = ("pay", "pay", "loosen", "add_payee", "tighten", "freeze", "any_kind")
 SKEWS_MS = (0,) * 12 + (25_000, -25_000, 9 * DAY_MS, -9 * DAY_MS)
 
 
@@ -74,11 +76,13 @@ class Storm(_Cluster):
     def __init__(self, seed):
         shape = SHAPES[seed % len(SHAPES)]
         self.wallet, self._first_disks = _prepared(shape)
-        self.liar = None
+        self.plan = Random(seed)
+        """Draws what happens, apart from the machines' entropy, so that a seed outlasts a change of their code."""
+        self.liar = self.author = None
         self.skews_ms, self._sound_ms, self._stored_ms, self._lost_ms = {}, {}, {}, {}
         self.statements, self.forbidden, self.approved = {}, [], set()
         super().__init__(shape, seed)
-        self.liar = self.random.choice((None, *COORDINATORS))
+        self.liar = self.plan.choice((None, *COORDINATORS))
         self._lie()
         self.hook = self._lose_some
 
@@ -135,9 +139,10 @@ class Storm(_Cluster):
         super().perform(name, step)
 
     def _is_sound(self, name):
-        is_honest = self.seats[name].machine is not None and name != self.liar
+        if self.seats[name].machine is None or name == self.liar:
+            return False
         has_run = self._sound_ms[name] + SETTLE_MS <= self.now.monotonic_ms
-        return is_honest and has_run and abs(self.skews_ms.get(name, 0)) < 30_000
+        return has_run and abs(self.skews_ms.get(name, 0)) < 30_000
 
     def _is_witnessed(self, key):
         return any(
@@ -184,18 +189,17 @@ class Storm(_Cluster):
 class History(Storm):
     """What people do. Each matter is a generator that pauses before the no, and before the last approvals."""
 
-    def run_all(self):
+    def run_all(self, matters=MATTERS):
         self.settle(1_000)
         self.bindings = []
-        matters = (self.pay, self.pay, self.loosen, self.add_payee, self.tighten, self.freeze, self.any_kind)
-        for _ in range(self.random.choice((1, 1, 2))):
-            self._episode(self.random.choice(matters)())
+        for _ in range(self.plan.choice((1, 1, 2))):
+            self._episode(getattr(self, self.plan.choice(matters))())
         self.check_calm()
         for check in self.bindings:
             check()
 
     def _episode(self, matter):
-        random = self.random
+        random = self.plan
         next(matter)
         self.settle(random.choice((300, 1_500)))
         copies = {name: len(seat.disk) for name, seat in self.seats.items()}
@@ -206,7 +210,7 @@ class History(Storm):
         next(matter)
         self.settle(random.choice((20, 1_000, 3_000, 3_000)))
         for name in self.seats:
-            if random.random() < (0.8 if name in COORDINATORS else 0.3):
+            if random.random() < (0.8 if name in (*COORDINATORS, self.author) else 0.2):
                 self.stop(name)
                 if random.random() < 0.7:
                     self.restore(name, copies[name])
@@ -247,7 +251,7 @@ class History(Storm):
 
     def forbidding(self, author, say_no, is_against):
         """Say no, and note what each stop that the author signs by that forbids."""
-        before = set(self.statements)
+        before, self.author = set(self.statements), author
         say_no()
         new = (kept for key, kept in self.statements.items() if key not in before)
         stops = [kept for kept in new if kept.author == self.key(author) and kept.rule.sort is Sort.STOP]
@@ -256,7 +260,7 @@ class History(Storm):
     def deciders(self, proposer=""):
         """Return who consents and who may cancel: the treasurers, or else the other nodes."""
         names = list(self.people or (name for name in self.node_names if name != proposer))
-        return self.random.sample(names, len(names))
+        return self.plan.sample(names, len(names))
 
     def reply_to(self, key, name, yes, *, is_policy=False):
         if name not in self.people:
@@ -290,7 +294,7 @@ class History(Storm):
         return is_against
 
     def new_request(self, sats):
-        script = address_to_script(address(self.random.getrandbits(60)), Network.REGTEST)
+        script = address_to_script(address(self.plan.getrandbits(60)), Network.REGTEST)
         psbt = payment(self.wallet, amount_sats=sats, coins=4, script=script, label=self.entropy().hex())
         self.started("client")
         return self.request(self.wallet, psbt, life_ms=5 * DAY_MS).subject.request_id
@@ -300,7 +304,7 @@ class History(Storm):
     def pay(self):
         key = self.new_request(300_000)
         yield
-        author = self.random.choice(("client", self.random.choice(self.node_names), self.deciders()[0]))
+        author = self.plan.choice(("client", self.plan.choice(self.node_names), self.deciders()[0]))
 
         def withdraw():
             client = self.started("client")
@@ -321,8 +325,8 @@ class History(Storm):
 
     def loosen(self):
         proposer, fee = (
-            self.random.choice(self.node_names),
-            f"max: {self.random.randrange(3, 9_000)}_000_001sat",
+            self.plan.choice(self.node_names),
+            f"max: {self.plan.randrange(3, 9_000)}_000_001sat",
         )
         head, _, rest = self.text(proposer).partition("fee: {max: ")
         with suppress(NothingToAnswer):
@@ -340,7 +344,7 @@ class History(Storm):
         self.advance(COOLDOWN_MS)
 
     def add_payee(self):
-        proposer, payee = self.random.choice(self.node_names), address(self.random.getrandbits(60))
+        proposer, payee = self.plan.choice(self.node_names), address(self.plan.getrandbits(60))
         key = self.propose_draft(proposer, Draft(Action.ADD, (payee,), f"p{payee[-6:]}")) or self.entropy()
         author, *others = self.deciders(proposer)
         for name in others:
@@ -353,7 +357,7 @@ class History(Storm):
     def tighten(self):
         """Lower the company's limit. Once that has its consents anywhere, it must bind every node in the end."""
         yield
-        proposer, before = self.random.choice(self.node_names), set(self.statements)
+        proposer, before = self.plan.choice(self.node_names), set(self.statements)
         self.started(proposer)
         if self.people and (sats := self.usual(proposer)[0] // 2):
             key = self.propose_draft(
@@ -373,7 +377,7 @@ class History(Storm):
 
     def freeze(self):
         yield
-        author, is_thawed = self.random.choice(self.node_names), []
+        author, is_thawed = self.plan.choice(self.node_names), []
         self.forbidding(
             author,
             lambda: self.owner(author, Freeze(self.wallet.wallet_id)),
@@ -391,11 +395,11 @@ class History(Storm):
     def any_kind(self):
         """Sign well-formed statements of any kinds in the table, about nothing."""
         yield
-        for kind in self.random.sample(sorted(RULES), 6):
+        for kind in self.plan.sample(sorted(RULES), 6):
             authors = authors_of(self, kind)
             if not authors:
                 continue
-            author = self.random.choice(authors)
+            author = self.plan.choice(authors)
             board = self.started(author).board
             known = [
                 key
@@ -405,7 +409,7 @@ class History(Storm):
             if not RULES[kind].follows_subject:
                 sign(self, author, kind, subject=self.key(author) if RULES[kind].quota == 1 else None)
             elif known:
-                sign(self, author, kind, subject=self.random.choice(known))
+                sign(self, author, kind, subject=self.plan.choice(known))
         yield
 
 

@@ -12,8 +12,12 @@ from cluster.signer.peers.catch_up import CatchUp
 COUNT = int(os.environ.get("ASSENT_BOARD_HISTORIES", "8"))
 SEARCHED = 200
 
-FIRST_SEEDS = {StatementKind.WITHDRAWAL: 0, StatementKind.REFUSAL: 0, StatementKind.CANCELLATION: 0}
-"""Where each search begins. Any seed will do, but these find the fault at once."""
+PLANTED = {
+    StatementKind.WITHDRAWAL: ("pay", 0),
+    StatementKind.REFUSAL: ("pay", 0),
+    StatementKind.CANCELLATION: ("loosen", 0),
+}
+"""The matter that each search draws, and where it begins. Any seed will do, but these find the fault at once."""
 
 
 @pytest.mark.parametrize("seed", range(COUNT))
@@ -21,17 +25,17 @@ def test_no_stop_is_lost(seed):
     History(seed).run_all()
 
 
-def first_finding(first_seed):
+def first_finding(matter, first_seed):
     for seed in range(first_seed, first_seed + SEARCHED):
         try:
-            History(seed).run_all()
+            History(seed).run_all([matter])
         except Broken as broken:
-            print("found with the seed", seed)
+            print(f"the seed {seed} finds: {broken}")
             return broken
     return None
 
 
-@pytest.mark.parametrize("kind", FIRST_SEEDS)
+@pytest.mark.parametrize("kind", PLANTED)
 def test_the_search_finds_a_kind_that_nodes_do_not_hand_back(kind, monkeypatch):
     is_current = BoardSync._is_current
 
@@ -40,9 +44,9 @@ def test_the_search_finds_a_kind_that_nodes_do_not_hand_back(kind, monkeypatch):
         return not is_withheld and is_current(self, kept, wall_ms)
 
     monkeypatch.setattr(BoardSync, "_is_current", is_passed_on)
-    assert first_finding(FIRST_SEEDS[kind]).kind is kind
+    assert first_finding(*PLANTED[kind]).kind is kind
 
 
 def test_the_search_finds_a_node_that_does_not_catch_up(monkeypatch):
     monkeypatch.setattr(CatchUp, "may_ripen", lambda *_: True)
-    assert "has caught up without it" in str(first_finding(0))
+    assert "has caught up without it" in str(first_finding("pay", 0))
