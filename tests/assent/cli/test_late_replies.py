@@ -145,13 +145,13 @@ def test_repeating_a_consent_to_a_cancelled_payee_fails(world):
     assert "was cancelled" in why(world)
 
 
-def test_a_policy_change_says_who_knows_its_consents_and_asks_nobody_without_a_say(world):
+def test_a_policy_change_says_who_has_consented_and_asks_nobody_without_a_say(world):
     world.answer(
         "node0", PolicyProposed(COMPANY.replace("    - own\n", f"    - own\n    - {ACME}\n", 1), NO_WALLET)
     )
     world.run(ms=7_000)
     [change] = changes_shown(world.node("node1"), 0)
-    assert "only node0 knows who" in change_shown(change)
+    assert "agreed so far: nobody" in change_shown(change)
     assert "you have consented" in after_consent(change) and "you have consented" not in change_shown(change)
     with pytest.raises(StateError, match="the policy of node0 does not ask for your consent") as raised:
         require_consent_wanted(change)
