@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 from stored.archives import releases
 from stored.differences import differences
+from stored.ended_changes import FIRST_WITH_BOARD, as_ended, assert_owner_is_told
 from stored.stored_cluster import StoredCluster, opened
 from worlds.spends import payment
-from worlds.waiting import PATIENCE_S
+from worlds.waiting import PATIENCE_S, eventually
 
 from assent.demo.local_cluster import CLIENT
 from cluster.admin.news_requests import GetNews
@@ -29,13 +30,32 @@ def test_what_was_stored_opens(archive, tmp_path):
         the_old_proof_is_given_again(cluster)
         the_old_request_is_signed(cluster)
         new_requests_are_signed(cluster)
+        if is_before_the_board(cluster):
+            the_ended_change_is_proposed_again(cluster)
+
+
+def is_before_the_board(cluster: StoredCluster) -> bool:
+    return int(cluster.root.name.removeprefix("release-")) < FIRST_WITH_BOARD
+
+
+def expected_status(cluster: StoredCluster, node: str) -> dict[str, Any]:
+    """Return a node's stored status, with the end of a change that waited before the board."""
+    status = cluster.facts["status"][node]
+    if not is_before_the_board(cluster):
+        return status
+    [change] = status["policy_changes"]
+    asked_to_consent = "consent" in change["can"]
+    return status | {
+        "policy_changes": [] if change["own"] else [as_ended(change)],
+        "pending": status["pending"] - asked_to_consent,
+    }
 
 
 def nodes_know_the_same(cluster: StoredCluster) -> None:
     """Compare wallets, policies, pending changes, freezes, requests, budgets, members and grants."""
     for node in cluster.nodes:
         ends = time.monotonic() + PATIENCE_S
-        while changed := differences(cluster.facts["status"][node], cluster.told(node, "status")):
+        while changed := differences(expected_status(cluster, node), cluster.told(node, "status")):
             assert time.monotonic() < ends, (node, changed)
         budgets = cluster.told(node, "policy", "show", "--budgets")
         assert differences(cluster.facts["budgets"][node], budgets) == []
@@ -91,6 +111,21 @@ def new_requests_are_signed(cluster: StoredCluster) -> None:
     payee = bytes.fromhex(cluster.facts["grant"]["facts"]["script"])
     for name, known in cluster.book.wallets.items():
         cluster.sign(payment(known.wallet, script=payee), name, "new")
+
+
+def the_ended_change_is_proposed_again(cluster: StoredCluster) -> None:
+    """The same file makes a new change, for which the other owner is asked again."""
+    [ended] = cluster.facts["status"]["home"]["policy_changes"]
+    assert_owner_is_told(cluster, ended)
+    looser = str(cluster.root / "home.looser.yaml")
+    again = cluster.run("home", "policy", "set", looser, passphrase=True).facts["change"]
+    assert (again["state"], again["digest"], again["base_digest"]) == (
+        "pending",
+        ended["digest"],
+        ended["base_digest"],
+    )
+    assert again["id"] != ended["id"] and "upgraded" not in cluster.told("home", "policy", "changes")
+    eventually(lambda: again["id"] in {matter["id"] for matter in cluster.pending("phone")})
 
 
 def ask_again(cluster: StoredCluster, asked: ClientRequest) -> dict[str, Any]:

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 from stored.archives import releases
 from stored.differences import differences
+from stored.ended_changes import FIRST_WITH_BOARD, as_ended, assert_owner_is_told
 from stored.sample_programs import as_service, books_receipt, client_keys, public_receipt
 from stored.stored_devices import ONLINE, opened
 from worlds.lnd import until
@@ -125,13 +126,22 @@ def test_the_budgets_are_the_same(stored):
 def test_the_payment_still_waits_for_both_owners(stored):
     devices, facts = stored
     for name in ONLINE:
-        assert differences(facts["pending"][name], devices.told(name, "pending")) == []
+        waiting = facts["pending"][name]
+        if facts["release"] < FIRST_WITH_BOARD:  # the policy change has ended
+            others = [matter for matter in waiting.get("others", ()) if matter["kind"] != "policy-change"]
+            waiting = waiting | {"others": others}
+        assert differences(waiting, devices.told(name, "pending")) == []
 
 
-def test_the_policy_change_still_waits(stored):
+def test_the_policy_change_still_waits_or_has_ended_as_upgraded(stored):
     devices, facts = stored
     stored_text = json.dumps(facts["allowed"]["change"])
     change = json.loads(stored_text.replace("1 place more", "1 more destination"))  # reworded in release 6
+    if facts["release"] < FIRST_WITH_BOARD:
+        assert_owner_is_told(devices, change)
+        [heard] = devices.told("phone", "status")["policy_changes"]
+        assert differences(as_ended(change) | {"own": False}, heard) == []
+        return
     [today] = devices.told("home", "status")["policy_changes"]
     assert differences(change, today) == []
     assert today["wait_ms"] == pytest.approx(change["wait_ms"], abs=HOUR_MS)
@@ -144,7 +154,8 @@ def test_every_device_is_offered_todays_policy(stored):
         said = devices.told(name, "policy", "upgrade", "--dry-run", *words)
         assert (said["recognised"], said["dropped"]) == (earlier, [])
         assert "max_rate: 2_000sat/vB" in said["text"]
-        assert name != "home" or facts["allowed"]["payee"] in said["text"], "its pending change is included"
+        has_pending_change = name == "home" and facts["release"] >= FIRST_WITH_BOARD
+        assert (facts["allowed"]["payee"] in said["text"]) == has_pending_change
 
 
 def test_every_device_knows_the_first_address(stored):
@@ -231,14 +242,36 @@ def test_the_waiting_payment_is_finished_on_the_stored_chain(stored):
         assert devices.told("home", "receive")["index"] == facts["received"]["index"] + step
 
 
+def let_pass(devices, gap_ms):
+    devices.restart_all_online(gap_ms)
+    until("home's clock is confirmed", lambda: not devices.ask("home", STATUS)["clock_in_doubt"])
+
+
+def test_an_ended_change_loosens_nothing_and_is_proposed_again(stored):
+    devices, facts = stored
+    if facts["release"] >= FIRST_WITH_BOARD:
+        pytest.skip("this release's change still waits")
+    ended, payee = facts["allowed"]["change"], facts["allowed"]["payee"]
+    for gap_ms in (HOUR_MS, ended["wait_ms"] + HOUR_MS):
+        let_pass(devices, gap_ms)
+    assert_owner_is_told(devices, ended)
+    [policy] = devices.told("home", "status")["policies"]
+    assert policy["digest"] == ended["base_digest"] and payee not in policy["text"]
+    words = ("policy", "allow", payee, "--here", "--yes", "--timeout", "1s")
+    again = devices.run("home", *words, passphrase=True).facts["change"]
+    assert again["state"] == "pending" and again["id"] != ended["id"]
+    assert again["wait_ms"] == pytest.approx(ended["wait_ms"], abs=HOUR_MS), "its cooldown starts again"
+    assert "upgraded" not in devices.told("home", "policy", "changes")
+
+
 def test_the_policy_change_takes_force_after_its_cooldown(stored):
+    """Before the board, it is the change that the previous test has proposed again."""
     devices, facts = stored
     change = facts["allowed"]["change"]
-    # The cooldown began by a clock that only the owner had confirmed, so the first gap does not count.
+    # A stored cooldown began by a clock that only the owner had confirmed, so the first gap does not count.
     for gap_ms in (HOUR_MS, change["wait_ms"] + HOUR_MS):
         assert devices.told("home", "status")["policy_changes"]
-        devices.restart_all_online(gap_ms)
-        until("home's clock is confirmed", lambda: not devices.ask("home", STATUS)["clock_in_doubt"])
+        let_pass(devices, gap_ms)
     until("the change ends", lambda: not devices.ask("home", STATUS)["policy_changes"])
     [policy] = devices.told("home", "status")["policies"]
     assert (policy["digest"], policy["version"]) == (change["digest"], change["version"])
