@@ -235,6 +235,7 @@ class _Link:
         self._closings[closing] = time.monotonic() + _WITHDRAWING_S
         if closing.trouble:
             self._progress(WithdrawalUnsent(closing.trouble))
+        self.poll()
 
     def news(self, wallet_id: bytes, only: bytes) -> dict[bytes, RequestNews]:
         views = self._client.signing

@@ -5,6 +5,7 @@ The process's clock is the cluster's, so a wait costs no time.
 
 import json
 import math
+import os
 import shutil
 import threading
 import time
@@ -30,6 +31,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.order import Order
 from assent._client.payments.programs.accepting import Submission, accept
 from assent._client.session import ClientSession
+from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import KnownWallet, open_wallet
 from assent.cli.commands import run
 from assent.events import ignore
@@ -158,6 +160,9 @@ class Purse:
         patch.setattr(Party, "keys", lambda party, seed: self.keys)
         patch.setattr("assent.cli.call.Call.unlock", lambda call, datadir: None)
         patch.setattr("assent._client.syncing.state.connect_backends", lambda *what: self.node)
+        # The nodes have signed the keys of earlier copies, and would take this one for a restored client.
+        tagger = Tagger(os.urandom(32))
+        patch.setattr(Tagger, "of", lambda keys: tagger)
         self._patch_links(patch)
         self._patch_clock(patch)
 

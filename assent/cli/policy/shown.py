@@ -92,7 +92,7 @@ def _progress_rows(change: ChangeShown) -> Iterator[str]:
     if change.needs:
         has_consented = change.state == ChangeState.CONSENTED
         yield f"in all, it needs the consent of {' and '.join(change.needs)}{'; you have consented' * has_consented}"
-        yield f"agreed so far: {one_line(', '.join(change.consents or ['nobody']))}"
+        yield f"agreed so far: {one_line(', '.join(change.consents or ()))}"
     if change.earliest_ms is not None and is_ahead(change.earliest_ms):
         yield f"it takes effect on {local_date(change.earliest_ms)} at the earliest"
     elif change.earliest_ms is not None:

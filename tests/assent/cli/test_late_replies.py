@@ -151,7 +151,7 @@ def test_a_policy_change_says_who_has_consented_and_asks_nobody_without_a_say(wo
     )
     world.run(ms=7_000)
     [change] = changes_shown(world.node("node1"), 0)
-    assert "agreed so far: nobody" in change_shown(change)
+    assert "agreed so far: node0" in change_shown(change)
     assert "you have consented" in after_consent(change) and "you have consented" not in change_shown(change)
     with pytest.raises(StateError, match="the policy of node0 does not ask for your consent") as raised:
         require_consent_wanted(change)
