@@ -160,8 +160,8 @@ class Purse:
         patch.setattr(Party, "keys", lambda party, seed: self.keys)
         patch.setattr("assent.cli.call.Call.unlock", lambda call, datadir: None)
         patch.setattr("assent._client.syncing.state.connect_backends", lambda *what: self.node)
-        # The nodes have signed the keys of earlier copies, and would take this one for a restored client.
-        tagger = Tagger(os.urandom(32))
+        # The nodes have signed the keys of earlier tests, and would take this copy for a restored client.
+        tagger = Tagger(os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" ")[0].encode())
         patch.setattr(Tagger, "of", lambda keys: tagger)
         self._patch_links(patch)
         self._patch_clock(patch)
