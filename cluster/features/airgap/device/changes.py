@@ -93,14 +93,7 @@ def _advance_payees(run: OfflineRun, owner: Owner) -> None:
         return
     pending = payees.pending()
     for dossier in pending:
-        reports = run.brought.reserved.items()
-        known = {
-            peer: it.known_ms
-            for peer, report in reports
-            for it in report.changes
-            if it.change_id == dossier.id
-        }
-        if (age := witnessed_age(known, run.node.keygen.wallets.values())) is not None:
+        if (age := _reported_age(run, payees.waits_since(dossier))) is not None:
             payees.ages[dossier.id] = age
     if pending:
         run.do(payees.tick)
@@ -134,6 +127,8 @@ def tell_if_ended(run: OfflineRun, change_id: bytes, owner: Owner) -> bool:
 
         dossier = payees.dossiers[change_id]
         state = payees.state_of(dossier).replace("-", " ")
+        if dossier.is_open_at(run.node.me) and payees.waits_since(dossier) != change_id:
+            owner.tell("its cooldown begins with the import of this answer; approve it here again after that")
         owner.tell(
             f"{title(dossier.kind, change_id.hex())} is {state} on this device; import the answer to tell the others"
         )

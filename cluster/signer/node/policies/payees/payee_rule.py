@@ -325,7 +325,7 @@ class PayeeRule(Part):
         """
         place = self._node.place(dossier)
         profile = None if place is None else self._judge.profiles.profile_for(place)
-        if profile is None or dossier.kind is not Action.ADD or self._node.changes.is_offline:
+        if profile is None or dossier.kind is not Action.ADD:
             return False
         rule, agreed = rule_of(profile), self._agreed(dossier)
         lacking = (it for it in demands_of(rule, self._roster, agreed - {self._me}) if it.lacking)

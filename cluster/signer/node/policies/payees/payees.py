@@ -28,6 +28,7 @@ from cluster.protocol.board.payee_words import (
     stopped_before,
     title,
 )
+from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
@@ -84,11 +85,27 @@ class PayeeHandler(PayeeRule):
     # Queries.
 
     def ages_for(self, peer: bytes, turn: Turn) -> Iterator[tuple[bytes, int]]:
-        """Yield the id and age of each proposal that an air-gapped signer has not ended, the most advanced first."""
+        """Yield the id and age of each proposal that an air-gapped signer has not ended, the most advanced first.
+
+        Its owner's consent to a payee has an age too.
+        """
+        now_ms = self._judge.budget_time(turn.now)
         unexpired = (it for it in self.dossiers.values() if it.expires_at_ms > turn.now.wall_ms)
         for dossier in sorted(unexpired, key=lambda it: self.state_of(it) != PayeeState.IN_FORCE):
             if dossier.is_open_at(peer) and (age_ms := self.age_ms(dossier.id, turn)) is not None:
                 yield dossier.id, age_ms
+                if dossier.kind is Action.ADD and (consent := self._consent(dossier, peer)):
+                    yield consent.id, self._judge.corrections.elapsed_ms(consent.since, now_ms)
+
+    def waits_since(self, dossier: Dossier) -> bytes:
+        """Return the id of the statement with which a proposal's cooldown begins at this air-gapped signer."""
+        consent = self._consent(dossier, self._me) if self._waits_from_consent(dossier) else None
+        return dossier.id if consent is None else consent.id
+
+    def _consent(self, dossier: Dossier, node: bytes) -> Kept | None:
+        """Return a node's consent. If a restore has made it sign two, every machine picks the same."""
+        consents = (it for it in self._node.board.on(StatementKind.CONSENT, dossier.id) if it.author == node)
+        return min(consents, key=lambda it: it.id, default=None)
 
     def removed_among(self, subject: Subject) -> PayeeRemoved | None:
         """Describe the first payee of a request that was removed, and that this node has not listed again."""

@@ -9,7 +9,7 @@ from profiles.shipped import texts
 from worlds.air_gapped import SafeWorld
 from worlds.members import MemberWorld
 from worlds.seated_phone import SeatedPhone
-from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, PEOPLE, Proposing
+from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, PEOPLE, Proposing, with_rule
 
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.table import read
@@ -48,6 +48,30 @@ def test_an_air_gapped_signer_asks_its_owner_once_the_online_nodes_have_timed_th
     assert lists_it(world) == bool(yes)
     state = {True: "in-force", False: "cancelled", None: "pending"}[yes]
     assert [node.state for node in world.seen_by("ann", payee_id).nodes] == ["in-force", "in-force", state]
+
+
+@pytest.mark.parametrize("rule", ["cooldown: 48h", "cooldown: 48h, nodes: [role0, role2]"])
+def test_where_its_owner_must_consent_she_approves_before_the_wait_and_again_after_it(rule) -> None:
+    world = SafeCompany(policy=COMPANY, safe=with_rule(rule), people=PEOPLE).with_wallet()
+    world.reply(world.propose_payee("node0"), "ann", "ben")
+    world.later(COOLDOWN_MS)
+    bundle = world.export()
+    world.visit(bundle)
+    assert "its cooldown begins with the import" in " ".join(world.keepers["node2"].screen)
+    world.visit(bundle)
+    world.later(COOLDOWN_MS)
+    world.round_trip()  # the peers learn of her consent only now
+    world.run(ms=1_000)
+    world.later(COOLDOWN_MS - DAY_MS)
+    world.round_trip()
+    assert not lists_it(world)
+    world.later(DAY_MS)
+    world.keepers["node2"].yes = None
+    world.round_trip()
+    assert not lists_it(world)
+    world.keepers["node2"].yes = True
+    world.round_trip()
+    assert lists_it(world)
 
 
 def test_a_phone_asks_its_owner_after_the_cooldown_even_if_they_consented_before(monkeypatch) -> None:
