@@ -57,7 +57,10 @@ class PolicyConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class PolicyEnded(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's notice that its pending policy change has ended. `code` says how, and `by` who ended it."""
+    """A node's notice that its pending policy change has ended. `code` says how, and `by` who ended it.
+
+    About another party's proposal, it only vouches that the cancellation of `by` counted.
+    """
 
     change_id: Bytes32
     code: Code

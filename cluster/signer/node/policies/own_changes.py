@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from cluster.protocol.board.announced_changes import Announced, announcement, announcements
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept
+from cluster.protocol.board.vetoes import vouched_cancellers
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
@@ -372,6 +373,8 @@ class Changes:
             if end.code != ChangeState.IN_FORCE and end.code in tuple(ChangeState):
                 return ChangeState(end.code), end.by
         for who in announced.said(self._rule(pending.terms.wallet_id), yes=False):
+            return ChangeState.CANCELLED, who
+        for who in vouched_cancellers(self._board, pending.terms.id, pending.terms.wallet_id):
             return ChangeState.CANCELLED, who
         # The wall clock decides, since the others drop the cancellations by theirs.
         return (ChangeState.EXPIRED, self._me) if now.wall_ms >= announced.waits_until_ms else None

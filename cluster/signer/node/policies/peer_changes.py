@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from cluster.protocol.board.announced_changes import Announced, announcement, announcements
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept
+from cluster.protocol.board.vetoes import vouch
 from cluster.protocol.machine.step import ApprovalPrompt, Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
@@ -121,7 +122,7 @@ class PeerChanges:
         self._has_unread = True
 
     def tick(self, turn: Turn) -> None:
-        """Store the ends of the peers' changes, and show their new changes to the owner."""
+        """Store the ends of the peers' changes, show their new changes to the owner, and vouch for cancellations."""
         for heard in [change for change in self.heard.values() if not change.ended]:
             heard.is_expired = turn.now.wall_ms >= heard.waits_until_ms
             if (end := heard.end) is not None:
@@ -133,6 +134,10 @@ class PeerChanges:
             for node in self._roster.nodes:
                 if node.identity != self._me:
                     self._read_changes_of(node.identity, turn)
+        for heard in self.heard.values():
+            if not heard.over and self._board.on(StatementKind.CANCELLATION, heard.terms.id):
+                for who in sorted(set(self.cancellers(heard)) - {heard.terms.node}):
+                    vouch(self._board, heard.terms.id, who, heard.until_ms, turn)
 
     def _read_changes_of(self, node: bytes, turn: Turn) -> None:
         for announced in announcements(self._board, node, turn.now.wall_ms):

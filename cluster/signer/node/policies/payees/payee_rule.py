@@ -24,6 +24,7 @@ from cluster.protocol.board.payee_words import (
     OWN_CHANGE,
     STARTS_WAIT,
 )
+from cluster.protocol.board.vetoes import vouched_cancellers
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.payees import (
@@ -137,11 +138,8 @@ class PayeeRule(Part):
         for who in sorted(heeded):
             if who in {self._me, dossier.proposer} or may_send(rule, self._roster, who, yes=False):
                 return PayeeReport(PayeeState.CANCELLED, by=who)
-        # The cancellation of a member who has left counts if two other nodes have obeyed it.
-        obeying = self._judge.suspensions.heeded(dossier.nodes_in(PayeeState.CANCELLED), dossier.wallet_id)
-        for who in sorted(filter(self._roster.has_left, dossier.said(yes=False))):
-            if sum(dossier.reports[node].by == who for node in obeying - {self._me}) >= 2:
-                return PayeeReport(PayeeState.CANCELLED, by=who)
+        for who in vouched_cancellers(self._node.board, dossier.id, dossier.wallet_id):
+            return PayeeReport(PayeeState.CANCELLED, by=who)
         return None
 
     def _owner_loosens(self, dossier: Dossier, rule: ChangeRule) -> bool:

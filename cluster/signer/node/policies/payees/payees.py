@@ -29,6 +29,7 @@ from cluster.protocol.board.payee_words import (
     title,
 )
 from cluster.protocol.board.statements import Kept
+from cluster.protocol.board.vetoes import vouch
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
@@ -386,6 +387,9 @@ class PayeeHandler(PayeeRule):
 
     def _end(self, dossier: Dossier, report: PayeeReport, turn: Turn) -> None:
         self.decisions.end(dossier, report, turn, is_final=self._is_final(dossier, report))
+        # What only its proposer wanted ends when she leaves.
+        if report.state == PayeeState.CANCELLED and report.by and dossier.consenters != {report.by}:
+            vouch(self._node.board, dossier.id, report.by, dossier.until_ms, turn)
         self._open.pop(dossier.id, None)
         self.decisions.publish(dossier, turn)
 
