@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Annotated
 
@@ -114,7 +114,7 @@ def answer_request(node: Node, judge: Judge, json: Json, now: Now) -> Struct:
     if isinstance(request, EditLimits):
         return _edited(judge, wallet, profile, request)
     if isinstance(request, GetAmounts):
-        return _amounts(judge, wallet, request.amounts)
+        return _amounts(judge, wallet, request.amounts, node.keygen.wallets.values())
     book = judge.book_of(wallet.wallet_id)
     return limits_shown(profile, Counting(node.roster, judge.wallet_facts(wallet), judge.reading(now), book))
 
@@ -122,7 +122,9 @@ def answer_request(node: Node, judge: Judge, json: Json, now: Now) -> Struct:
 # Editing.
 
 
-def _amounts(judge: PolicyJudge, wallet: Wallet, typed: Mapping[str, str]) -> AmountsShown:
+def _amounts(
+    judge: PolicyJudge, wallet: Wallet, typed: Mapping[str, str], wallets: Iterable[Wallet]
+) -> AmountsShown:
     record = judge.profiles.in_force(wallet.wallet_id)
     assert record is not None  # the caller has its profile
     shape = WalletShape(wallet.charter.t, wallet.charter.n)
@@ -130,9 +132,11 @@ def _amounts(judge: PolicyJudge, wallet: Wallet, typed: Mapping[str, str]) -> Am
     if not typed:
         return AmountsShown(amounts)
     parts = typed_parts(record.text, record.base, typed, shape)
-    return AmountsShown(
-        amounts, parts, tuple(amount_changes(parts, shape)), tuple(amount_warnings(parts, shape))
-    )
+    warnings = list(amount_warnings(parts, shape))
+    separate = sorted(it.charter.name for it in wallets if it.wallet_id in judge.profiles.kept)
+    if separate and wallet.wallet_id not in judge.profiles.kept:
+        warnings.append(f"this does not change the wallets with a separate policy: {', '.join(separate)}")
+    return AmountsShown(amounts, parts, tuple(amount_changes(parts, shape)), tuple(warnings))
 
 
 def _edited(judge: PolicyJudge, wallet: Wallet, profile: Profile, request: EditLimits) -> EditedPolicy:

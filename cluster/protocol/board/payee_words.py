@@ -125,6 +125,12 @@ def amount_line(change: AmountChange) -> str:
     return f"{change.label}: {'raised' if change.is_raised else 'lowered'} from {change.old} to {change.new}"
 
 
+def missed_line(wallets: Iterable[str]) -> str:
+    """Say which wallets a lowering of the default policy does not reach."""
+    names = _listed(list(wallets))
+    return f"NOT LOWERED in the separate policy of wallet {names}; run `assent policy amounts --wallet` for that too"
+
+
 def addresses_shown(dossier: Dossier) -> list[str]:
     """Return every address in full. A descriptor has its range."""
     span = f" (addresses 0 to {DESCRIPTOR_ADDRESSES - 1})"
@@ -274,7 +280,8 @@ def node_lines(dossier: Dossier, roster: Roster, wall_ms: int, date: Callable[[i
 def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: Callable[[int], str]) -> str:
     report = dossier.reports.get(node)
     if report is not None and report.state != PayeeState.PENDING:
-        return _end(dossier.kind, report, roster)
+        end = _end(dossier.kind, report, roster)
+        return f"{end}; {missed_line(report.missed)}" if report.missed else end
     if dossier.kind is Action.REMOVE:
         return _removal_waiting(dossier, node, roster, date)
     if dossier.has_expired(wall_ms):

@@ -89,6 +89,7 @@ class PayeeReport(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     `why` is a code for an end or a wait, and `by` is who cancelled. `due_ms` is the end of the cooldown, or 0 if that
     is unknown. `cancel` has further roles that may cancel, and `tiers` those that will pay the payee. `consents` has
     the first 8 bytes of each key whose consent is stored. `unnamed` has the stops that the proposal failed to name.
+    `missed` has the wallets whose own policies keep a higher amount than a lowering of the default policy.
     """
 
     state: Code
@@ -101,3 +102,4 @@ class PayeeReport(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     tiers: Words = ()
     consents: Consents = ()
     unnamed: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_UNNAMED)] = ()
+    missed: Words = ()

@@ -5,6 +5,7 @@ from worlds.audited_worlds import audit_of, blamed
 from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, SupplierWorld
 from worlds.twins import unlike
 
+from cluster.admin.limit_verbs import _amounts
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.payees import ProposedAmounts
 
@@ -176,3 +177,26 @@ def test_a_waiting_policy_does_not_undo_a_lowering_at_a_node_that_was_lower_alre
     world.reply(lowering, "ben")
     world.wait(COOLDOWN_MS)
     assert (world.usual(), own.ended[change_id].code) == ([LOW, 500, LOW], "overtaken")
+
+
+def test_a_lowering_of_the_default_policy_names_the_wallets_that_it_misses():
+    world = SupplierWorld()
+    wallet = world.wallet
+    world.propose_policy("node1", COMPANY, wallet.wallet_id)
+    lowering = world.propose_amounts({"usual": "1000sat"})
+    world.reply(lowering, "ann", "ben")
+    for _ in range(2):
+        [missed] = [line for line in world.seen_by("ann", lowering).standing if "NOT LOWERED" in line]
+        assert missed.startswith("at node1: in force; ")
+        assert f"wallet {wallet.charter.name};" in missed
+        world.restart("node1")
+        world.settle(6_000)
+
+
+def test_the_command_warns_of_the_wallets_with_a_separate_policy():
+    world = SupplierWorld()
+    node, shared = world.node("node0"), world.wallet
+    separate = world.make_wallet(1, name="savings")
+    world.propose_policy("node0", COMPANY, separate.wallet_id)
+    shown = [_amounts(node.judge, it, {"usual": "1000sat"}, (shared, separate)) for it in (shared, separate)]
+    assert ["separate policy: savings" in " ".join(it.warnings) for it in shown] == [True, False]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 
 from cluster.protocol.board.fitted_amounts import lowered, parts_to_change, with_changed
@@ -59,6 +60,15 @@ class AmountEdits:
         """Return True if a policy has a higher amount than a lowering, other than those in `lifted`."""
         own = self._node.editor.own_parts(texts.text, texts.base, lowering.parts)
         return any(row.new for part in lowered(lowering, own, lifted)[0] for row in part.rows)
+
+    def missed(self, lowering: Dossier) -> tuple[str, ...]:
+        """Return the names of the wallets whose own policies have a higher amount than a lowering of the default."""
+        names, kept = list[str](), self._node.judge.profiles.kept
+        for wallet_id, wallet in self._node.wallets.items():
+            with suppress(ValueError):  # a policy that no longer loads pays nothing
+                if wallet_id in kept and self.is_above(lowering, texts_of(kept[wallet_id])):
+                    names.append(wallet.charter.name)
+        return tuple(sorted(names))
 
 
 def _fitted(dossier: Dossier, old: Texts, editor: PolicyEditor, lifted: frozenset[str]) -> AmountEdit:

@@ -33,7 +33,7 @@ from cluster.protocol.board.vetoes import vouch
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payees import PayeeName, PayeeReport, PayeeState
+from cluster.protocol.messages.payees import MAX_WORDS, PayeeName, PayeeReport, PayeeState
 from cluster.protocol.records.journal import PolicyRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.payees import LIFE_MS, PayeeTimed
@@ -313,7 +313,7 @@ class PayeeHandler(PayeeRule):
             if end is None or not (end.is_final or self._stays_void(dossier, end.why)):
                 self._open[dossier.id] = None
             else:
-                self.decisions.publish(dossier, turn)
+                self._publish(dossier, turn)
         return {dossier.id for dossier in touched}
 
     def _stays_void(self, stop: Dossier, why: str) -> bool:
@@ -374,12 +374,20 @@ class PayeeHandler(PayeeRule):
             self._apply(dossier, turn)
         elif report.state == PayeeState.PENDING:
             dossier.reports[self._me] = report
-            self.decisions.publish(dossier, turn)
+            self._publish(dossier, turn)
         else:
             self._end(dossier, report, turn)
             self._end_raises(dossier, turn)
             if report.why == "tightened":
                 self._tell(dossier, "; your tighter policy has ended that at this node", turn)
+
+    def _publish(self, dossier: Dossier, turn: Turn) -> None:
+        """Sign this node's report. That of a lowering of the default policy names the wallets that it misses."""
+        end = self.decisions.ends.get(dossier.id)
+        if dossier.is_lowering and dossier.wallet_id == NO_WALLET and end and end.is_final:
+            missed = () if end.state == PayeeState.REMOVED else self._amounts.missed(dossier)
+            dossier.reports[self._me] = replace(dossier.reports[self._me], missed=missed[:MAX_WORDS])
+        self.decisions.publish(dossier, turn)
 
     def _was_reported(self, dossier: Dossier) -> bool:
         reports = self._node.board.on(StatementKind.REPORT, dossier.id)
@@ -391,7 +399,7 @@ class PayeeHandler(PayeeRule):
         if report.state == PayeeState.CANCELLED and report.by and dossier.consenters != {report.by}:
             vouch(self._node.board, dossier.id, report.by, dossier.until_ms, turn)
         self._open.pop(dossier.id, None)
-        self.decisions.publish(dossier, turn)
+        self._publish(dossier, turn)
 
     def _is_final(self, dossier: Dossier, report: PayeeReport) -> bool:
         """Return False for the end of a stop whose consents, witnesses or wallet may yet come."""
@@ -423,7 +431,7 @@ class PayeeHandler(PayeeRule):
         if dossier.kind is Action.ADD:
             self._name(dossier.wallet_id, PayeeName(dossier.addresses, dossier.name, True), turn)
         self._open.pop(dossier.id, None)
-        self.decisions.publish(dossier, turn)
+        self._publish(dossier, turn)
 
     def _end_raises(self, dossier: Dossier, turn: Turn) -> None:
         """End the waiting changes that would undo a lowering, also where this node's amount was low already."""
