@@ -10,7 +10,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from cluster.protocol.board.statements import Kept, check_signed, may_write, parse, statement_id
-from cluster.protocol.board.table import REPORTED, RULES, Sort
+from cluster.protocol.board.table import CLIENTS, REPORTED, RULES, Sort
 from cluster.protocol.machine.pacing import RateLimit
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
@@ -127,6 +127,8 @@ class Board:
 
     def may_read(self, member: bytes, role: str, statement: Statement) -> bool:
         """Return True if a member of this role keeps the statement."""
+        if self._is_void(statement):
+            return False
         if role == "coordinator" or statement.author == member:
             return True
         rule = RULES[statement.kind]
@@ -134,6 +136,13 @@ class Board:
             return True
         wallet_id = statement.wallet_id
         return role in rule.readers and (wallet_id == NO_ID or self.roster().counts_in(member, wallet_id))
+
+    def _is_void(self, statement: Statement) -> bool:
+        """Return True for a removed client's statement, or a fact about one. Nodes refuse all its requests."""
+        if RULES[statement.kind].follows_subject and (subject := self.get(statement.subject)):
+            statement = subject.statement
+        is_clients = RULES[statement.kind].authors == CLIENTS
+        return is_clients and statement.author != self.me and self.roster().has_left(statement.author)
 
     def shared_with(self, member: bytes, wall_ms: int) -> list[Kept]:
         """Return the unexpired statements that both a member and a coordinator keep."""
@@ -291,7 +300,8 @@ class Board:
         """Forget the statements that have ended, and the facts about them. Call this before a snapshot."""
         for kept in [kept for kept in self._by_id.values() if not kept.rule.follows_subject]:
             # Before its date a peer would hand it back, and it would run again.
-            if kept.statement.until_ms <= now.wall_ms and not self.is_running(kept, now):
+            has_ended = kept.statement.until_ms <= now.wall_ms and not self.is_running(kept, now)
+            if has_ended or self._is_void(kept.statement):
                 for gone in (*self._facts_on(kept), kept):
                     self._remove(gone)
 

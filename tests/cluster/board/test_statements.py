@@ -167,3 +167,25 @@ def test_stops_go_first_the_last_stored_first_and_authors_take_turns(world):
     (other,) = sign(world, "ann", StatementKind.CANCELLATION)
     backlog = Backlog([*stops, permit, other])
     assert list(iter(backlog.pop, None)) == [stops[2], other, stops[1], stops[0], permit]
+
+
+def test_what_a_removed_client_has_signed_is_neither_passed_on_nor_kept(world):
+    world.make_wallet()
+    world.stop("node2")
+    [stop] = sign(world, "client", StatementKind.REVOCATION)
+    [other] = sign(world, "ann", StatementKind.LOWERING_CONSENT)
+    world.settle()
+    heir = world.newcomer("heir", "client", name="client", replaces="client")
+    world.vote(world.propose_members("node0", world.edits(heir, removed=["ann"])), "node1")
+    world.wait(20 * DAY_MS)
+    world.carry("node0", "node2")
+    world.settle(30_000)
+    assert world.epochs() == {2}
+    assert ("node2" in holders(world, stop), "node2" in holders(world, other)) == (False, True)
+    for name in ("coord", "node0"):
+        board = world.seats[name].machine.board
+        shared = board.shared_with(world.key("node0"), world.now.wall_ms)
+        assert not [kept for kept in shared if stop.id in {kept.id, kept.subject}]
+        board.prune(world.now)
+        act(world, name, lambda turn, board=board: board.take([stop.signed], turn))
+        assert (board.get(stop.id), board.receipts(stop.id)) == (None, set())
