@@ -114,11 +114,13 @@ class PayeeBook:
         wanted = name_key(name)
         return (it for it in self.of_kind(Action.ADD) if name and name_key(it.name) == wanted)
 
-    def removals_of(self, scripts: Collection[bytes]) -> list[Dossier]:
-        """Return the removals of any of these scripts, the latest last."""
+    def removals_of(self, scripts: Collection[bytes], addresses: Collection[str] = ()) -> list[Dossier]:
+        """Return the removals of any of these scripts, the latest last. No flood hides one that has the `addresses`."""
         self.refresh()
         removals = {removal for script in scripts for removal in self._removals.get(script, ())}
         removals.update(it for it in self._descriptor_removals() if not it.scripts.isdisjoint(scripts))
+        if any(map(is_descriptor, addresses)):
+            removals.update(it for it in self._removals.get(None, ()) if it.addresses[0] in addresses)
         kept = (removal for removal in removals if removal.id in self._dossiers)
         return sorted(kept, key=lambda removal: (removal.made_at_ms, removal.id))
 
@@ -137,9 +139,8 @@ class PayeeBook:
         if permit.is_stop:
             return []
         if permit.kind is Action.ADD:
-            return [
-                removal for removal in self.removals_of(permit.scripts) if removal.concerns(permit.wallet_id)
-            ]
+            removals = self.removals_of(permit.scripts, permit.addresses)
+            return [removal for removal in removals if removal.concerns(permit.wallet_id)]
         lowerings = (
             it for it in self.of_kind(Action.AMOUNTS) if it.is_lowering and it.concerns(permit.wallet_id)
         )

@@ -77,3 +77,15 @@ def test_a_payment_expands_only_each_partys_latest_removed_descriptors(world, mo
     scripts = {min(scripts_of(it, Network.REGTEST)) for it in descriptors}
     removals = world.node("node0").policies.payees.book.removals_of(scripts)
     assert {it.addresses[0] for it in removals} == {descriptors[0], *descriptors[-2:]}
+
+
+def test_no_flood_of_descriptors_lets_a_withheld_addition_beat_its_removal(monkeypatch):
+    monkeypatch.setattr(payee_book, "_MAX_EXPANDED", 2)
+    world = SupplierWorld()
+    xpub = re.search(r"tpub\w+", world.wallet.public.descriptor())[0]
+    descriptors = [with_checksum(f"tr({xpub}/{branch}/*)") for branch in range(5, 8)]
+    payee, addition = world.made_up("ben", "cara", addresses=descriptors[:1])
+    for descriptor in descriptors:
+        world.push(world.made_up_removal("ann", addresses=(descriptor,))[1])
+    world.push(addition)
+    assert world.ends(payee) == {("cancelled", "disallowed")}
