@@ -9,6 +9,7 @@ import pytest
 from worlds.members import MemberWorld
 from worlds.pairings import READY
 from worlds.seated_phone import SeatedPhone
+from worlds.spends import payment
 from worlds.suppliers import ACME, HOUR_MS, Proposing
 
 from assent_migrations.ready_policies import as_in_15
@@ -17,7 +18,9 @@ from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
 from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.payees import with_payee
 from cluster.protocol.board.payee_names import added_names
+from cluster.signer.node.owner_commands import Answer
 from policy.comparing.diff import Direction, compare
+from taproot import Network, address_to_script
 
 FIRST, SECOND, SPARE = "node0", "node1", "node2"
 TREASURERS = dict.fromkeys(("ann", "ben", "cara"), ("treasurer",))
@@ -170,3 +173,18 @@ def test_a_payee_that_a_tightening_ended_on_one_device_can_be_proposed_again():
     assert world.propose_payee(FIRST) != first
     world.wait(WAITS_MS["solo"] + MINUTES_MS)
     assert world.listing() == {FIRST, SECOND}
+
+
+def test_a_thief_who_removes_a_payee_only_makes_its_payments_ask():
+    world = SetUp("solo")
+    world.reply(world.propose_payee(FIRST), SECOND)
+    world.wait(WAITS_MS["solo"] + MINUTES_MS)
+    assert world.listing() == {FIRST, SECOND}
+    world.disallow(SPARE)
+    assert world.listing() == set()
+    script = address_to_script(ACME, Network.REGTEST)
+    view = world.request(world.wallet, payment(world.wallet, script=script, amount_sats=300_000, coins=4))
+    assert not world.run(lambda: view.final is not None, ms=3_000)
+    for name in (FIRST, SECOND):
+        world.answer(name, Answer(view.subject.request_id, True))
+    assert world.run(lambda: view.final is not None, ms=8_000)
