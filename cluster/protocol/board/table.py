@@ -77,7 +77,7 @@ RULES: dict[StatementKind, Rule] = {
     StatementKind.REFUSAL_RELEASE: Rule(Sort.PERMIT, Refused, NODES, NODES, 48 * 1024, 90 * DAY_MS),
     # Changes of a policy.
     StatementKind.POLICY_PROPOSAL: Rule(
-        Sort.PERMIT, PolicyChange, NODES, NODES | PEOPLE, 514 * 1024, CHANGE_LIFE_MS, 256, 16 * MIB
+        Sort.PERMIT, PolicyChange, NODES, NODES | PEOPLE, 514 * 1024, CHANGE_LIFE_MS, 256, 64 * MIB
     ),
     StatementKind.POLICY_END: Rule(Sort.STOP, PolicyEnded, NODES, NODES | PEOPLE, 1024, CHANGE_LIFE_MS),
     # Replies to proposals.

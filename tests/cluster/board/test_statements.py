@@ -14,6 +14,7 @@ from cluster.protocol.board.table import DAY_MS, RECEIPTED, RULES
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.board import SignedStatement, StatementKind
 from cluster.protocol.messages.codec import BadMessage
+from cluster.protocol.messages.policies import MAX_WAIT_MS, OUTLASTS_MS
 from cluster.signer.node.owner_commands import ClockConfirmed
 
 NODES = {"node0", "node1", "node2"}
@@ -189,3 +190,8 @@ def test_what_a_removed_client_has_signed_is_neither_passed_on_nor_kept(world):
         board.prune(world.now)
         act(world, name, lambda turn, board=board: board.take([stop.signed], turn))
         assert (board.get(stop.id), board.receipts(stop.id)) == (None, set())
+
+
+def test_the_largest_policy_can_be_loosened_daily_under_a_cooldown_of_a_month():
+    rule = RULES[StatementKind.POLICY_PROPOSAL]
+    assert rule.space // rule.size >= 30 + (MAX_WAIT_MS + OUTLASTS_MS) // DAY_MS
