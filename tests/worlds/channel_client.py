@@ -41,11 +41,15 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
 from cluster.io.transport.links import Arrived
 from cluster.process.party import Party, opened, public_file
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.statements import statement_id
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import encode, seal_message
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.board import STATEMENT
 from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.records.table import read
 from cluster.protocol.roster.public_part import read_public_part, write_public_part
 from lightning import values
 from taproot import Network
@@ -160,11 +164,25 @@ class Purse:
         patch.setattr(Party, "keys", lambda party, seed: self.keys)
         patch.setattr("assent.cli.call.Call.unlock", lambda call, datadir: None)
         patch.setattr("assent._client.syncing.state.connect_backends", lambda *what: self.node)
-        # The nodes have signed the keys of earlier tests, and would take this copy for a restored client.
-        tagger = Tagger(os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" ")[0].encode())
-        patch.setattr(Tagger, "of", lambda keys: tagger)
+        self._forget_earlier_tests(patch)
         self._patch_links(patch)
         self._patch_clock(patch)
+
+    def _forget_earlier_tests(self, patch):
+        """Keep the keys and stops of tests that shared the cluster from making this copy a restored client."""
+        test = os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" ")[0]
+        if getattr(self.cluster, "test", None) == test:
+            return
+        self.cluster.test, tagger, is_wanted = test, Tagger(test.encode()), Board._is_wanted
+        disks = (self.cluster.seats[name].disk for name in self.cluster.node_names)
+        earlier = {statement_id(read(it).signed) for disk in disks for it in disk if it.kind == STATEMENT}
+
+        def is_of_this_test(board, statement, key, now):
+            is_earlier = board.role == "client" and statement.author == board.me and key in earlier
+            return not is_earlier and is_wanted(board, statement, key, now)
+
+        patch.setattr(Tagger, "of", lambda keys: tagger)
+        patch.setattr(Board, "_is_wanted", is_of_this_test)
 
     def _patch_links(self, patch):
         cluster = self.cluster

@@ -13,9 +13,9 @@ COUNT = int(os.environ.get("ASSENT_BOARD_HISTORIES", "8"))
 SEARCHED = 200
 
 PLANTED = {
-    StatementKind.WITHDRAWAL: ("pay", 0),
-    StatementKind.REFUSAL: ("pay", 0),
-    StatementKind.CANCELLATION: ("loosen", 0),
+    StatementKind.WITHDRAWAL: ("pay", 14),
+    StatementKind.REFUSAL: ("pay", 12),
+    StatementKind.CANCELLATION: ("loosen", 34),
 }
 """The matter that each search draws, and where it begins. Any seed will do, but these find the fault at once."""
 
@@ -49,4 +49,4 @@ def test_the_search_finds_a_kind_that_nodes_do_not_hand_back(kind, monkeypatch):
 
 def test_the_search_finds_a_node_that_does_not_catch_up(monkeypatch):
     monkeypatch.setattr(CatchUp, "may_ripen", lambda *_: True)
-    assert "has caught up without it" in str(first_finding("pay", 0))
+    assert "has caught up without it" in str(first_finding("pay", 1))
