@@ -80,6 +80,7 @@ class AuditedCompany(Proposing, SeededNodeWorld):
         self.put_aside(seat)
         recovered(root, "node", seat, root / "backup.json")
         self.take_disk(seat, datadir_in(root))
+        self.settle(11_000)  # a policy replaces only the holds that have come back
         self.propose_policy(seat, policy)
         self.settle(11_000)
 
