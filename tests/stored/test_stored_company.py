@@ -172,6 +172,7 @@ def test_only_the_freeze_of_another_node_ends_by_itself(company):
 
 def test_each_freeze_suspension_and_revoked_grant_has_become_a_hold(company):
     company.close()
-    board = Board.of(records_of(company.root, COORDINATOR), b"", roster=None)
+    with opened(DataDir(company.datadir(COORDINATOR), "regtest"), "coordinator") as party:
+        board = Board.of(records_of(company.root, COORDINATOR), party.part.identity, party.need_roster)
     kinds = Counter(hold.body.kind for hold in board.of_kind(StatementKind.HOLD))
     assert (kinds["freeze"], kinds["suspension"], kinds["revoked-grant"]) == (1, 2 * 3, 3)
