@@ -236,8 +236,8 @@ class NodeStatus(Struct, frozen=True):
     features: dict[str, object] | UnsetType = UNSET  # the sections of features that have no field above
     is_replaced: bool | UnsetType = UNSET  # whether Assent's files have changed since the node started
     other_releases: tuple[str, ...] = ()  # a line for each machine of another release
-    behind: tuple[str, ...] | UnsetType = UNSET  # the coordinators that have yet to tell it what it missed
     budgets_await_date: bool | UnsetType = UNSET  # they refill only once the date is confirmed
+    behind: tuple[str, ...] | UnsetType = UNSET  # the coordinators that have yet to tell it what it missed
 
     @property
     def missing_code(self) -> str:
