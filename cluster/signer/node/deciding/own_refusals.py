@@ -76,7 +76,9 @@ class OwnRefusals:
         subject = ticket.subject
         with suppress(ValueError):
             if ticket.said_no:
-                self._sign_owners(subject, verdict.policy_digest, turn)
+                # Its owner may have taken the refusal back by approving another request for the same PSBT.
+                if not self._has_refused(subject):
+                    self._sign_owners(subject, verdict.policy_digest, turn)
             elif not self.of_request(subject):
                 refused = replace(refused_by(subject), payments=())
                 self._sign(StatementKind.NODE_REFUSAL, subject, refused, verdict, turn, ticket.expires_at_ms)
@@ -103,6 +105,14 @@ class OwnRefusals:
                     wallet_id=subject.wallet.wallet_id,
                     after=named,
                 )
+
+    def _has_refused(self, subject: Subject) -> bool:
+        own = (
+            kept
+            for kept in self._board.on(StatementKind.REFUSAL, subject.rejection_id)
+            if kept.author == self._board.me
+        )
+        return any(refused_in(kept).request_id == subject.request_id for kept in own)
 
     def _sign_owners(self, subject: Subject, policy_digest: bytes, turn: Turn) -> None:
         if StatementKind.REFUSAL not in self.of_request(subject):
