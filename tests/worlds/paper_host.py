@@ -50,7 +50,7 @@ class PaperHost:
         client = SimpleNamespace(roster=roster, call_host=self._call, send_closes=self._unreachable)
         client.book = SimpleNamespace(hosts={})
         client.has_greeted = lambda coordinator: False  # it has no payments to be asked about
-        client.payees = SimpleNamespace(carriers={})
+        client.greeters = set()
         line = SimpleNamespace(client=client, send=lambda step: None, wait=lambda until, timeout_s: until())
         line.release_error = lambda host: PeerError("another release", code="coordinator-too-old")
         patch.setattr(ClientSession, "line", lambda session: nullcontext(line))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
+from importlib import import_module
 from itertools import count
 from pathlib import Path
 
@@ -158,8 +159,10 @@ class Pocket:
         patch.setattr("assent._client.addresses.payee_names._LOOK_S", 0)
         patch.setattr("assent._client.signing.forbidden._refusals", lambda *_: {})
         patch.setattr("assent._client.payments.commands.missed_requests.ask_for_missed", lambda *_: True)
-        patch.setattr("assent._client.stops.sending.exchange_stops", lambda *_: False)
+        # The importers first, or a first import would take the stand-in for the original, and keep it.
         patch.setattr("assent._client.tokens.receipts.exchange_stops", lambda *_: False)
+        import_module("assent.service.stops")
+        patch.setattr("assent._client.stops.sending.exchange_stops", lambda *_: False)
 
     def _ask(
         self,

@@ -10,6 +10,7 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
 
 from cluster.errors import AuthenticationError
+from cluster.protocol.messages.board import BoardMessage, Round
 from cluster.protocol.messages.codec import MessageSigner, header_of
 from cluster.protocol.messages.kinds import (
     KINDS,
@@ -21,6 +22,7 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
     StatusQuery,
 )
+from cluster.protocol.records.table import read
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.phone_requests import PhoneRequest, read_phone_request, write_phone_request
 from cluster.protocol.requests.subject import read_once
@@ -102,7 +104,6 @@ def test_the_coordinator_passes_on_nothing_that_a_viewer_asks_for(world, command
         "dry run": lambda: till.start_trial(subject, *now),
         "drill": lambda: till.drill(wallet, bytes(32), *now),
         "keygen": lambda: till.propose(world.charter(2, "own"), *now),
-        "close": lambda: till.send_closes(wallet.wallet_id, [bytes([1]) * 32], *now),
         "activity": lambda: till.look_at_activity(wallet.wallet_id, *now),
         "swaps": lambda: till.look_for_swaps(wallet, *now),
     }
@@ -110,6 +111,11 @@ def test_the_coordinator_passes_on_nothing_that_a_viewer_asks_for(world, command
     if command == "freeze":
         body = FreezeRequest(bytes([1]) * 32, 60_000)
         sent = [signed_by(world, "till", Kind.FREEZE, "coord", body, wallet_id=wallet.wallet_id)]
+    elif command == "close":
+        withdrawal = till.send_closes(wallet.wallet_id, [bytes([1]) * 32], *now)[1].store[0]
+        first = Round(1, None, (), (read(withdrawal).signed,), False, False)
+        body = BoardMessage(world.coordinator._message_signer.boot_id, 0, 0, first, None)
+        sent = [signed_by(world, "till", Kind.BOARD, "coord", body)]
     else:
         sent = [
             o for o in steps[command]()[1].send if "viewer" not in KINDS[header_of(o.letter).kind].senders

@@ -84,7 +84,10 @@ def test_a_note_leaves_out_payees_that_do_not_fit_and_lists_that_may_be_traps():
     world = NotingWorld("solo", many)
     note = world.notes("coord")[HOME]
     assert note.policy.payees is None and len(encode(note)) < MAX_NOTE_BYTES
-    world.set(HOME, world.ready(HOME, "solo", payees=[ACME]).replace("friends", "trap"))
+    world.set(
+        HOME,
+        world.ready(HOME, "solo", payees=[ACME]).replace(", payees: friends", "").replace("friends", "trap"),
+    )
     assert world.notes("coord")[HOME].policy.payees is None
 
 
