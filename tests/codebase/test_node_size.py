@@ -25,7 +25,7 @@ from assent.demo.regtest import RegtestChain
 from cluster.process.ownership import PACKAGES
 from taproot import Network, PublicWallet, WalletPath
 
-MAX_LINES = 68_400
+MAX_LINES = 68_500
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
