@@ -11,7 +11,7 @@ import pytest
 from pages.typed_commands import found, typed
 
 from assent._device.checks.doctor import ProblemCode
-from policy.judging.tags import CHAIN_TAGS
+from policy.judging.tags import CHAIN_TAGS, NODE_BEHIND
 from tools.errors_doc import all_codes
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -52,7 +52,7 @@ def test_every_command_and_option_exists(page: str) -> None:
 def test_every_troubleshooting_code_exists() -> None:
     codes = set(re.findall(r"`([a-z-]+)`", symptoms()))
     assert "restart-needed" in codes
-    known = all_codes() | set(ProblemCode) | CHAIN_TAGS
+    known = all_codes() | set(ProblemCode) | CHAIN_TAGS | {NODE_BEHIND}
     assert codes - known - set(re.findall(r'code="([a-z-]+)"', source())) == set()
 
 
