@@ -242,7 +242,8 @@ def first_profile(profiles, dealers=("laptop",)):
 
 def test_a_new_channel_wallet_gets_the_shipped_policy():
     record = first_channel_policy(node_with("solo"), "regtest", ("laptop",), WALLET, 5)
-    assert record.digest == replace(shipped("channels"), change=shipped("solo").change).digest
+    change = replace(shipped("solo").change, payees="")  # it has no list of known payees
+    assert record.digest == replace(shipped("channels"), change=change).digest
 
 
 @pytest.mark.parametrize("name", ["company", "couple", "home", "shop", "enterprise/treasury"])

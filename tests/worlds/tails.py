@@ -3,8 +3,9 @@
 from msgspec import msgpack
 from worlds.wire import Envelope
 
+from assent_migrations.layouts import LAYOUTS
 from cluster.protocol.messages.codec import SIGNATURE_DOMAIN
-from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.messages.kinds import Kind, SignedMessage
 
 EVEN = ((65_000, b"\xc1required"),)
 ODD = ((65_001, b"\xc1optional"),)
@@ -13,6 +14,8 @@ ODD = ((65_001, b"\xc1optional"),)
 def with_tail(signed, tail, identity):
     """Return a message that has no tail with `tail` written out, signed by `identity`."""
     header, body = msgpack.decode(signed.letter)
+    if header[1] == Kind.REQUEST:  # as it was stored, without tags
+        body = body[: LAYOUTS["Request"].count]
     letter = msgpack.encode([header, [*body, tail]])
     return SignedMessage(letter, identity.sign(SIGNATURE_DOMAIN + letter))
 

@@ -123,6 +123,7 @@ class Start:
             self._cluster.random = Random(seed)
             cluster = self._cluster.fork()
             cluster.wait(lambda: cluster.hosted().parts.log.is_working and cluster.connection is not None)
+            cluster.wait(lambda: all(cluster.node(name).catch_up.may_ripen() for name in cluster.node_names))
             history = self._begin(cluster, patch, capsys)
             try:
                 yield history
