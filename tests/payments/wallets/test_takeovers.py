@@ -171,13 +171,22 @@ def test_a_writer_that_is_deposed_while_it_runs_says_pending(history):
     assert (answer["outcome"], answer["error"]["code"]) == ("pending", "not-writer")
 
 
-def test_a_withdrawal_at_a_deposed_writer_is_pending_and_the_writer_pays(history):
+def keep_stops_from_the_nodes(monkeypatch):
+    monkeypatch.setattr(PaymentCommand, "send_stops", lambda command: None)
+
+
+@pytest.mark.parametrize("reaches_nodes", [True, False])
+def test_a_withdrawal_at_a_deposed_writer_is_pending_and_holds_if_the_nodes_get_it(
+    history, monkeypatch, reaches_nodes
+):
+    if not reaches_nodes:
+        keep_stops_from_the_nodes(monkeypatch)
     history.take("pay", by="token")
     history.take("take_over")
     answer = history.take("change", "elsewhere")
     assert (answer["outcome"], answer["payment"]["status"]) == ("pending", "cancelling")
     history.take("serve")
-    assert times_paid(history) == [1]
+    assert times_paid(history) == [not reaches_nodes]
 
 
 @pytest.mark.parametrize("end", ["withdrawn", "refused", "expired"])
@@ -230,7 +239,8 @@ def test_a_restored_folder_revives_no_withdrawn_payment(history, by):
     assert times_paid(history) == [0]
 
 
-def test_a_former_writer_is_held_for_a_stop_that_the_next_one_overtook(history):
+def test_a_former_writer_is_held_for_a_stop_that_the_next_one_overtook(history, monkeypatch):
+    keep_stops_from_the_nodes(monkeypatch)
     history.take("pay", kind="asks", by="batch")
     assert history.take("change", fault="down")["outcome"] == "pending"
     for step in ("take_over", "serve", "take_over", "repeat"):
