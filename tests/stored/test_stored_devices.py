@@ -232,6 +232,8 @@ def test_the_waiting_payment_is_finished_on_the_stored_chain(stored):
             devices.told(name, "approve", request["id"], "--yes", passphrase=True)
         words = ("pay", payment["to"], f"{payment['amount_sats']}sat", "--fee", "2sat/vB", "--wait", "1s")
         words = facts.get("waiting", words)  # from release 4 on, the payment has a key
+        # The command waits only briefly, and the devices have just started.
+        until("the payment is signed", lambda: devices.run("home", *words, passphrase=True).code == 0)
         assert devices.told("home", *words, passphrase=True)["txid"] == unfinished["txid"]
         with server.turn:
             chain.mine([server.sent[unfinished["txid"]]])
