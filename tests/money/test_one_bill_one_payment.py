@@ -182,6 +182,7 @@ def test_a_key_that_an_earlier_release_stored_twice_repeats_both_payments(purse,
     ways = (ADDRESS, (invoice,))
     with monkeypatch.context() as patch:
         patch.setattr("assent._client.payments.repeats.bills.earlier_payment", lambda *_: None)
+        patch.setattr("assent._client.stops.tagging.Tagger.for_channels", lambda *_: None)
         ids = [purse("pay", *way, "--key", "twice")["payment"]["id"] for way in ways]
     purse.lose_database()
     assert [purse("pay", *way, "--key", "twice")["payment"]["id"] for way in ways] == ids
@@ -258,3 +259,14 @@ def test_a_failed_invoice_shows_its_retry_in_another_wallet(purse):
     with savings(purse) as wallet:
         wallet.ledger.append([swap])
     assert purse("payments", "first")["payment"]["retried_by"] == swap.id.hex()
+
+
+def test_a_key_that_failed_through_a_channel_takes_no_other_invoice_and_a_new_key_pays(purse, invoice):
+    cluster = purse.cluster
+    unpayable = cluster.peer_invoice(1000 * SATS)[0]
+    cluster.peer.network.invoices.popitem()
+    failed = purse("pay", unpayable, "--key", "bill", fails=7)["payment"]
+    assert (failed["status"], failed["final"]) == ("failed", True)
+    assert refusal(purse("pay", invoice, "--key", "bill", fails=2)) == ("key-reused", None)
+    purse("pay", invoice, "--key", "bill-2")
+    assert times_paid(purse) == (0, 1)
