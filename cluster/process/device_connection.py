@@ -28,6 +28,7 @@ from cluster.protocol.machine.clock_skew import ClockSkew
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.messages.members import Held
+from cluster.protocol.records.board import STATEMENT
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import CoordinatorEntry
 from policy.profile.spend_words import Earlier
@@ -282,8 +283,11 @@ class _SharedLog:
         self._contention = party.datadir.contention_stamp()
 
     def append(self, records: Sequence[Record]) -> None:
-        """Commit records, first taking the lock again if it was released."""
-        if self._party.left is not None:
+        """Commit records, first taking the lock again if it was released.
+
+        The lock is not kept for statements, which can arrive during any wait, also just before a prompt.
+        """
+        if self._party.left is not None and any(record.kind != STATEMENT for record in records):
             time.sleep(max(0.0, self._aside_until - time.monotonic()))
             self._party.enter()
             self._since = time.monotonic()
@@ -311,12 +315,15 @@ class ClientConnection(_Connection):
 
         `book` contains the client's wallets, as loaded from its database.
         """
+        was_locked = party.left is None
         entries = _coordinators(party, coordinator)
         self.client = Client(book=book, **_enrolled(party, keys, entries))
         self._records = _SharedLog(party)
         super().__init__(self.client, self._records, keys, entries, party.config.socks)
         if steps := sign_earlier_withdrawals(party, self.client, now()):
             self.send(*steps)
+        if not was_locked:  # reading the board took the lock, and the command may next prompt
+            self._release_lock()
 
     def _release_lock(self, after_s: float = 0) -> None:
         self._records.leave(after_s)

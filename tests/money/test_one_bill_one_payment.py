@@ -270,3 +270,10 @@ def test_a_key_that_failed_through_a_channel_takes_no_other_invoice_and_a_new_ke
     assert refusal(purse("pay", invoice, "--key", "bill", fails=2)) == ("key-reused", None)
     purse("pay", invoice, "--key", "bill-2")
     assert times_paid(purse) == (0, 1)
+
+
+def test_the_client_is_not_locked_while_its_owner_reads_a_channel_payments_summary(
+    purse, invoice, monkeypatch
+):
+    monkeypatch.setattr(command.PaymentCommand, "ask_to_confirm", lambda _: purse.datadir.lock().release())
+    purse("pay", invoice)

@@ -205,3 +205,18 @@ def test_pay_does_not_repeat_a_key_while_a_coordinator_is_silent(tmp_path, monke
         sats for _, block in pocket.node.made for tx in block for script, sats in tx.pays if script == PAID
     ]
     assert paid == [30_000]
+
+
+def test_a_connection_does_not_keep_the_clients_lock_for_statements(pocket):
+    """Its command may next prompt, or deal a book for minutes, and the service must claim coins meanwhile."""
+    pocket("token", "revoke", "shop")
+    with opened(pocket.datadir, "client") as party:
+        client = ClientSession(ignore, party, pocket.world.keys["client"], wallets_of_client(party))
+        [stop] = unsigned_stops(client, ())
+        party.leave()
+        with client.line() as connection:
+            assert party.left is not None
+            connection.send(connection.client.sign_stops([stop], pocket.world.now, bytes(32))[1])
+            assert party.left is not None
+            assert connection.wait(lambda: bool(stop.confirming_nodes(connection.client.board)), 0.9)
+            assert party.left is not None
