@@ -2,6 +2,7 @@
 """`assent channel open` gets its book and its coins, finds refusals first, and can give up an unmined funding."""
 
 import re
+import shutil
 import time
 
 import pytest
@@ -204,3 +205,16 @@ def test_a_funding_that_is_not_mined_for_2016_blocks_can_be_cancelled(saver, is_
         saver.skip(6)
         assert saver.open()["id"][:12] != cancel[1]
         assert cluster.status().state.channels[0].stage is Stage.FUNDING
+
+
+def test_a_client_that_has_forgotten_its_first_move_is_not_held_for_the_next(saver):
+    copy = shutil.copytree("client", "copy")
+    move(saver)
+    saver.open(*FROM)
+    be_open(saver)
+    shutil.rmtree("client")
+    shutil.copytree(copy, "client")
+    for wallet in ("vault", "channels"):
+        saver("service", "resume", "--wallet", wallet, "--next-index", "5", "--forget-keys")
+    move(saver, "--again")
+    assert saver.open(*FROM, "--again")["phase"] == "pending"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hmac
+import re
 from dataclasses import dataclass, field
 
 from assent._client.payment_state.doubts import can_pay_twice
@@ -14,6 +15,9 @@ from cluster.protocol.messages.tags import TAG_BYTES, Tags
 from cluster.protocol.records.payments import Role
 
 __all__ = ["Tagger"]
+
+_COUNTED_KEY = re.compile(r"channels-[0-9a-f]{12}-[0-9]+")
+"""The key of a move from savings for a channel. A recovered client counts from 1 again, for other moves."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,8 +32,10 @@ class Tagger:
         return cls(hmac.digest(keys.transport().secret, b"assent/payment/tags", "sha256"))
 
     def tag(self, payment_id: bytes, key: str) -> bytes:
-        """Return a payment's tag: the keyed hash of its idempotency key, or its id if it has no key."""
-        return hmac.digest(self.secret, key.encode(), "sha256")[:TAG_BYTES] if key else payment_id
+        """Return a payment's tag: the keyed hash of its idempotency key, or its id if no caller chose a key."""
+        if not key or _COUNTED_KEY.fullmatch(key):
+            return payment_id
+        return hmac.digest(self.secret, key.encode(), "sha256")[:TAG_BYTES]
 
     def for_attempt(self, ledger: Ledger, payment: Payment, attempt: Attempt) -> Tags | None:
         """Return the tags of an attempt's request, or None if nothing that a token or a key has done may block it."""
