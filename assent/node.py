@@ -300,7 +300,7 @@ class Node(Process):
 
     def weigh_policy(self, texts: Texts, wallet: str = "") -> PolicyWeighed:
         """Compare a profile with the active policy, without changing anything."""
-        return self._call(requests.WeighPolicy(texts.text, texts.base, wallet))
+        return self._call(requests.WeighPolicy(texts.text, texts.base, wallet, _payees(texts)))
 
     def set_policy(self, texts: Texts, signer: Signer, *, wallet: str = "") -> PolicySet:
         """Change the node's policy to the profile `texts`.

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from cluster.admin.facts import called, findable_index, no_policy
 from cluster.admin.pending import InvoiceOrdered, InvoicePaid, Payment, PolicyWeighed
-from cluster.admin.policies import wallet_named, weighed, weighed_facts
+from cluster.admin.policies import texts_in, wallet_named, weighed, weighed_facts
 from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere, SignedSpends
 from cluster.admin.requests import DescribePolicy, GetAddress, ListSigned, WeighPolicy
 from cluster.errors import StateError
@@ -15,7 +15,6 @@ from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.journal import FinalRecord, SignedRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
-from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.node import Node
 from cluster.signer.node.wallets.wallet_proposals import WalletProposal
 from taproot import RECEIVE, Network, Spend, WalletPath, payee_text
@@ -36,12 +35,14 @@ MAX_SIGNED = 100
 
 def weigh_policy(node: Node, request: WeighPolicy) -> PolicyWeighed:
     """Compare a profile with the active policy. Raise StateError if the profile is invalid."""
-    texts = Texts(request.text, request.base)
+    from cluster.admin.endings import ended_by_policy  # imported late: it needs the editors of policies
+
+    texts = texts_in(request)
     wallet_id = wallet_named(node, request.wallet)
     weighing = weighed(node, texts, wallet_id)
-    return PolicyWeighed(
-        weighing.digest.hex(), weighing.loosens, *weighed_facts(node, weighing, texts, wallet_id)
-    )
+    direction, changes = weighed_facts(node, weighing, texts, wallet_id)
+    ends = ended_by_policy(node, texts, wallet_id)
+    return PolicyWeighed(weighing.digest.hex(), weighing.loosens, direction, changes, ends)
 
 
 def payments_of(spend: Spend) -> list[Payment]:

@@ -107,6 +107,7 @@ class EditedPolicy(Struct, frozen=True):
     """The arguments for `review-policy` and `set-policy`, unless there are `faults`.
 
     If the edit can be proposed to all nodes, `parts` is the argument for `propose-amounts`, which makes `changes`.
+    `ends` is then as in `AmountsShown`.
     """
 
     text: str
@@ -116,6 +117,7 @@ class EditedPolicy(Struct, frozen=True):
     parts: tuple[ChangedPart, ...] = ()
     changes: tuple[AmountChange, ...] = ()
     warnings: tuple[str, ...] = ()
+    ends: dict[str, str] = {}
 
 
 class AmountsShown(Struct, frozen=True):
@@ -125,6 +127,7 @@ class AmountsShown(Struct, frozen=True):
     parts: tuple[ChangedPart, ...] = ()
     changes: tuple[AmountChange, ...] = ()
     warnings: tuple[str, ...] = ()
+    ends: dict[str, str] = {}  # the titles, by id, of the waiting changes and proposals that it would end
 
 
 class LimitChange(Struct, frozen=True):
@@ -144,6 +147,7 @@ class PolicyReview(Struct, frozen=True):
         asks_again: True if the owner must approve once more after `cooldown_ms`.
         timed_by: the nodes that have timed this node's pending change.
         replaces: True if a pending change of this node would be dropped.
+        ends: the titles, by id, of the waiting changes and proposals that a tightening would end at this node.
         wallets: the wallets to which this node's change applies.
         warnings: about a draft's rules on the chain, and about payments that exceed a total over time.
         destinations: those whose use changes, after the ones to `skip`. `more_destinations` did not fit.
@@ -162,3 +166,4 @@ class PolicyReview(Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     destinations: tuple[DestinationShown, ...] = ()
     more_destinations: int = 0
+    ends: dict[str, str] = {}

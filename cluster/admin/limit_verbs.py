@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Annotated
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.admin.endings import ended_by_amounts, ended_by_policy
 from cluster.admin.facts import called, no_policy
 from cluster.admin.limit_replies import (
     AmountsShown,
@@ -112,9 +113,9 @@ def answer_request(node: Node, judge: Judge, json: Json, now: Now) -> Struct:
     if profile is None:
         raise no_policy()
     if isinstance(request, EditLimits):
-        return _edited(judge, wallet, profile, request)
+        return _edited(node, judge, wallet, profile, request)
     if isinstance(request, GetAmounts):
-        return _amounts(judge, wallet, request.amounts, node.keygen.wallets.values())
+        return _amounts(node, judge, wallet, request.amounts)
     book = judge.book_of(wallet.wallet_id)
     return limits_shown(profile, Counting(node.roster, judge.wallet_facts(wallet), judge.reading(now), book))
 
@@ -122,9 +123,7 @@ def answer_request(node: Node, judge: Judge, json: Json, now: Now) -> Struct:
 # Editing.
 
 
-def _amounts(
-    judge: PolicyJudge, wallet: Wallet, typed: Mapping[str, str], wallets: Iterable[Wallet]
-) -> AmountsShown:
+def _amounts(node: Node, judge: PolicyJudge, wallet: Wallet, typed: Mapping[str, str]) -> AmountsShown:
     record = judge.profiles.in_force(wallet.wallet_id)
     assert record is not None  # the caller has its profile
     shape = WalletShape(wallet.charter.t, wallet.charter.n)
@@ -133,13 +132,17 @@ def _amounts(
         return AmountsShown(amounts)
     parts = typed_parts(record.text, record.base, typed, shape)
     warnings = list(amount_warnings(parts, shape))
+    wallets = node.keygen.wallets.values()
     separate = sorted(it.charter.name for it in wallets if it.wallet_id in judge.profiles.kept)
     if separate and wallet.wallet_id not in judge.profiles.kept:
         warnings.append(f"this does not change the wallets with a separate policy: {', '.join(separate)}")
-    return AmountsShown(amounts, parts, tuple(amount_changes(parts, shape)), tuple(warnings))
+    ends = ended_by_amounts(node, parts, judge.profiles.place(wallet.wallet_id) or NO_WALLET)
+    return AmountsShown(amounts, parts, tuple(amount_changes(parts, shape)), tuple(warnings), ends)
 
 
-def _edited(judge: PolicyJudge, wallet: Wallet, profile: Profile, request: EditLimits) -> EditedPolicy:
+def _edited(
+    node: Node, judge: PolicyJudge, wallet: Wallet, profile: Profile, request: EditLimits
+) -> EditedPolicy:
     if request.digest != profile.digest.hex():
         raise StateError("the policy has changed meanwhile; open its limits again", code="stale-policy")
     limits = {limit.path: limit for limit in limits_of(profile) if limit.is_editable}
@@ -167,7 +170,8 @@ def _edited(judge: PolicyJudge, wallet: Wallet, profile: Profile, request: EditL
         return edited
     shape = WalletShape(wallet.charter.t, wallet.charter.n)
     changes, warnings = amount_changes(parts, shape), amount_warnings(parts, shape)
-    return replace(edited, parts=parts, changes=tuple(changes), warnings=tuple(warnings))
+    ends = ended_by_amounts(node, parts, place)
+    return replace(edited, parts=parts, changes=tuple(changes), warnings=tuple(warnings), ends=ends)
 
 
 def _amount(typed: str, unit: str, limit: Limit) -> int | None:
@@ -204,9 +208,9 @@ def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> Poli
     review = _listing(_review(node, judge, old, new, node.me, place), destinations, request.skip or 0)
     if place == NO_WALLET and before.rescue_scripts != after.rescue_scripts:
         warnings += tuple(_other_rescues(node, judge, after))
-    own = node.policies.own
-    replaces = place in own.pending if weighing.loosens else bool(own.ended_by(new, place))
-    return replace(review, replaces=replaces, warnings=warnings + review.warnings)
+    own, ends = node.policies.own, ended_by_policy(node, new, place)
+    replaces = place in own.pending if weighing.loosens else any(own.find(bytes.fromhex(key)) for key in ends)
+    return replace(review, replaces=replaces, ends=ends, warnings=warnings + review.warnings)
 
 
 def _other_rescues(node: Node, judge: PolicyJudge, new: Profile) -> Iterator[str]:

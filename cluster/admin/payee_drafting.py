@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
+from cluster.admin.endings import ended_by_removal
 from cluster.admin.facts import called, no_policy
 from cluster.admin.payee_finding import find_payee
 from cluster.admin.payee_requests import FindPayee, PayeeFound, ProposeAmounts, ProposePayee, RemovePayee
@@ -42,7 +45,8 @@ def find_at_node(node: Node, book: PayeeBook, request: FindPayee, wall_ms: int) 
     """Find a payee by its address, the name of its proposal, or the comment beside it in this node's policies."""
     wallet_id = wallet_named(node, request.wallet)
     commented = _commented(node, wallet_id, request.payee.strip())
-    return find_payee(request.payee, wallet_id, book, node.roster, wall_ms, commented)
+    payee = find_payee(request.payee, wallet_id, book, node.roster, wall_ms, commented)
+    return replace(payee, ends=ended_by_removal(node, payee.addresses, wallet_id))
 
 
 def _commented(node: Node, wallet_id: bytes, name: str) -> Iterator[str]:

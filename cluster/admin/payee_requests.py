@@ -66,6 +66,7 @@ class PayeeFound(Struct, frozen=True):
 
     addresses: list[str]
     name: str
+    ends: dict[str, str] = {}  # the titles, by id, of the waiting changes and proposals that it would end
 
 
 class FindPayee(Request[PayeeFound], frozen=True, tag="find-payee"):

@@ -52,10 +52,8 @@ def _load_handler(node: Node, past: PolicyPast) -> PayeeHandler:
         # Imported late, and all together: whatever shows a proposal is loaded before the node stores one.
         import cluster.admin.late_replies
         import cluster.admin.payee_drafting  # noqa: F401
-        from cluster.io.settings.amount_edits import own_parts, with_parts
-        from cluster.io.settings.payees import with_payee, without_payee, without_scripts
+        from cluster.admin.endings import EDITOR
         from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
-        from cluster.signer.node.policies.payees.payee_texts import PolicyEditor
         from cluster.signer.node.policies.payees.payees import PayeeHandler
 
     surroundings = Surroundings(
@@ -66,7 +64,7 @@ def _load_handler(node: Node, past: PolicyPast) -> PayeeHandler:
         node.keygen.wallets,
         node.policies.own,
         past,
-        PolicyEditor(with_payee, without_payee, without_scripts, with_parts, own_parts),
+        EDITOR,
         lambda: node.heads.settled,
         node.signing.verdicts.judge_all,
     )

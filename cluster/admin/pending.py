@@ -292,6 +292,7 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     `timed_by` names the other nodes that have timed the cooldown for this one, if it now asks its owner.
     `open_at` names the nodes whose part is open: it waits there, or they have signed nothing about it.
     `unnamed` describes the removals or lowerings that have ended it at a node, because it did not name them.
+    `ended` has the ids of what it has ended at this node, in the result of the command that proposed it.
     """
 
     proposer: str
@@ -314,6 +315,7 @@ class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
     timed_by: list[str] = []
     open_at: list[str] = []
     unnamed: list[str] = []
+    ended: tuple[str, ...] = ()
 
 
 class RemovalProposed(PayeeProposed, frozen=True, kw_only=True, tag="payee-removal"):
@@ -372,6 +374,7 @@ class PolicySet(Struct, frozen=True, omit_defaults=True):
     version: int | None = None
     change: ChangeShown | None = None
     replaced: str | None = None  # the id of the pending change that this one has ended
+    ended: tuple[str, ...] = ()  # the ids of the waiting changes and proposals that a tightening has ended
 
 
 class PolicyWeighed(Struct, frozen=True):
@@ -381,6 +384,7 @@ class PolicyWeighed(Struct, frozen=True):
     waits: bool
     direction: str
     changes: list[Difference]
+    ends: dict[str, str] = {}  # the titles, by id, of the waiting changes and proposals that it would end
 
 
 class PendingMatters(Struct, frozen=True, omit_defaults=True):

@@ -14,7 +14,7 @@ from cluster.admin.facts import no_wallet
 from cluster.admin.pending import ChangeShown, Difference
 from cluster.admin.policy_ends import policy_end
 from cluster.admin.replies import ChangeTexts, PayeeFiles
-from cluster.admin.requests import AskOracles, SetPolicy, SetShadow, Simulate
+from cluster.admin.requests import AskOracles, SetPolicy, SetShadow, Simulate, WeighPolicy
 from cluster.admin.status_replies import PolicyShown
 from cluster.errors import Refused, StateError, UsageError
 from cluster.protocol.board.announced_changes import Announced
@@ -74,7 +74,7 @@ def policy_shown(node: Node) -> list[PolicyShown]:
     ]
 
 
-def texts_in(request: AskOracles | SetPolicy | SetShadow | Simulate) -> Texts:
+def texts_in(request: AskOracles | SetPolicy | SetShadow | Simulate | WeighPolicy) -> Texts:
     """Extract the policy text and payee lists from a control request. Raise UsageError if a payee list is invalid."""
     return Texts(request.text, request.base, lists_in(request.payees or {}))
 

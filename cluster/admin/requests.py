@@ -268,6 +268,7 @@ class WeighPolicy(Request[pending.PolicyWeighed], frozen=True, tag="weigh-policy
     text: Text
     base: Text
     wallet: Text
+    payees: Payees = None
 
 
 class AskOracles(Request[replies.OraclesAsked], frozen=True, tag="ask-oracles"):

@@ -241,24 +241,24 @@ class Profile:
     @property
     def payee_files(self) -> frozenset[bytes]:
         """The digests of all payee files that this profile or its base references."""
-        return frozenset[bytes]().union(*(destinations.files for destinations in self._destinations))
+        return frozenset[bytes]().union(*(destinations.files for destinations in self.destinations))
 
     @property
     def missing_payees(self) -> frozenset[bytes]:
         """The digests of the payee files that could not be loaded. If there are any, the profile must not judge
         spends.
         """
-        return frozenset[bytes]().union(*(destinations.missing for destinations in self._destinations))
+        return frozenset[bytes]().union(*(destinations.missing for destinations in self.destinations))
 
     @property
-    def _destinations(self) -> Iterator[Destinations]:
+    def destinations(self) -> Iterator[Destinations]:
         """All destination sets used by this profile or its base."""
         yield from self.lists.values()
         yield from (clause.value for clause in self.clauses if isinstance(clause.value, Destinations))
         if self.rescue is not None:
             yield self.rescue.to
         if self.base is not None:
-            yield from self.base._destinations
+            yield from self.base.destinations
 
     @property
     def windows(self) -> Iterator[Window]:

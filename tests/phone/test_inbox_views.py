@@ -7,6 +7,7 @@ from cluster.io.settings.named_amounts import typed_parts
 from cluster.io.settings.payee_files import with_payee_lists
 from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.amount_changes import WalletShape
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.node.owner_commands import Freeze, PolicyProposed
 from taproot import Network
@@ -230,15 +231,18 @@ def reviews_a_lower_limit(phone):
     phone.sees("Propose these amounts?")
 
 
-def waits_on_the_phone(at):
-    """Let the phone's owner propose a payee."""
+def propose_on_the_phone(at, draft):
     world, node = at.world, at.world.node("phone")
 
     def propose(turn):
-        node.policies.payee_gate.opened().propose(Draft(Action.ADD, (ACME,), "Acme", NO_WALLET), turn)
+        node.policies.payee_gate.opened().propose(draft, turn)
 
     at.worker.goes_on(lambda: world.perform("phone", node.visited(propose, world.now, world.entropy())))
     at.worker.goes_on(lambda: world.run(ms=6_000))
+
+
+def waits_on_the_phone(at):
+    propose_on_the_phone(at, Draft(Action.ADD, (ACME,), "Acme", NO_WALLET))
     at.phone.reads("phone proposes a payee")
 
 
@@ -252,13 +256,19 @@ def test_a_waiting_payee_outlasts_a_lower_limit_for_all_devices(handler):
     at.phone.reads("“Acme”. It still waits on “home”, “phone”")
 
 
-def test_the_review_of_a_tightening_names_the_payee_that_it_ends(handler, looked):
+def test_the_review_of_a_tightening_names_only_the_raise_that_it_ends(handler, looked):
     at = handler()
     waits_on_the_phone(at)
+    policy = at.world.node("phone").policies.profiles.kept[NO_WALLET]
+    parts = typed_parts(policy.text, policy.base, {"pocket-money": "300_000sat"}, WalletShape(2, 3))
+    propose_on_the_phone(at, Draft(Action.AMOUNTS, parts=parts))
     reviews_a_lower_limit(at.phone)
+    at.phone.reads("still wait, and this change ends that")
     at.phone.press("Change only this device")
-    at.phone.reads("The proposed payee “Acme” still waits, and this change ends that")
-    looked(at.phone, "tightening-ends-payee")
+    at.phone.sees("Change this device's rules?")
+    at.phone.reads("still wait, and this change ends that")
+    assert "Acme" not in at.phone.text
+    looked(at.phone, "tightening-ends-raise")
 
 
 def test_the_review_of_lower_amounts_names_the_change_that_it_ends(handler, looked):

@@ -234,7 +234,12 @@ def set_at_stopped_node(
 
     Loosening needs a running node, which times the activation delay and notifies its peers.
     """
+    # Imported late: most users of this module only read a policy.
+    from assent._device.policies.endings import ended_at_stopped_node, warn_of_ends
+
     with opened(datadir, "node") as party:
+        ends = {} if wallet else ended_at_stopped_node(party, texts)
+        warn_of_ends(ends, progress)
         party.keys(unlock(datadir))
         wallet_id = _stored_wallet_id(party, wallet)
         profiles = _stored_profiles(party, wallet_id, progress)
@@ -255,7 +260,9 @@ def set_at_stopped_node(
             )
         record = profiles.adopt(texts, wallet_id, at_ms=wall_ms(), policy_ms=wall_ms())
         party.append_records(record, wallet_id=wallet_id)
-    return PolicySet(record.digest.hex(), direction, changes, in_force=True, version=record.version)
+    return PolicySet(
+        record.digest.hex(), direction, changes, in_force=True, version=record.version, ended=tuple(ends)
+    )
 
 
 def _stored_wallet_id(party: Party, name: str) -> bytes:

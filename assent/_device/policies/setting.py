@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from contextlib import suppress
 from typing import ClassVar
 
+from msgspec.structs import replace
+
 from assent._device.policies.channel_rescues import ChannelRescue, RescuePlan, plan_rescues, propose_rescue
+from assent._device.policies.endings import ended_among, ended_by_policy, waiting_permits, warn_of_ends
 from assent._device.policies.noted import warn_of_departures
 from assent._device.policies.policies import (
     CooldownRestarted,
@@ -18,41 +20,25 @@ from assent._device.policies.policies import (
 from assent._device.policies.profile_files import profile_of
 from assent.events import Event, Level, Progress
 from assent.node import Node, Signer
-from cluster.admin.payee_views import title_of
-from cluster.admin.pending import ChangeShown, PayeeProposed, PolicySet
-from cluster.errors import ClusterError, one_line
+from cluster.admin.pending import ChangeShown, PolicySet
+from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.messages.payees import PayeeState
-from cluster.protocol.messages.states import ChangeState
 from cluster.signer.judge.profiles import Texts
 
 __all__ = ["rescues_after", "set_at_running_node", "set_policy"]
 
 
-class ProposalsCancelled(Event, frozen=True):
-    """A tightening has cancelled these waiting proposals at its node. A stopped node cannot name them."""
-
-    level: ClassVar[Level] = Level.WARNING
-    titles: tuple[str, ...] = ()
-
-    def describe(self) -> str:
-        """Return what is cancelled, and what to do."""
-        if not self.titles:
-            return "a tightening may cancel here a waiting change of this policy; see `assent pending` later"
-        lead = "this tightening has cancelled at this node; propose again what you still want:"
-        return "\n  ".join([lead, *self.titles])
-
-
 class ChangeStillWaits(Event, frozen=True):
-    """The looser policy with the id `change` has been carried over a tightening."""
+    """The looser policy or the proposal with the id `change` has been carried over a tightening."""
 
     level: ClassVar[Level] = Level.WARNING
     change: str
+    name: str
 
     def describe(self) -> str:
         """Return that the change goes on, and how to stop it."""
         return (
-            f"the looser policy {self.change[:16]} still waits, and will keep this tightening; "
+            f"{self.name} {self.change[:16]} still waits, and will keep this tightening; "
             f"to stop it: assent policy cancel {self.change[:16]}"
         )
 
@@ -69,45 +55,20 @@ def set_policy(
     if not wallet:
         warn_of_departures(datadir, profile_of(texts), progress)
     if not node.is_running():
-        result = set_at_stopped_node(datadir, texts, wallet, unlock, progress)
-        if result.changes:
-            progress(ProposalsCancelled())
-        return result, []
+        return set_at_stopped_node(datadir, texts, wallet, unlock, progress), []
+    warn_of_ends(ended_by_policy(node, texts, wallet), progress)
     seed = unlock(datadir)
     identity = seed.keys(datadir.network).identity()
     seed.wipe()
-    waiting = _waiting_proposals(node)
     result, rescues = set_at_running_node(node, texts, wallet, identity.sign)
     progress(PolicyCompared(result.direction, result.changes))
     if result.replaced:
         progress(CooldownRestarted(result.replaced))
-    if result.in_force and (cancelled := _cancelled(node, waiting)):
-        progress(ProposalsCancelled(cancelled))
-    for proposal in _waiting_proposals(node) if result.in_force and result.changes and waiting else ():
-        if isinstance(proposal, ChangeShown) and proposal.wallet == (wallet or proposal.wallet):
-            progress(ChangeStillWaits(proposal.id))
+    for proposal in waiting_permits(node) if result.in_force and result.changes else ():
+        if proposal.wallet == (wallet or proposal.wallet):
+            name = "the looser policy" if isinstance(proposal, ChangeShown) else "the proposal"
+            progress(ChangeStillWaits(proposal.id, name))
     return result, rescues
-
-
-def _waiting_proposals(node: Node) -> list[PayeeProposed | ChangeShown]:
-    with suppress(ClusterError):  # nothing may hold up a tightening
-        proposals: list[PayeeProposed | ChangeShown] = [*node.payees()]
-        proposals += [change for change in node.changes() if change.own]
-        return [it for it in proposals if it.state == PayeeState.PENDING]
-    return []
-
-
-def _cancelled(node: Node, waiting: Sequence[PayeeProposed | ChangeShown]) -> tuple[str, ...]:
-    """Name those of the proposals that waited before a tightening which the node has now ended."""
-    titles = []
-    with suppress(ClusterError):
-        for proposal in (found for before in waiting for found in node.find(before.id)):
-            if isinstance(proposal, PayeeProposed) and proposal.state == PayeeState.CANCELLED:
-                name = f", “{one_line(proposal.name)}”" if proposal.name else ""
-                titles.append(f"{title_of(proposal)}{name}")
-            elif isinstance(proposal, ChangeShown) and proposal.state == ChangeState.OVERTAKEN:
-                titles.append(f"the policy change {proposal.id[:16]}")
-    return tuple(titles)
 
 
 def set_at_running_node(
@@ -115,7 +76,10 @@ def set_at_running_node(
 ) -> tuple[PolicySet, list[ChannelRescue]]:
     """Propose a policy. Without a `wallet`, also propose a change of its rescue for the channel wallets."""
     plans = rescues_after(node, texts, wallet)
+    waiting = [proposal.id for proposal in waiting_permits(node)]
     result = node.set_policy(texts, signer, wallet=wallet)
+    if result.in_force:
+        result = replace(result, ended=ended_among(node, waiting))
     return result, [propose_rescue(node, plan, signer) for plan in plans]
 
 

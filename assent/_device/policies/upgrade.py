@@ -22,6 +22,7 @@ from assent._device.policies.channel_rescues import (
     replace_policy,
 )
 from assent._device.policies.copied_rules import Copied, rescue_addresses, with_copies, with_rescue_to
+from assent._device.policies.endings import ended_among, waiting_permits
 from assent._device.policies.own_addresses import wallet_with
 from assent._device.policies.policies import active_texts, policy_for
 from assent._device.policies.profile_files import profile_of
@@ -94,6 +95,7 @@ class PolicyUpgrade(Struct, frozen=True):
         text: the new policy.
         file: the file to which it was written, if any.
         channel_wallets: what a change of the rescue means for the channel wallets that have a policy of their own.
+        ended: the ids of the waiting changes and proposals that a tightening has ended at this node.
     """
 
     state: Literal["current", "available", "pending", "active"]
@@ -108,6 +110,7 @@ class PolicyUpgrade(Struct, frozen=True):
     change: ChangeShown | None = None
     file: str | None = None
     channel_wallets: tuple[ChannelRescue, ...] = ()
+    ended: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,10 +231,12 @@ def propose_upgrade(node: Node, plan: UpgradePlan, signer: Signer) -> PolicyUpgr
     """Propose the upgrade to a running node. Call `plan.check` first."""
     upgrade = plan.upgrade
     if upgrade.state == "available":
+        waiting = [proposal.id for proposal in waiting_permits(node)]
         result = replace_policy(node, plan.texts, plan.wallet, signer)
-        upgrade = structs.replace(
-            upgrade, state="active" if result.in_force else "pending", change=result.change
-        )
+        if result.in_force:
+            upgrade = structs.replace(upgrade, state="active", ended=ended_among(node, waiting))
+        else:
+            upgrade = structs.replace(upgrade, state="pending", change=result.change)
     rescues = tuple(propose_rescue(node, rescue, signer) for rescue in plan.rescues)
     return structs.replace(upgrade, channel_wallets=rescues)
 

@@ -39,6 +39,7 @@ def policy_amounts(call: Call, *, pairs: tuple[str, ...], wallet: str, yes: bool
       assent policy amounts larger=0.5btc
       assent policy amounts usual=1btc usual.sum=5btc
     """
+    from assent._device.policies.endings import warn_of_ends, with_ended
     from assent._device.policies.propose_payee import proposal_waits, with_receipts
     from cluster.io.settings.named_amounts import read_pairs
     from cluster.protocol.board.payee_words import amount_line
@@ -52,6 +53,7 @@ def policy_amounts(call: Call, *, pairs: tuple[str, ...], wallet: str, yes: bool
     output.talk("\n".join(map(amount_line, amounts.changes)))
     for warning in amounts.warnings:
         output.talk(output.styled(warning, Level.WARNING))
+    warn_of_ends(amounts.ends, output.report)
     confirm(call, "Propose this to all nodes? That is also your consent.", "not proposed", skip=yes)
     signer = owner_signer(call, node)
     proposal = past_stops(
@@ -59,6 +61,7 @@ def policy_amounts(call: Call, *, pairs: tuple[str, ...], wallet: str, yes: bool
         lambda: with_receipts(node, node.propose_amounts(amounts, signer, wallet=wallet)),
         skip_prompt=yes,
     )
+    proposal = with_ended(node, proposal, amounts.ends)
     output.talk("\n".join(map(one_line, proposal.standing)))
     if any(it.state in {"pending", "unknown"} for it in proposal.nodes) or proposal.state != "in-force":
         output.give(proposal, proposal.id)

@@ -71,13 +71,16 @@ def _at_approver(call: Call, typed: str, wallet: str, *, skip_prompt: bool) -> R
 
 
 def _at_node(call: Call, typed: str, wallet: str, *, skip_prompt: bool) -> RemovalProposed:
+    from assent._device.policies.endings import warn_of_ends, with_ended
     from assent._device.policies.propose_payee import with_receipts
 
     node = Node(call.locate())
     node.require_running()
     payee = node.find_payee(typed, wallet=wallet)
+    warn_of_ends(payee.ends, call.output.report)
     _confirm(call, payee, skip_prompt=skip_prompt)
-    return with_receipts(node, node.remove_payee(payee, owner_signer(call, node), wallet=wallet))
+    removal = with_receipts(node, node.remove_payee(payee, owner_signer(call, node), wallet=wallet))
+    return with_ended(node, removal, payee.ends)
 
 
 def _confirm(call: Call, payee: PayeeFound, *, skip_prompt: bool) -> None:

@@ -63,9 +63,9 @@ def policy() -> None:
 def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> None:
     """Propose the profile in FILE as this node's policy.
 
-    A policy that only tightens the rules becomes active at once, and cancels at this node the proposals that wait to
-    change it. A looser one must first meet the conditions in the current policy: consent from other owners or
-    approvers, and a waiting period (cooldown).
+    A policy that only tightens the rules becomes active at once. Waiting changes and proposals go on, unless they
+    conflict with it; the command names those first. A looser one must first meet the conditions in the current policy:
+    consent from other owners or approvers, and a waiting period (cooldown).
     It replaces any pending change, even an identical one, and the cooldown starts again.
 
     The node stores a copy of FILE, so later edits to the file have no effect. Without --wallet, a running node also
@@ -95,6 +95,7 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
         "in_force": True,
         "version": result.version,
         "direction": result.direction,
+        "ended": result.ended,
         **others,
     }
     call.output.give(

@@ -9,6 +9,7 @@ import click
 from assent._device.policies.channel_rescues import check_copied
 from assent._device.policies.copied_rules import Copied
 from assent._device.policies.differences import difference_lines
+from assent._device.policies.endings import ended_by_policy, warn_of_ends
 from assent._device.policies.policies import change_waits
 from assent._device.policies.upgrade import (
     PolicyUpgrade,
@@ -115,6 +116,8 @@ def _propose(call: Call, node: Node, plan: UpgradePlan, *, yes: bool) -> PolicyU
         call.output.talk(
             "Another change is pending here. The upgrade includes it, and its wait starts again."
         )
+    if plan.upgrade.state == "available":
+        warn_of_ends(ended_by_policy(node, plan.texts, plan.wallet), call.output.report)
     confirm(call, "Propose it?", "not upgraded", skip=yes)
     result = propose_upgrade(node, plan, owner_signer(call, node))
     for rescue in result.channel_wallets:

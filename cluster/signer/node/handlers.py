@@ -325,7 +325,8 @@ class Handlers:
                 return self.beats.needs(entry)
             case PolicyListsRecord(version=version):
                 is_active = version == self.policies.profiles.kept[wallet_id].version
-                return is_active or self.policies.own.starts_from(entry)
+                is_compared = self.policies.payees is not None and self.policies.payees.needs_policy(entry)
+                return is_active or is_compared or self.policies.own.starts_from(entry)
             case ChangeListsProposed():
                 return self.policies.own.needs(entry)
             case SignedRecord() if self.judge.needs(entry, wallet_id):

@@ -8,7 +8,7 @@ import { clock } from "./clock.mjs";
 import { grantList } from "./grants.mjs";
 import { actionWords, figureLabel, figureOf, labelOf, quantity, tierTitle } from "./limit-words.mjs";
 import { amountList, warningList } from "./payee-proposal.mjs";
-import { waitingChanges } from "./proposal.mjs";
+import { endedByTightening, waitingChanges } from "./proposal.mjs";
 import { bullets, technical } from "./technical.mjs";
 
 function usage(limit, { whose, left, exhausted, more_in_ms: more }) {
@@ -121,11 +121,11 @@ export async function editLimits(app, { wallet }) {
   const review = async () => {
     const amounts = Object.fromEntries(tiers.flatMap(editable).map(({ field: id }) => [id, typed(id)]));
     const request = { wallet, digest, unit: unit(), amounts };
-    const { faults, parts, changes, warnings, ...edited } = await app.ask({ do: "edit-limits", ...request });
+    const { faults, parts, changes, warnings, ends, ...edited } = await app.ask({ do: "edit-limits", ...request });
     for (const fault of faults.toReversed()) showFailure(failure(fault));
     if (faults.length) return;
     draft = request;
-    await (parts?.length ? app.go("review-amounts", { wallet, parts, changes, warnings, edited }) : app.go("review-rules", { ...edited, steps: 2 }));
+    await (parts?.length ? app.go("review-amounts", { wallet, parts, changes, warnings, ends, edited }) : app.go("review-rules", { ...edited, steps: 2 }));
   };
   return {
     title: t("limits.edit"),
@@ -136,7 +136,7 @@ export async function editLimits(app, { wallet }) {
   };
 }
 
-export async function reviewAmounts(app, { wallet, parts, changes, warnings, edited }) {
+export async function reviewAmounts(app, { wallet, parts, changes, warnings, ends, edited }) {
   const { direction, replaces } = await app.ask({ do: "review-policy", ...edited }).catch(() => ({})); // nothing may hold up a lower limit
   const propose = async () => {
     const { id } = await app.proven({ do: "propose-amounts", wallet, parts });
@@ -152,6 +152,7 @@ export async function reviewAmounts(app, { wallet, parts, changes, warnings, edi
       card(amountList(changes)),
       notice("info", t("amounts.review.effect")),
       direction === "tighter" && replaces && notice("warn", t("amounts.review.ends")),
+      await endedByTightening(app, { ends }),
     ],
     acts: [
       button(t("amounts.propose"), propose, "yes key"),

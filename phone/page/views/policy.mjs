@@ -38,7 +38,7 @@ export async function reviewRules(app, { text, base, wallet, steps }) {
       ...(review.warnings ?? []).map((warning) => notice("wait", el("p", {}, warning))),
       differences(review),
       effect(review),
-      !waits(review) && (await endedByTightening(app, review, wallet)),
+      !waits(review) && (await endedByTightening(app, review)),
       review.wallets.length > 1 && notice("info", t("rules.wallets", { wallets: names(review.wallets) })),
       review.replaces && notice("info", t("rules.replaces")),
     ],

@@ -51,10 +51,9 @@ export function proposalBanner(app, matter) {
 export const waitingChanges = async (app, changes, wallet) =>
   [...changes, ...await toAll(app)].filter((one) => isOpen(one) && [wallet, null].includes(one.wallet)).map((one) => proposalBanner(app, one));
 
-// The warnings about the waiting payees and higher amounts that end on this device if its owner tightens these rules.
-export async function endedByTightening(app, { wallets }, wallet) {
-  const isAffected = (one) => (one.wallet === null ? !wallet : wallets.includes(one.wallet));
-  const ended = (await toAll(app)).filter((one) => one.state === "pending" && one.kind !== "payee-removal" && !one.is_lowering && isAffected(one));
+// The warnings about the waiting payees and higher amounts among those that the node says a tightening `ends` there.
+export async function endedByTightening(app, { ends = {} }) {
+  const ended = (await toAll(app)).filter(({ id }) => id in ends);
   return ended.map(({ kind, proposer, name, addresses }) =>
     notice("warn", t(`proposed.${kind}.ends-here`, { name: visible(proposer), payee: quoted(name || addresses.join(", ")) })));
 }

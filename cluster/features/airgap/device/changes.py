@@ -6,9 +6,12 @@ device has no trusted clock. The owner then approves it again, in case those nod
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from msgspec.structs import replace
 
 from cluster.admin.end_words import at_air_gapped, end_date, end_lines
+from cluster.admin.endings import ended_by_policy
 from cluster.admin.peer_change_words import cancel_lines
 from cluster.admin.policies import changes_shown
 from cluster.admin.policy_ends import policy_end
@@ -18,6 +21,7 @@ from cluster.features.airgap.device.round_trip import OfflineRun, SignerRun, Ver
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import NO_ID, SignedMessage
 from cluster.protocol.messages.offline import ROUND_TRIP_MS, Bundle
+from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.signer.node.policies.own_changes import Pending
 from cluster.signer.peers.ages import Age, witnessed_age
@@ -149,6 +153,10 @@ def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
     before = changes.pending.get(proposal.wallet_id)
     if before is not None and (before.texts.text, before.texts.base) == (proposal.text, proposal.base):
         return  # repeating the command must not restart the cooldown
+    with suppress(ValueError):  # proposing it says why
+        texts = Texts(proposal.text, proposal.base, proposal.payees)
+        for title in ended_by_policy(run.node, texts, proposal.wallet_id).values():
+            owner.tell(f"this policy ends {title} on this device; propose it again if you still want it")
     try:
         run.apply_owner_command(proposal)
     except NothingToAnswer as why:

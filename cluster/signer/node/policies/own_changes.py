@@ -43,7 +43,7 @@ from cluster.protocol.requests.policy_changes import (
 )
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge
-from cluster.signer.judge.profiles import Texts, texts_of
+from cluster.signer.judge.profiles import Profiles, Texts, texts_of
 from cluster.signer.peers.ages import Age
 from cluster.signer.peers.catch_up import CatchUp
 from policy.budget.elapsed import Moment
@@ -260,15 +260,7 @@ class Changes:
     def _carried(self, pending: Pending, active: Texts) -> Texts | None:
         if self.with_edits is None:
             return None
-        versions = pending.old, pending.proposed, active
-        payees = tuple({digest: data for texts in versions for digest, data in texts.payees}.items())
-
-        def read(text: str, base: str) -> Profile:
-            return self._judge.profiles.read_whole(Texts(text, base, payees))
-
-        old, proposed, present = ((texts.text, texts.base) for texts in versions)
-        merged = carried(old, proposed, present, read, self.with_edits)
-        return None if merged is None else Texts(*merged, payees)
+        return carried_texts((pending.old, pending.proposed, active), self._judge.profiles, self.with_edits)
 
     # Owner commands.
 
@@ -498,6 +490,20 @@ class Changes:
         old = self._judge.profiles.profile_for(wallet_id)
         assert old is not None  # a change always loosens an active profile
         return rule_of(old)
+
+
+def carried_texts(
+    versions: tuple[Texts, Texts, Texts], profiles: Profiles, with_edits: WithEdits
+) -> Texts | None:
+    """Return what `carried` makes of an old, a waiting and an active policy with their payee files."""
+    payees = tuple({digest: data for texts in versions for digest, data in texts.payees}.items())
+
+    def read(text: str, base: str) -> Profile:
+        return profiles.read_whole(Texts(text, base, payees))
+
+    old, waiting, active = ((texts.text, texts.base) for texts in versions)
+    merged = carried(old, waiting, active, read, with_edits)
+    return None if merged is None else Texts(*merged, payees)
 
 
 def ended_text(change_id: bytes, code: str) -> str:

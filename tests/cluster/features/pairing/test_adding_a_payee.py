@@ -168,10 +168,10 @@ def test_a_payee_that_a_tightening_ended_on_one_device_can_be_proposed_again():
     world = SetUp("solo")
     first = world.propose_payee(FIRST)
     world.reply(first, SECOND)
-    world.propose_policy(FIRST, world.text().replace("to: 200_000sat", "to: 50_000sat"))
+    world.propose_policy(FIRST, world.text().replace("cooldown: 48h", "cooldown: 49h"))
     world.settle()
     assert world.propose_payee(FIRST) != first
-    world.wait(WAITS_MS["solo"] + MINUTES_MS)
+    world.wait(49 * HOUR_MS + MINUTES_MS)
     assert world.listing() == {FIRST, SECOND}
 
 

@@ -164,7 +164,7 @@ def test_an_owner_cancels_or_tightens_only_for_their_own_node() -> None:
     payee_id = world.propose_payee("ann")
     world.reply(payee_id, "ben")
     world.reply(payee_id, "node0", yes=False)
-    world.propose_policy("node1", COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 0.4btc"))
+    world.propose_policy("node1", COMPANY.replace("cooldown: 48h", "cooldown: 49h"))
     world.wait(COOLDOWN_MS)
     assert (world.listing(), world.ends(payee_id, "node1")) == ({"node2"}, {("cancelled", "tightened")})
     assert world.names() == {}, "fewer than t nodes have it"
@@ -175,18 +175,18 @@ def test_an_owner_cancels_or_tightens_only_for_their_own_node() -> None:
 def test_an_owner_is_told_that_her_tightening_has_ended_a_payee_and_can_propose_it_again() -> None:
     world = SupplierWorld()
     payee_id = world.propose_payee("node1")
-    step = world.propose_policy("node1", COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 0.4btc"))
+    step = world.propose_policy("node1", COMPANY.replace("cooldown: 48h", "cooldown: 49h"))
     assert [notice.subject for notice in step.notify] == [payee_id]
     assert world.ends(world.propose_payee("node1"), "node1") == PENDING
 
 
-def test_a_tightening_while_the_node_is_stopped_cancels_it_too() -> None:
+def test_a_longer_cooldown_set_while_the_node_is_stopped_cancels_it_too() -> None:
     world = SupplierWorld()
     payee_id = world.propose_payee("ann")
     world.reply(payee_id, "ben")
     profiles, tighter = (
         world.node("node0").policies.profiles,
-        Texts(COMPANY.replace("5btc, fees", "4btc, fees")),
+        Texts(COMPANY.replace("cooldown: 48h", "cooldown: 49h")),
     )
     world.stop("node0")
     world.seats["node0"].disk.append(

@@ -19,7 +19,7 @@ from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payee_proposals import check_proposal
-from cluster.signer.judge.profiles import Texts
+from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.payees.payee_texts import with_proposed
 
 
@@ -153,7 +153,7 @@ def test_any_address_or_name_is_refused_or_changes_only_the_list(shared: Supplie
             check_proposal(StatementKind.PAYEE_PROPOSAL, payee, shared.roster.network)
         except ValueError:
             continue
-        grown = with_proposed(payee, NO_WALLET, profiles, with_payee)
+        grown = with_proposed(payee, texts_of(profiles.kept[NO_WALLET]), profiles, with_payee)
         assert (
             profiles.read(grown).digest == profiles.read(Texts(with_payee(COMPANY, "suppliers", ACME))).digest
         )

@@ -35,6 +35,7 @@ from cluster.protocol.messages.payees import (
     PayeeState,
     ProposedPayee,
 )
+from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.consenters import may_send, roles_of
 from cluster.protocol.requests.payee_proposals import (
@@ -49,11 +50,13 @@ from cluster.protocol.requests.payee_proposals import (
 )
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.requests.report_codes import CATCHING_UP
-from cluster.signer.judge.profiles import Texts
+from cluster.signer.judge.profiles import Texts, texts_of
+from cluster.signer.node.policies.payees.carried_permits import outlasts
 from cluster.signer.node.policies.payees.payee_amounts import AmountEdit, AmountEdits
 from cluster.signer.node.policies.payees.payee_removals import Removals
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import paying_tiers, with_proposed
+from cluster.signer.node.policies.payees.policy_past import Tightening
 from cluster.signer.peers.ages import Age
 from policy.budget.elapsed import Moment
 from policy.profile.change_rule import ChangeRule
@@ -75,6 +78,8 @@ class PayeeRule(Part):
         """On a phone or an air-gapped signer, the age of each proposal as its peers report it."""
         self._amounts = AmountEdits(node)
         self._removals = Removals(node, self.book, self.decisions)
+        self._outlasted: set[tuple[bytes, bytes, bytes]] = set()
+        """The id of a proposal, and the digests of the policy before and after a tightening that it outlasts."""
 
     @property
     def dossiers(self) -> dict[bytes, Dossier]:
@@ -155,16 +160,38 @@ class PayeeRule(Part):
         )
 
     def _was_tightened_since(self, dossier: Dossier, place: bytes | None) -> bool:
-        """Return True if the owner has tightened the policy while a permit was pending, or withheld.
+        """Return True if a tightening by the owner has ended a permit, while that was pending or withheld.
 
         Amounts that went up and down again equal the old ones, so a withheld proposal must not outlast that. A
         tightening that is dated after the proposal's arrival, but was stored before, came from a fast clock.
         """
         past, kept = self._node.past, dossier.statement
-        if kept is None or (tightening := past.tightenings.get(place or NO_WALLET)) is None:
+        if kept is None:
             return False
-        was_withheld = past.restored_ms < dossier.made_at_ms < tightening.at_ms <= kept.stored_ms
-        return kept.number <= tightening.number or (dossier.kind is Action.AMOUNTS and was_withheld)
+        may_be_withheld = dossier.kind is Action.AMOUNTS and past.restored_ms < dossier.made_at_ms
+        for tightening in past.tightenings.get(place or NO_WALLET, ()):
+            if kept.number <= tightening.number:
+                if not self._outlasts(dossier, tightening):
+                    return True
+            elif may_be_withheld and dossier.made_at_ms < tightening.new.at_ms <= kept.stored_ms:
+                return True
+        return False
+
+    def _outlasts(self, dossier: Dossier, tightening: Tightening) -> bool:
+        old, new = tightening.old, tightening.new
+        if old is None or old.digest != new.previous:  # a snapshot has archived it
+            return False
+        key = dossier.id, old.digest, new.digest
+        if key not in self._outlasted:
+            if not outlasts(dossier, texts_of(old), texts_of(new), self._judge.profiles, self._node.editor):
+                return False
+            self._outlasted.add(key)
+        return True
+
+    def needs_policy(self, policy: PolicyRecord) -> bool:
+        """Return True if a start needs an earlier policy, to decide again that a proposal outlasts a tightening."""
+        waiting = {dossier.id for dossier in self.pending()}
+        return any(key in waiting and policy.digest in digests for key, *digests in self._outlasted)
 
     def _faults_of_payee(self, dossier: Dossier, profile: Profile) -> dict[str, bool]:
         namesakes = (it for it in payees_named(self._node.board, dossier.name) if self._me in it.listed_at)
@@ -359,7 +386,10 @@ class PayeeRule(Part):
         """Return this node's texts with a proposal's payee or amounts. Raise ValueError if they do not fit."""
         if dossier.kind is Action.ADD:
             payee = ProposedPayee(dossier.addresses, dossier.name)
-            return with_proposed(payee, place, self._judge.profiles, self._node.editor.with_payee)
+            profiles = self._judge.profiles
+            return with_proposed(
+                payee, texts_of(profiles.kept[place]), profiles, self._node.editor.with_payee
+            )
         if (texts := self._edit(dossier, place).texts) is None:
             raise ValueError("the amounts differ")
         return texts

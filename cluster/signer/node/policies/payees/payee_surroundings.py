@@ -33,4 +33,4 @@ class Surroundings:
 
     def place(self, dossier: Dossier) -> bytes | None:
         """Return the id under which the policy that a proposal changes is stored, or None."""
-        return place_of(dossier.wallet_id, self.judge.profiles, self.wallets)
+        return place_of(dossier.wallet_id, self.judge.profiles.kept, self.wallets)

@@ -9,6 +9,7 @@ from cluster.protocol.inputs.proposed_payees import list_item, scripts_of
 from cluster.protocol.messages.changed_parts import ChangedPart
 from cluster.protocol.messages.payees import ProposedPayee
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.carried_changes import WithEdits
 from cluster.signer.judge.profiles import Profiles, Texts, texts_of
 from policy.profile.payee_lists import PayeeLists
 from policy.profile.profile import Profile
@@ -27,21 +28,23 @@ class PolicyEditor:
     without_scripts: Callable[[str, PayeeLists, str, Collection[bytes]], tuple[str, PayeeLists]]
     with_parts: Callable[[str, str, Sequence[ChangedPart]], tuple[str, str]]
     own_parts: Callable[[str, str, Sequence[ChangedPart]], list[ChangedPart]]
+    with_edits: WithEdits
 
 
 MAX_GROWN_BYTES = 200 * 1024
 """Proposals grow a profile and its base only this far, so that the owner can still announce a change to them."""
 
 
-def place_of(wallet_id: bytes, profiles: Profiles, wallets: Collection[bytes]) -> bytes | None:
+def place_of(wallet_id: bytes, places: Container[bytes], wallets: Collection[bytes]) -> bytes | None:
     """Return the id under which the policy is stored that a proposal for `wallet_id` changes, or None.
 
-    A proposal for one wallet never changes a policy that others share, and never gives that wallet its own.
+    `places` are the ids that have a policy. A proposal for one wallet never changes a policy that others share, and
+    never gives that wallet its own.
     """
-    if wallet_id in profiles.kept:
+    if wallet_id in places:
         return wallet_id
-    sharing = [other for other in wallets if profiles.place(other) == NO_WALLET]
-    return NO_WALLET if sharing == [wallet_id] else None
+    sharing = [other for other in wallets if other not in places]
+    return NO_WALLET if NO_WALLET in places and sharing == [wallet_id] else None
 
 
 def scripts_in(addresses: Sequence[str], profile: Profile) -> frozenset[bytes]:
@@ -93,10 +96,9 @@ def paying_tiers(profile: Profile) -> list[str]:
     ]
 
 
-def with_proposed(proposal: ProposedPayee, place: bytes, profiles: Profiles, with_payee: WithPayee) -> Texts:
-    """Return the active texts with the payee in each list of `change.payees`. Raise ValueError if it does not fit."""
-    old, profile = texts_of(profiles.kept[place]), profiles.profile_for(place)
-    assert profile is not None
+def with_proposed(proposal: ProposedPayee, old: Texts, profiles: Profiles, with_payee: WithPayee) -> Texts:
+    """Return a policy with the payee in each list of `change.payees`. Raise ValueError if it does not fit."""
+    profile = profiles.read_whole(old)
     base = old.base if profile.base is None else _grown(old.base, profile.base, proposal, with_payee)
     new = Texts(_grown(old.text, profile, proposal, with_payee), base, old.payees)
     if new != old and len(new) > MAX_GROWN_BYTES:

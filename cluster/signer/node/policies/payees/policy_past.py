@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from cluster.protocol.board.board import Board
 from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
-from cluster.protocol.records.log import Body
+from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import NodeJoined
 from cluster.protocol.records.payees import PayeeTimed, ProposalEnded
 from cluster.signer.node.policies.own_changes import is_set_at_once
@@ -15,19 +15,21 @@ from cluster.signer.node.policies.own_changes import is_set_at_once
 
 @dataclass(frozen=True, slots=True)
 class Tightening:
-    """When an owner set a policy at once, and the number of the last statement that her node had then."""
+    """A policy that an owner set at once, the one before it, and the number of the node's last statement then."""
 
-    at_ms: int
+    old: PolicyRecord | None
+    new: PolicyRecord
     number: int
 
 
 class PolicyPast:
-    """When a node was last restored, and when its owner last tightened the policy of each wallet id."""
+    """When a node was last restored, and how its owner has tightened the policy of each wallet id."""
 
     def __init__(self, board: Board) -> None:
         self._board = board
         self.restored_ms = 0
-        self.tightenings: dict[bytes, Tightening] = {}
+        self.tightenings: dict[bytes, list[Tightening]] = {}
+        self._policies: dict[bytes, PolicyRecord] = {}
         self._is_newly_restored = False
         """True from a recovery with an unconfirmed date until the next start."""
         self._previous: Body | None = None
@@ -44,8 +46,13 @@ class PolicyPast:
                 # The clock may have been slow at the recovery, and proposals can arrive before peers confirm it.
                 self._is_newly_restored = False
                 self.restored_ms = max(self.restored_ms, entry.at_ms)
-            case PolicyRecord() if is_set_at_once(entry, self._previous) and not self._was_proposed(entry):
-                self.tightenings[wallet_id] = Tightening(entry.at_ms, self._board.count)
+            case PolicyRecord():
+                if is_set_at_once(entry, self._previous) and not self._was_proposed(entry):
+                    old = self._policies.get(wallet_id) or self._policies.get(NO_WALLET)
+                    self.tightenings.setdefault(wallet_id, []).append(
+                        Tightening(old, entry, self._board.count)
+                    )
+                self._policies[wallet_id] = entry
         self._previous = entry
 
     def _was_proposed(self, policy: PolicyRecord) -> bool:
