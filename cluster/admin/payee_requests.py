@@ -61,7 +61,7 @@ class ProposePayee(Request[PayeeProposed], frozen=True, tag="propose-payee"):
     wallet: Text
 
 
-class PayeeFound(Struct, frozen=True):
+class PayeeFound(Struct, frozen=True, omit_defaults=True):
     """The addresses that a removal would take away, and the payee's name if it has one."""
 
     addresses: list[str]
