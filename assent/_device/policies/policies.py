@@ -26,11 +26,14 @@ from cluster.process.config import read_config
 from cluster.process.party import Party, active_policies, opened
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.holds import HoldKind
+from cluster.protocol.records.holds import HoldSettled
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.table import read
+from cluster.protocol.records.table import note, read
 from cluster.protocol.wallets.charter import Charter
 from cluster.signer.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
+from cluster.signer.judge.restored import RestoredHolds
 
 __all__ = [
     "CooldownRestarted",
@@ -259,10 +262,18 @@ def set_at_stopped_node(
                 code="not-running",
             )
         record = profiles.adopt(texts, wallet_id, at_ms=wall_ms(), policy_ms=wall_ms())
-        party.append_records(record, wallet_id=wallet_id)
+        party.append([note(record, wallet_id), *map(note, _settled_holds(party, wallet_id))])
     return PolicySet(
         record.digest.hex(), direction, changes, in_force=True, version=record.version, ended=tuple(ends)
     )
+
+
+def _settled_holds(party: Party, wallet_id: bytes) -> list[HoldSettled]:
+    """Return the records by which a new policy takes the place of those that this restored node lacks."""
+    restored = RestoredHolds()
+    for record in party.standing:
+        restored.apply(read(record), record.wallet_id)
+    return [HoldSettled(wall_ms(), missed.hold_id) for missed in restored.on(HoldKind.POLICY, wallet_id)]
 
 
 def _stored_wallet_id(party: Party, name: str) -> bytes:

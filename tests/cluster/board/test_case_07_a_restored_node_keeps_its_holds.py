@@ -8,15 +8,21 @@ from worlds.message_proofs import request_proof
 from worlds.noting import ACME, HOME, PHONE, SIGNER
 from worlds.older_disks import put_back
 from worlds.paying_members import Payers, policy
+from worlds.seeded import datadir_in, recovered, seed_of
 from worlds.spends import STRANGER
 from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, RULE, SupplierWorld
 
+from assent._device.policies.policies import set_at_stopped_node
+from assent.events import ignore
 from cluster.admin.node_facts import heads_facts
-from cluster.protocol.board.holds import suspenders
+from cluster.process.party import opened
+from cluster.protocol.board.holds import standing, suspenders
 from cluster.protocol.board.table import RULES
 from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.holds import HoldKind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.subject import request_number
+from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Answer, Freeze, GrantEnded, QuarantineEnded, Thaw
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
@@ -211,6 +217,35 @@ def test_setting_the_lost_policy_or_the_present_one_ends_the_asking_for_good(out
     outdated.is_paid()
     outdated.restore(disk)
     assert outdated.shown() == [] and outdated.is_paid()
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_policy_that_was_set_before_the_hold_came_back_is_set_again(world, tmp_path, is_running):
+    (file := tmp_path / "sheet.txt").write_text(world.sheet())
+    world.edit()
+    world.settle(12_000)
+    recovered(tmp_path, "node", HOME, file)
+    datadir = datadir_in(tmp_path)
+
+    def set_while_stopped():
+        set_at_stopped_node(datadir, Texts(world.solo), "", lambda _: seed_of(HOME), ignore)
+        world.take_disk(HOME, datadir)
+        world.settle(20_000)
+
+    set_while_stopped()
+    [missed] = heads_facts(world.home, world.now).restored
+    assert "assent policy set" in missed.do
+    if is_running:
+        world.propose_policy(HOME, world.solo)
+    else:
+        world.stop(HOME)
+        with opened(datadir) as party:
+            party.append(world.seats[HOME].disk[party.store.height :])
+        set_while_stopped()
+    world.restart(HOME)
+    world.settle(12_000)
+    assert world.shown() == []
+    assert len(standing(world.home.board, world.holds("policy"), HoldKind.POLICY)) == 1
 
 
 def test_a_looser_policy_ends_the_asking_only_once_it_is_active(outdated):
