@@ -21,6 +21,7 @@ from assent.events import Event, Level
 from cluster.admin.app_views import channel_payment_of
 from cluster.admin.proof_shown import proof_lines, proof_warnings
 from cluster.admin.request_details import named_payments, payment_progress, requester_says
+from cluster.devices.client_views import ENDED
 from cluster.devices.person_requests import RequestView
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.messages.states import StatusState
@@ -93,6 +94,10 @@ def answer_request(call: Call, connection: PersonConnection, view: RequestView, 
     approved = after_approval(
         subject.wallet.charter.name, subject.note, by_channel=subject.is_channel_payment
     )
+    if view.state in ENDED:
+        approved = (
+            f"this request is {view.state}, as the coordinator says, so the payment must be requested again"
+        )
     outlook = approved if approve else after_rejection(answered.approvals, is_proof=bool(answered.proof))
     people = [person.name for person in roster.people]
     call.output.talk("\n".join([*approval_rows(answered.approvals, people), outlook]))

@@ -282,6 +282,8 @@ def send_reply(connection: PersonConnection, view: RequestView, progress: Progre
     connection.wait(
         lambda: (view.over and not view.statements) or len(view.acknowledged_nodes()) >= expected, _RECEIPTS_S
     )
+    if not approve:  # the verdicts that follow from a rejection arrive after its receipts
+        connection.wait(lambda: view.over or view.state in ENDED, _ANSWERS_S)
     if behind_s := -connection.person.clock_differs_ms // 1000:
         progress(ClocksDiffer(abs(behind_s)))
 

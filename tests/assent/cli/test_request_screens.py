@@ -2,7 +2,7 @@
 
 import json
 from types import SimpleNamespace
-from unittest.mock import ANY
+from unittest.mock import ANY, Mock
 
 import pytest
 from click.testing import CliRunner
@@ -11,13 +11,17 @@ from worlds.air_gapped import Keeper, SafeWorld
 from worlds.company import CANCEL, Company
 from worlds.homely import AT_NODE, PASS, Home
 from worlds.spends import STRANGER
+from worlds.treasurers import Connection
 
 from assent.cli.commands import run
 from assent.cli.offline.prompts import OwnerPrompts
+from assent.cli.people import answer_request
 from assent.cli.request_rows import after_rejection, approval_rows
+from cluster.admin.answered import Answered
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.pending import Approvals
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
+from cluster.devices.person_requests import RequestView
 from cluster.protocol.requests.notes import write_note
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.node.owner_commands import Answer
@@ -195,6 +199,49 @@ def test_an_approver_learns_whether_a_rejection_has_ended_the_request(name, ends
     approvals = seen_by(company, name)
     assert name in approvals.refused and (ends_it or approvals.delayed)
     assert ("others can still sign" in after_rejection(approvals)) is not ends_it
+
+
+def answered_by(company, name, monkeypatch, *, approve):
+    """Return the last lines that `assent approve` or `assent refuse` prints on an approver's device."""
+    world, call = company.world, Mock()
+    monkeypatch.setattr("assent._client.approver.approver.now", lambda: world.now)
+    seen_by(company, name)
+    connection = Connection(world, name)
+    connection.answered, connection.replaced_by = (
+        Answered(world.seats[name].identity.public),
+        lambda spend: (),
+    )
+    answer_request(call, connection, connection.person.views[company.request_id], approve=approve)
+    return call.output.talk.call_args.args[0]
+
+
+def test_a_rejection_waits_for_the_verdicts_that_follow_its_receipts(monkeypatch):
+    company = Company()
+    seen_by(company, "ann")
+    view, late = company.world.person("ann").views[company.request_id], []
+    receive = RequestView.receive
+
+    def after_the_receipts(self, *status):
+        if self is view and view.body is not None:
+            late.append(status)
+        else:
+            receive(self, *status)
+
+    def wait(self, until, timeout_s):
+        for status in late if view.acknowledged_nodes() else ():
+            receive(view, *status)
+        return self.world.run(until, ms=int(timeout_s * 1000))
+
+    monkeypatch.setattr(RequestView, "receive", after_the_receipts)
+    monkeypatch.setattr(Connection, "wait", wait)
+    assert "too few nodes are left" in answered_by(company, "ann", monkeypatch, approve=False)
+
+
+def test_the_approval_of_a_refused_request_promises_no_payment(monkeypatch):
+    company = Company()
+    seen_by(company, "bob")
+    company.says("ann", yes=False)
+    assert "must be requested again" in answered_by(company, "bob", monkeypatch, approve=True)
 
 
 @pytest.mark.parametrize("threshold", [2, 3])
