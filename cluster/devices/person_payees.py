@@ -42,6 +42,8 @@ class PersonPayees:
         )
         is_open = dossier.state(wall_ms) != PayeeState.CANCELLED or dossier.awaits(self.me, roster, wall_ms)
         may_cancel = may_cancel or self.me == dossier.proposer
+        if dossier.is_lowering and not rules and not dossier.consenters.issuperset(dossier.changed_at()):
+            may_cancel = False  # it has had its consents, so it binds the silent nodes too
         return ["consent"] * (may_consent and is_open and said is None) + ["cancel"] * may_cancel
 
     def offer(self, draft: Draft, roster: Roster, turn: Turn) -> None:

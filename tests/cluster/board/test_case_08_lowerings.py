@@ -97,6 +97,15 @@ def test_no_cancellation_keeps_the_higher_amount_at_a_spare():
     assert world.usual() == [LOW] * 3
 
 
+def test_a_treasurer_cannot_cancel_a_lowering_that_has_had_its_consents():
+    world = SupplierWorld()
+    world.stop("node2")
+    lowering = lower(world, "ann")
+    assert "cancel" in world.seen_by("cara", lowering).can
+    world.reply(lowering, "ben")
+    assert "cancel" not in world.seen_by("cara", lowering).can
+
+
 def test_a_lowering_that_reaches_a_looser_tier_waits_for_the_cooldown():
     world = SupplierWorld(PETTY)
     lower(world, "ann", "ben")
