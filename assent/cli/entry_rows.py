@@ -20,6 +20,15 @@ from cluster.errors import one_line
 
 __all__ = ["is_ahead", "lacking_at", "payee_entry", "payee_text", "print_decision", "to_answer", "to_stop"]
 
+_LACKING = {
+    "pending": "still waits at",
+    "unknown": "not confirmed by",
+    "cancelled": "cancelled at",
+    "expired": "expired at",
+    "removed": "undone since at",
+    "upgraded": "ended by the upgrade at",
+}
+
 
 def to_answer(entry_id: str, until_ms: int | None = None) -> str:
     """Return the line that says how to answer an entry, and by when."""
@@ -46,10 +55,7 @@ def lacking_at(proposal: PayeeProposed) -> list[str]:
     """Name the nodes that have not signed that a proposal is in force, in one phrase for each reason."""
     groups: dict[str, list[str]] = {}
     for node in (node for node in proposal.nodes if node.state != "in-force"):
-        phrase = {"pending": "still waits at", "unknown": "not confirmed by"}.get(
-            node.state, "not applied at"
-        )
-        groups.setdefault(phrase, []).append(node.node)
+        groups.setdefault(_LACKING.get(node.state, "not applied at"), []).append(node.node)
     return [f"{phrase} {', '.join(nodes)}" for phrase, nodes in groups.items()]
 
 
@@ -71,9 +77,10 @@ def payee_entry(payee: PayeeProposed) -> str:
     rows = [payee_text(payee)]
     if payee.kind != "payee-removal" and (late := in_force_at(payee)):
         rows.append(f"  it is too late to stop it at {', '.join(late)}")
+    is_cancelled = payee.state == "cancelled" and all(node.state != "pending" for node in payee.nodes)
     if payee.is_asked:
         rows.append(to_answer(payee.id, expiry_of(payee)))
-    elif "cancel" in payee.can:
+    elif "cancel" in payee.can and not is_cancelled:
         dues = (
             it.takes_effect_at_ms for it in payee.nodes if it.takes_effect_at_ms and it.state == "pending"
         )

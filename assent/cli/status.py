@@ -33,7 +33,7 @@ from cluster.protocol.messages.states import ChangeState, Stage, StoreState
 if TYPE_CHECKING:
     from assent._client.status.cluster_status import ClusterStatus, NodeReport
     from assent._device.monitoring.client_store import ClientStore
-    from cluster.admin.pending import PayeeProposed
+    from cluster.admin.pending import ChangeShown, PayeeProposed
 
 __all__ = ["status"]
 
@@ -76,9 +76,20 @@ def status(call: Call) -> None:
         case _:
             node = Node(datadir).status()
             routed, rows = _routed_beside(datadir)
-            proposals = Node(datadir).payees()
+            payees = Node(datadir).payees()
+            proposals = [payee for payee in payees if payee.state != "upgraded"]
+            upgraded = _upgraded(payees, Node(datadir).upgraded_changes())
             facts = to_builtins(node) | routed | {"proposals": proposals}
-            _print_with_service(call.output, datadir, facts, [*_lines(node, proposals), *rows])
+            facts |= {"upgraded": upgraded} if upgraded else {}
+            _print_with_service(call.output, datadir, facts, [*_lines(node, proposals, len(upgraded)), *rows])
+
+
+def _upgraded(payees: list[PayeeProposed], changes: list[ChangeShown]) -> list[ChangeShown | PayeeProposed]:
+    if not payees and not changes:
+        return []
+    from assent._device.inbox.at_node import to_propose_again  # imported late: most nodes have neither
+
+    return to_propose_again(payees, changes)
 
 
 def _print_client(call: Call, datadir: DataDir) -> None:
@@ -254,7 +265,7 @@ def _channel_lines(facts: NodeStatus, wallet: str) -> list[str]:
     return [line for member in facts.channels if member.wallet == wallet for line in channel_lines(member)]
 
 
-def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = ()) -> list[str]:
+def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = (), upgraded: int = 0) -> list[str]:
     rows, store = _head_lines(facts), facts.state_store
     rows += [] if store is None else [_store_line(store)]
     rows += _chain_lines(facts)
@@ -283,7 +294,16 @@ def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = ()) -> list[s
         change.state in {ChangeState.PENDING, ChangeState.CONSENTED} for change in facts.policy_changes
     )
     rows += [f"  looser policies that wait: {open_changes} (assent policy changes)"] if open_changes else []
+    rows += [
+        warning(
+            f"  you cancelled the looser policy {change.id[:16]}, but {one_line(change.node)} has not confirmed that"
+        )
+        for change in facts.policy_changes
+        if change.state == ChangeState.CANCELLED and change.is_announced
+    ]
     rows += map(_proposal_line, proposals)
+    if upgraded:
+        rows.append(warning(f"  ended by the upgrade, and not proposed again: {upgraded} (assent pending)"))
     rows += [warning(f"  {facts.clocks_say}")] if facts.clocks_say else []
     rows += [f"  {name}: {one_line(str(section))}" for name, section in (facts.features or {}).items()]
     rows += [alarm(f"  RESTART NEEDED: {facts.missing_code}")] if facts.missing_code else []

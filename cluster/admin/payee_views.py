@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from msgspec.structs import asdict, replace
@@ -75,7 +75,7 @@ def amount_shown(change: AmountChange) -> AmountShown:
 
 
 def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[PayeeProposed]:
-    """Return a node's open proposals, or else those in any state whose id starts with `prefix`."""
+    """Return a node's open proposals and those that an upgrade has ended, or else all whose id starts with `prefix`."""
     if (handler := node.policies.payees) is None:
         return []
     listless = {key for key, it in node.notes.by_node.items() if it.note.policy and not it.note.policy.payees}
@@ -84,7 +84,8 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
     else:
         asked = handler.asked(wall_ms)
         elsewhere = [it for it in handler.dossiers.values() if _open_at(it, node.roster, wall_ms, listless)]
-        found = list({it.id: it for it in (*asked, *handler.pending(), *reversed(elsewhere))}.values())
+        listed = (*asked, *handler.pending(), *reversed(elsewhere), *_upgraded(handler.book, wall_ms))
+        found = list({it.id: it for it in listed}.values())
     wallets = node.keygen.wallets.values()
     return [
         replace(
@@ -100,6 +101,15 @@ def shown_at_node(node: Node, wall_ms: int, prefix: str | None = None) -> list[P
         )
         for dossier in found[:MAX_SHOWN]
     ]
+
+
+def _upgraded(book: PayeeBook, wall_ms: int) -> Iterator[Dossier]:
+    """Yield the proposals that an upgrade has ended at this node, until they expire or are proposed again."""
+    for ended in book.dossiers.values():
+        if ended.state_at(book.board.me) == PayeeState.UPGRADED and not ended.has_expired(wall_ms):
+            later = (it for it in book.of_kind(ended.kind) if it.statement is not None)
+            if not any(it.subjects == ended.subjects and it.concerns(ended.wallet_id) for it in later):
+                yield ended
 
 
 def shown_at_approver(person: Person, wall_ms: int) -> list[PayeeProposed]:
@@ -206,6 +216,8 @@ def payee_shown(
 
 def _open_at(dossier: Dossier, roster: Roster, wall_ms: int, listless: Collection[bytes] = ()) -> list[str]:
     """Name the nodes whose part is open. A silent one without a list of payees, as a spare, has none in an addition."""
+    if dossier.statement is None and not dossier.is_stop:  # from before the board, so it waits nowhere
+        return []
     if dossier.expires_at_ms <= wall_ms:
         return [it.name for it in roster.nodes if dossier.is_stop and it.identity in dossier.waiting()]
     exempt = set(listless).difference(dossier.reports) if dossier.kind is Action.ADD else set()

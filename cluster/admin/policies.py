@@ -19,6 +19,7 @@ from cluster.admin.status_replies import PolicyShown
 from cluster.errors import Refused, StateError, UsageError
 from cluster.protocol.board.announced_changes import Announced
 from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.policies import MAX_WAIT_MS
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
@@ -203,7 +204,8 @@ def _upgraded_change(node: Node, change: Pending) -> ChangeShown:
         diff = compare(*map(node.policies.profiles.read, (change.old, change.proposed)))
         lines += (f"{edit.direction.value}: {edit.text}" for edit in diff.changes)
     wallet, name = _wallet(node, terms.wallet_id), node.roster.name_of(node.me)
-    return ChangeShown(terms.id.hex(), wallet, state, own=True, node=name, lines=lines)
+    shown = ChangeShown(terms.id.hex(), wallet, state, own=True, node=name, lines=lines)
+    return replace(shown, announced_until_ms=change.at_ms + MAX_WAIT_MS)
 
 
 def change_texts(node: Node, change_id: bytes) -> ChangeTexts:

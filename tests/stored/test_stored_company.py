@@ -163,6 +163,15 @@ def test_a_waiting_payee_and_waiting_amounts_have_ended_as_upgraded(company):
         assert all(ends[changes[name]].endswith("ended by the upgrade") for name in ("payee", "amounts"))
 
 
+def test_status_and_pending_show_what_must_be_proposed_again(company):
+    changes, [policy] = company.facts["changes"], company.told("shop", "policy", "changes")["upgraded"]
+    for command in ("status", "pending"):
+        listed = {entry["id"]: entry for entry in company.told("shop", command)["upgraded"]}
+        assert set(listed) == {changes["payee"], changes["amounts"], policy["id"]}
+    assert all("ended by the upgrade" in line for line in listed[changes["payee"]]["at_nodes"])
+    assert not company.told("shop", "status")["proposals"]
+
+
 def test_only_the_freeze_of_another_node_ends_by_itself(company):
     assert company.sign("frozen-everywhere").need()["transaction"]
     assert "frozen" in refusal_of(company.sign("frozen-here"))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from assent._client.members.news import members_if_known
@@ -15,7 +17,15 @@ from cluster.errors import ClusterError, UsageError
 from cluster.io.presence import exists
 from cluster.process.config import read_config
 
-__all__ = ["NodeInbox", "find_at_node", "inbox_at_node", "is_blocked", "is_open", "waiting_parts"]
+__all__ = [
+    "NodeInbox",
+    "find_at_node",
+    "inbox_at_node",
+    "is_blocked",
+    "is_open",
+    "to_propose_again",
+    "waiting_parts",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,12 +36,14 @@ class NodeInbox:
         pending: the payments, payees, policies and wallets that wait for the owner.
         member_changes: the changes of members that wait for the owner.
         others: what waits for other people or for a delay.
+        upgraded: what waited during an upgrade, and must be proposed again.
     """
 
     pending: list[Matter]
     member_changes: list[MemberChange]
     others: list[Matter]
     members: MembersShown | None
+    upgraded: Sequence[ChangeShown | PayeeProposed] = ()
 
 
 def inbox_at_node(node: Node) -> NodeInbox:
@@ -44,11 +56,20 @@ def inbox_at_node(node: Node) -> NodeInbox:
     members = members_if_known(node.datadir)
     asked = {matter.id for matter in pending}
     requests = [request for request in node.open_requests() if request.decision != "refuse"]
-    listed: list[ChangeShown | PayeeProposed] = [*node.payees(), *node.changes()]
+    payees = node.payees()
+    listed: list[ChangeShown | PayeeProposed] = [*payees, *node.changes()]
     proposals = [matter for matter in listed if is_open(matter)]
     others: list[Matter] = [matter for matter in (*requests, *proposals) if matter.id not in asked]
     changes = [change for change in (members.changes if members else ()) if change.needs_answer]
-    return NodeInbox(pending, changes, others, members)
+    return NodeInbox(pending, changes, others, members, to_propose_again(payees, node.upgraded_changes()))
+
+
+def to_propose_again(
+    payees: Iterable[PayeeProposed], upgraded: Iterable[ChangeShown]
+) -> list[ChangeShown | PayeeProposed]:
+    """Return the proposals and own changes that an upgrade has ended, while they could otherwise still wait."""
+    recent = (change for change in upgraded if (change.announced_until_ms or 0) > time.time() * 1000)
+    return [*(payee for payee in payees if payee.state == "upgraded"), *recent]
 
 
 def waiting_parts(node: Node, request: RequestShown) -> list[RequestShown]:

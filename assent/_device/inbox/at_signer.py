@@ -12,7 +12,7 @@ from assent._device.airgap.kept_bundles import kept_bundle
 from assent._device.airgap.members import members_here
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.approving.approvals import only_match, with_fingerprint
-from assent._device.inbox.at_node import NodeInbox, is_open
+from assent._device.inbox.at_node import NodeInbox, is_open, to_propose_again
 from assent._device.inbox.found import id_digits
 from assent._device.policies.reviewing import read_payee_files
 from assent.events import Progress
@@ -30,7 +30,7 @@ from cluster.admin.pending import (
     RequestShown,
     WalletProposed,
 )
-from cluster.admin.policies import changes_shown
+from cluster.admin.policies import changes_shown, upgraded_changes
 from cluster.errors import StateError, UsageError
 from cluster.features.airgap.device.changes import answer_with_cancellations
 from cluster.features.airgap.device.members import ask_about_changes, without_bundle
@@ -66,17 +66,18 @@ class SignerInbox:
             with_fingerprint(it) for it in self._queries.pending(now) if not isinstance(it, RequestShown)
         ]
         asked, members = {matter.id for matter in pending}, members_here(self._signer, now)
+        payees = shown_at_node(node, now.wall_ms)
         changes: list[ChangeShown | PayeeProposed] = [
-            *shown_at_node(node, now.wall_ms),
+            *payees,
             *(
                 replace(it, end=it.end and at_air_gapped(it.end, members.me))
                 for it in changes_shown(node, judge.budget_time(now))
             ),
         ]
         others: list[Matter] = [c for c in changes if is_open(c) and c.id not in asked]
-        return NodeInbox(
-            pending, [change for change in members.changes if change.needs_answer], others, members
-        )
+        member_changes = [change for change in members.changes if change.needs_answer]
+        upgraded = to_propose_again(payees, upgraded_changes(node))
+        return NodeInbox(pending, member_changes, others, members, upgraded)
 
     def find(self, typed: str) -> Matter | MemberChange:
         """Return what an id or its first digits mean. Raise UsageError if that is unclear."""

@@ -83,7 +83,11 @@ def proposal_waits(proposal: PayeeProposed) -> ClusterError:
     text = f"the {'change of amounts' if is_amounts else 'payee'} waits as proposal {short_id}"
     if proposal.missing or states == {"unknown"}:
         who = ", and ".join(proposal.missing) or "those whom the nodes' policies name"
-        text += f"; {who} must run `assent approve {short_id}` before {local_date(proposal.expires_at_ms)}"
+        text += f"; {who} must run `assent approve {short_id}`"
+        is_lowering = isinstance(proposal, AmountsProposed) and proposal.is_lowering
+        text += "" if is_lowering else f" before {local_date(proposal.expires_at_ms)}"
+    elif silent := [node.node for node in proposal.nodes if is_awaited and node.state == "unknown"]:
+        text += f"; it is not confirmed by {', '.join(silent)}, and `assent pending` shows when it is"
     if proposal.takes_effect_at_ms:
         text += f"; it takes effect on {local_date(proposal.takes_effect_at_ms)} at the earliest"
     if later := [node.node for node in proposal.nodes if node.why == ASKS_LATER]:

@@ -159,14 +159,17 @@ def _consent(call: Call, node: Node, change: ChangeShown, reply: Reply) -> None:
 
 
 def _refuse(call: Call, node: Node, matter: Matter) -> None:
+    if isinstance(matter, ChangeShown | PayeeProposed):
+        from assent.cli.policy.cancelling import cancel_at_node, print_confirmation
+
+        cancelled = cancel_at_node(node, matter)
+        print_decision(call.output, cancelled, None, "refused", Level.REFUSAL)
+        print_confirmation(call.output, cancelled.about)
+        return
     if isinstance(matter, RequestShown):
         call.output.talk("\n".join([f"request {matter.id}", *spend_rows_of(matter)]))
     result = node.refuse(matter.id)
     approvals = _approvals_once_confirmed(node, matter)
-    if isinstance(result.about, PayeeProposed):
-        from cluster.admin.late_replies import check_refusal
-
-        check_refusal(result.about)
     withdrawn, outcome = "", ""
     if isinstance(matter, RequestShown) and matter.may_cancel:
         from assent.cli.inbox import withdrawing  # imported late: it needs the wallet
@@ -184,7 +187,8 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
     elif isinstance(matter, RequestShown):
         undo = f"your refusal stands; to take it back, run `assent approve {matter.id[:16]}`"
         outlook = undo if is_blocked(approvals) else after_rejection(approvals, is_proof=bool(matter.proof))
-        if matter.may_cancel and matter.txid:
+        has_quorum = approvals is None or approvals.can_be_signed or is_blocked(approvals)
+        if matter.may_cancel and matter.txid and has_quorum:
             outlook = f"`assent cancel {matter.txid[:16]}` ends the payment and frees its coins; until then, {outlook}"
         call.output.talk("\n".join([*_answer_rows(node, approvals), outlook]))
 

@@ -46,7 +46,7 @@ def print_inbox(
     blocks = [(texts or {}).get(matter.id) or entry_text(output, matter, people) for matter in inbox.pending]
     text = "\n\n".join((*blocks, *map(member_text, inbox.member_changes)))
     facts = {"pending": inbox.pending, "member_changes": inbox.member_changes, "others": inbox.others}
-    output.give(facts, text or NOTHING_WAITS)
+    output.give(facts | ({"upgraded": inbox.upgraded} if inbox.upgraded else {}), text or NOTHING_WAITS)
     others = [
         other_request(
             matter.id, matter.proof or matter.sent_sats or 0, matter.approvals, matter.expires_at_ms
@@ -56,6 +56,8 @@ def print_inbox(
         for matter in inbox.others
     ]
     print_others(output, [*others, *more])
+    if ended := "\n\n".join(entry_text(output, matter) for matter in inbox.upgraded):
+        output.talk(f"\nEnded by the upgrade; propose again what you still want:\n\n{ended}", Level.WARNING)
     for matter in (*inbox.pending, *inbox.others):
         if isinstance(matter, RequestShown):
             print_addresses(output, matter.id, matter.proof)

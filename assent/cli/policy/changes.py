@@ -14,6 +14,7 @@ from assent._device.policies.reviewing import consent_to, require_consent_wanted
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.entry_rows import payee_entry, print_decision
 from assent.cli.owner import owner_signer
+from assent.cli.policy.cancelling import cancel_at_node, print_confirmation
 from assent.cli.policy.shown import (
     NO_CHANGES,
     after_consent,
@@ -105,23 +106,21 @@ def policy_cancel(call: Call, *, change_id: str) -> None:
     if any(proposal.id.startswith(prefix) for proposal in node.payees()):
         _cancel_proposal(call, node, change_id)
         return
-    result = node.refuse(_find(node, change_id).id).about
+    result = cancel_at_node(node, _find(node, change_id)).about
     call.output.give(
         {"id": result.id, "state": result.state}, call.output.styled(f"cancelled: {result.id}", Level.REFUSAL)
     )
+    print_confirmation(call.output, result)
 
 
 def _cancel_proposal(call: Call, node: Node, typed: str) -> None:
     from assent._device.inbox.at_node import find_at_node
-    from cluster.admin.late_replies import check_refusal, require_open
+    from cluster.admin.late_replies import require_open
 
     proposal = find_at_node(node, typed).entry
     assert isinstance(proposal, PayeeProposed)  # the id fits a proposal, and an ambiguous one raises
     require_open(proposal, consent=False)
-    result = node.refuse(proposal.id)
-    if isinstance(result.about, PayeeProposed):
-        check_refusal(result.about)
-    print_decision(call.output, result, None, "refused", Level.REFUSAL)
+    print_decision(call.output, cancel_at_node(node, proposal), None, "refused", Level.REFUSAL)
 
 
 CHANGES: tuple[click.Command, ...] = (policy_changes, policy_consent, policy_cancel)

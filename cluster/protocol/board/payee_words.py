@@ -208,7 +208,7 @@ def describe_standing(
 ) -> list[str]:
     """Describe who has replied to a proposal, and what each node waits for."""
     lines = []
-    if tiers := tiers_of(dossier):
+    if dossier.statement and (tiers := tiers_of(dossier)):
         lines.append(f"it can then be paid under the tier {_listed(tiers)}, like the other listed payees")
     for verb, yes in (("consented", True), ("refused", False)):
         names = sorted(_party(dossier, who, roster) for who in dossier.said(yes=yes))
@@ -219,7 +219,7 @@ def describe_standing(
         lines.append(
             "a node's owner who approves it there need not wait, if it only tightens that node's policy"
         )
-    if dossier.state(wall_ms) == PayeeState.PENDING and not dossier.is_stop:
+    if dossier.state(wall_ms) == PayeeState.PENDING and not dossier.is_stop and dossier.statement:
         lines.append(f"it expires on {date(dossier.expires_at_ms)} wherever it is not in force by then")
     return lines
 
@@ -282,12 +282,14 @@ def _standing(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date:
     if report is not None and report.state != PayeeState.PENDING:
         end = _end(dossier.kind, report, roster)
         return f"{end}; {missed_line(report.missed)}" if report.missed else end
+    if dossier.statement is None and not dossier.is_stop:
+        return "ended by the upgrade, if it still waited there"
     if dossier.kind is Action.REMOVE:
         return _removal_waiting(dossier, node, roster, date)
     if dossier.has_expired(wall_ms):
         return f"expired on {date(dossier.expires_at_ms)}"
     if report is None and dossier.state(wall_ms) == PayeeState.CANCELLED:
-        return "not received"
+        return "not confirmed; it gets the cancellation once it is online or reads a bundle"
     if report is None and dossier.is_lowering:
         return "NOT CONFIRMED; it gets the lower amounts once it is online or reads a bundle"
     if report is None and dossier.kind is Action.AMOUNTS:

@@ -198,6 +198,22 @@ def test_another_nodes_owner_is_asked_and_agrees(home: Path, capsys: pytest.Capt
         assert world.node("node0").policies.own.pending == {}
 
 
+@pytest.mark.parametrize("command", [["refuse"], ["policy", "cancel"]])
+def test_a_cancellation_is_called_confirmed_only_once_its_node_has_it(home, capsys, monkeypatch, command):
+    monkeypatch.setattr("assent.cli.policy.cancelling._POLL_S", 0)
+    assert init() == 0
+    with running(DataDir(home / "home", "regtest"), "node1") as world:
+        found = world.loosen(policy=WITH_NODES).terms.id.hex()
+        assert run([*command, found, *AT]) == 0
+        assert "node0 has confirmed" in capsys.readouterr().err
+        found = world.loosen(policy=WITH_NODES).terms.id.hex()
+        world.stop("node0")
+        monkeypatch.setattr("assent.cli.policy.cancelling._RECEIPTS_S", 0)
+        for words in ([*command, found], [*command, found], ["status"]):
+            assert run([*words, *AT]) == 0
+            assert "node0 has not confirmed" in "".join(capsys.readouterr())
+
+
 def test_approve_and_refuse_answer_a_change_too(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert init() == 0
     with running(DataDir(home / "home", "regtest"), "node1") as world:

@@ -4,13 +4,17 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 from worlds.homely import AT_NODE, PASS, Home
 from worlds.pairings import READY
+from worlds.spends import STRANGER, payment
 from worlds.suppliers import ACME, COOLDOWN_MS
 
+from assent._device.policies.propose_payee import proposal_waits
 from assent.cli.commands import run
 from assent.node import Node
 from assent_migrations.ready_policies import as_in_15
+from cluster.signer.node.owner_commands import Answer
 
 ALLOW = ("policy", "allow", ACME, "--name", "acme", "--yes", "--timeout", "1s", *PASS)
 
@@ -89,3 +93,42 @@ def test_the_commands_for_changes_list_and_cancel_a_proposed_payee(make, says):
         assert proposal.id in says("policy", "changes")
         says("policy", "cancel", proposal.id[:16])
         assert [it.state for it in Node(home.datadir).find(proposal.id)] == ["cancelled"]
+
+
+def test_a_cancelled_payee_is_called_cancelled_and_names_the_node_that_is_off(make, says):
+    home = make()
+    home.world.stop("node2")
+    with home.running():
+        says(*ALLOW, exits=5)
+    home.world.run(ms=6_000)
+    with home.running():
+        [proposal] = Node(home.datadir).payees()
+        says("refuse", proposal.id[:16])
+    home.world.run(ms=6_000)
+    with home.running():
+        assert "cancelled at node0, node1; not confirmed by node2" in says("status")
+        assert "at node2: not confirmed; it gets the cancellation" in says("pending")
+
+
+def test_a_lowering_has_no_deadline_and_names_the_silent_nodes(make, says):
+    home = make()
+    home.world.stop("node1")
+    home.world.stop("node2")
+    with home.running():
+        shown = says("policy", "amounts", "pocket-money=50000sat", "--yes", *PASS, exits=5)
+        [proposal] = Node(home.datadir).payees()
+    assert "it is not confirmed by node1, node2" in shown
+    assert " before " not in str(proposal_waits(replace(proposal, missing=["ann"])))
+
+
+def test_the_refusal_that_ends_a_payment_does_not_advise_cancelling_it(make, says):
+    home = make()
+    view = home.world.request(
+        home.wallet, payment(home.wallet, script=STRANGER, amount_sats=500_000, coins=6)
+    )
+    home.world.run(ms=2_000)
+    home.world.answer("node1", Answer(view.subject.request_id, False))
+    home.world.run(ms=1_000)
+    with home.running():
+        shown = says("refuse", view.subject.request_id.hex())
+    assert "too few nodes are left" in shown and "assent cancel" not in shown

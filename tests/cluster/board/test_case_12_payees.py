@@ -4,6 +4,7 @@ from worlds.audited_worlds import audit_of, blamed
 from worlds.spends import payment
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, OTHER, SupplierWorld
 
+from cluster.admin.payee_views import shown_at_node
 from cluster.io.settings.payees import with_payee
 from cluster.protocol.messages.codec import MessageSigner, encode
 from cluster.protocol.messages.kinds import NO_ID, Kind
@@ -53,6 +54,11 @@ def upgraded(world, form, *fields, end=None, id_of_another=False):
     return key
 
 
+def to_repeat(world):
+    shown = shown_at_node(world.node("node1"), world.now.wall_ms)
+    return [bytes.fromhex(it.id) for it in shown if it.state == "upgraded" and not it.open_at]
+
+
 def test_a_waiting_payee_and_waiting_amounts_end_and_the_owner_is_told_once():
     world = SupplierWorld()
     made = [
@@ -62,8 +68,11 @@ def test_a_waiting_payee_and_waiting_amounts_end_and_the_owner_is_told_once():
     world.wait(COOLDOWN_MS)
     assert ([world.ends(key) for key in made], world.text()) == ([{("upgraded", "none")}] * 2, COMPANY)
     assert [it.subject for it in world.seats["node1"].told if "propose it again" in it.text] == made
+    assert to_repeat(world) == made
     world.add()
-    assert world.listing() == world.everyone
+    assert (world.listing(), to_repeat(world)) == (world.everyone, made[1:])
+    world.wait(LIFE_MS)
+    assert to_repeat(world) == []
     assert not blamed(audit_of(world))
 
 
