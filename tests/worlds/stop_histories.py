@@ -183,7 +183,8 @@ class Storm(_Cluster):
             is_due = kept.rule.sort is not Sort.FACT and self.now.wall_ms + 60_000 < kept.statement.until_ms
             if is_due and has_it and not has_it >= {*self.node_names, *COORDINATORS}:
                 raise Broken(kept.kind, f"only {sorted(has_it)} have it")
-        assert not board_messages(self, 9_000), "the links go on sending"
+        # A coordinator repeats its last round to a device's earlier process for 15 seconds.
+        assert not board_messages(self, 9_000) or not board_messages(self, 30_000), "the links go on sending"
 
 
 class History(Storm):
