@@ -51,8 +51,9 @@ export function standing(matter) {
   if (kind === "payee-removal") return removalStanding(matter);
   const areAll = (wanted) => nodes.every((one) => one.state === wanted), ended = t(`proposed.${kind}.ended`);
   const silent = say("proposed.silent", "unknown"), waits = say("proposed.waits", "pending");
+  if (state === "upgraded") return [t("proposal.upgraded")];
   // An owner's refusal may bind only their own device.
-  if (["cancelled", "expired", "removed", "upgraded"].includes(state) && !matter.is_asked) {
+  if (["cancelled", "expired", "removed"].includes(state) && !matter.is_asked) {
     return [say(`proposed.${kind}.elsewhere`, "pending", "in-force") || ended, silent].filter(Boolean);
   }
   if (areAll("unknown")) return [withDeadline(matter, "payee.unheard", "lowering.unheard")];

@@ -10,7 +10,8 @@ import { fileChooser, reviewedFiles } from "./payee-files.mjs";
 import { isToAll, payeeProposal, proposalTitle, standing, withDeadline } from "./payee-proposal.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
-const isOpen = (one) => one.open_at?.length || one.can?.length || one.is_undelivered || one.is_announced;
+const isOpen = (one) => one.open_at?.length || one.can?.length || one.is_undelivered || one.is_announced
+  || (one.state === "upgraded" && isToAll(one));
 
 const undelivered = ({ kind, state, node: name }) => (kind === "policy-change" && state === "cancelled" ? t("proposal.stop-undelivered", { name }) : t("proposal.undelivered"));
 
@@ -30,8 +31,9 @@ function payeeBanner(app, matter) {
 }
 
 // When a change of rules takes effect, and what this device can do about it.
-function changeStanding({ node: name, state, can = [], end, cancellers, is_announced: isAnnounced, earliest_ms: earliestMs }) {
+function changeStanding({ node: name, state, can = [], end, cancellers, cancelled_by: cancelledBy, is_announced: isAnnounced, earliest_ms: earliestMs }) {
   if (state === "cancelled") return t("proposal.unconfirmed", { name });
+  if (cancelledBy) return t("proposal.stopped-by", { names: names(cancelledBy.map(visible)), name });
   if (cancellers && !isAnnounced) return t("proposal.silent", { name });
   const atMs = earliestMs ?? end?.until_ms;
   const when = atMs && (atMs > Date.now() ? t("proposal.banner.date", { time: moment(atMs) }) : t("proposal.banner.due"));
@@ -125,7 +127,7 @@ const othersProgress = ({ state, node, needs, earliest_ms: earliestMs }, review)
 function obstacle(matter) {
   const { node: name, state, can = [], cancellers } = matter;
   if (!cancellers) return false;
-  if (state === "cancelled" || !matter.is_announced) return notice("wait", changeStanding(matter));
+  if (state === "cancelled" || matter.cancelled_by || !matter.is_announced) return notice("wait", changeStanding(matter));
   return !can.includes("cancel") && notice("warn",
     el("p", {}, t("proposal.cannot", { name, names: names(cancellers) })), el("p", {}, t("proposal.cannot.stolen", { name })));
 }

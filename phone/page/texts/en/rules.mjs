@@ -183,6 +183,8 @@ export default {
   "proposal.for": "It is for the wallet “{wallet}”.",
   "proposal.unreadable": "This device cannot read the new rules. They may allow anything.",
   "proposal.stop": "Stop this change",
+  "proposal.stopped-by": "{names} stopped the change, but {name} has not confirmed that yet.",
+  "proposal.upgraded": "It still waited when this device was updated, so it has ended. Propose it again if you want it.",
   "proposal.stopped": "You stopped the change",
   "proposal.stopped.lead": "The present rules stay. If you do not know who asked for looser ones, freeze the wallet.",
 
