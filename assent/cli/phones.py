@@ -11,6 +11,7 @@ from assent._device.phone.access import (
     GatewayState,
     current_link,
     gateway_state,
+    is_first_coordinator,
     need_gateway,
     networks_with_share,
 )
@@ -29,6 +30,11 @@ warning: THIS MACHINE HOLDS A SHARE on {networks}. Its thief could alter these f
 or use the web host's login, and so get the phone's share too. Do not upload them.
 Run this command on a machine that holds no share, upload from there, and keep
 the host's login off every node."""
+
+_SCAN_IF_MOVED = (
+    "If an address has changed, scan the code of `assent phone link` on each\n     phone that uses it."
+)
+_SCAN_SECOND = "Run `assent phone link`, and scan its code on each phone, under Settings,\n     Devices."
 
 
 @click.group()
@@ -59,9 +65,9 @@ def setup(call: Call) -> None:
     restart = f"Run {stop}`assent run --background`."
     if is_installed(call.locate(may_be_pending=True)):
         restart = textwrap.fill(f"Now {RENEW_SERVICE}.", 74, break_on_hyphens=False).replace("\n", "\n     ")
+    scan = _SCAN_IF_MOVED if is_first_coordinator(coordinator) else _SCAN_SECOND
     call.output.talk(
-        f"What remains to do:\n\n  1. {restart}\n"
-        "  2. If an address has changed, scan the code of `assent phone link` on each\n     phone that uses it.\n"
+        f"What remains to do:\n\n  1. {restart}\n  2. {scan}\n"
         "  3. For a new phone, run `assent member add` or `replace` with --phone.\n"
     )
     if len(gateway.listeners) > 1:

@@ -25,6 +25,8 @@ export class App {
   connection = "connecting";
   // True if the gateway has closed the last connection because it does not know this device.
   isUnknown = false;
+  // The connection to a second coordinator: "up", "down", or "" before its first attempt has ended.
+  otherConnection = "";
   #views;
   #touched = false;
   #at = { name: "", args: {} };
@@ -37,6 +39,11 @@ export class App {
   constructor({ phone, views, secret }) {
     Object.assign(this, { phone, secret });
     this.#views = views;
+  }
+
+  // True if no coordinator passes on this device's answers and freezes.
+  get isCutOff() {
+    return this.connection === "down" && this.otherConnection !== "up";
   }
 
   has = (view) => Object.hasOwn(this.#views, view);
@@ -137,6 +144,12 @@ export class App {
       if (detail.up) this.chores.reconnected();
       if (was !== this.connection || wasUnknown !== this.isUnknown) this.refresh();
     });
+    this.phone.addEventListener("other-line", ({ detail }) => {
+      const was = this.otherConnection;
+      this.otherConnection = detail.up ? "up" : "down";
+      this.setConnection(this.connection);
+      if (was !== this.otherConnection) this.refresh();
+    });
     this.phone.addEventListener("step", () => this.refresh());
     setInterval(() => this.refresh(), 10_000); // update the countdowns
     setInterval(() => this.#polls && this.refresh(), 2_500);
@@ -145,7 +158,8 @@ export class App {
   setConnection(connection) {
     this.connection = connection;
     document.body.dataset.line = connection;
-    Object.assign(document.querySelector("#line"), { textContent: t(`line.${connection}`), className: connection });
+    const shown = connection === "down" && !this.isCutOff ? "partly" : connection;
+    Object.assign(document.querySelector("#line"), { textContent: t(`line.${shown}`), className: shown });
   }
 
   // Load `state`, and show in the header whose device this is and whether its coins are real.

@@ -58,6 +58,7 @@ class PhoneApp extends App {
   // Only terminating the worker clears its memory.
   async lock() {
     this.phone.end();
+    this.otherConnection = "";
     this.setConnection("locked");
     await this.go("locked", {}, { replace: true });
   }

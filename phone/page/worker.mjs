@@ -30,11 +30,11 @@ const line = new Line({
     tell("line", { up, unknown });
   },
 });
-// The second coordinator's gateway carries only messages, and the page shows nothing of it.
+// The second coordinator's gateway carries only messages.
 const otherLine = new Line({
   greet: (challenge) => taken(phone.greet(challenge, true)),
   message: (message) => phone.receive(message, true).catch(stop),
-  up: () => {},
+  up: (up) => tell("other-line", { up }),
 });
 
 // The I/O that Python calls (cluster/features/phone/device/host.py).

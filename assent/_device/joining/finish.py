@@ -63,6 +63,8 @@ class PairedWallet:
     """The kind of set-up on the device that ran `assent start`, and "" on the others."""
     sheet: Path | None = None
     """The backup as a page to print, or None on an approver's device."""
+    second_host: str = ""
+    """On a first device that serves phones, the computer to which their owners have yet to connect them."""
 
 
 def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, proposes: bool) -> PairedWallet:

@@ -169,7 +169,8 @@ def start_wallet(
         delete_progress(coordinator, "coordinator")
         delete_rescue(coordinator)
         store_tiers(coordinator, None)
-    return dataclasses.replace(wallet, set_up=invited.set_up)
+    second_host = "" if gateway is None else plan.second_host
+    return dataclasses.replace(wallet, set_up=invited.set_up, second_host=second_host)
 
 
 def _rescue_address(options: WalletOptions, coordinator: DataDir, owner: Owner, *, is_resumed: bool) -> str:

@@ -11,6 +11,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from assent._device.directory.locating import NETWORKS
+from assent._device.directory.roster import device_history
 from assent._device.directory.setup_progress import Invited, load_progress
 from assent._device.phone.link import code_of, link_of
 from cluster.errors import ClusterError, ConfigError
@@ -27,6 +28,7 @@ __all__ = [
     "PhoneLink",
     "current_link",
     "gateway_state",
+    "is_first_coordinator",
     "need_gateway",
     "networks_with_share",
     "stored_gateway",
@@ -83,6 +85,13 @@ def need_gateway(coordinator: DataDir) -> GatewayConfig:
             code="no-gateway",
         )
     return gateway
+
+
+def is_first_coordinator(coordinator: DataDir) -> bool:
+    """Return False for a coordinator that the wallet's set-up did not put on the first device."""
+    with suppress(ClusterError):  # a newcomer has no roster yet
+        return read_config(coordinator).name == device_history(coordinator).first.coordinators[0].name
+    return True
 
 
 def gateway_state(coordinator: DataDir) -> GatewayState:

@@ -24,8 +24,9 @@ _OPEN_HERE = "Open this link in a browser on this machine."
 _TO_JOIN = 'Choose "Scan the invitation", and follow the steps.'
 _TO_RESTORE = 'Choose "Restore a lost phone", and then "Scan the code".'
 _TO_MOVE = """\
-On a member's phone, choose Settings, Devices, "The first device has a new
-address". To restore one from a backup file, choose "Restore a lost phone".\
+On a member's phone, choose Settings, Devices, and "The first device has a
+new address" or, if this is that computer, "Connect to the second computer".
+To restore a phone from a backup file, choose "Restore a lost phone".\
 """
 
 

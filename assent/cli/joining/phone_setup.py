@@ -6,7 +6,7 @@ import sys
 
 import click
 
-from assent._device.phone.access import GatewayState, gateway_state
+from assent._device.phone.access import GatewayState, gateway_state, is_first_coordinator
 from assent._device.phone.checks.running import Check, run_checks
 from assent.cli.joining.phone_questions import Questions
 from assent.cli.output import Output
@@ -107,7 +107,8 @@ def set_up_gateway(output: Output, coordinator: DataDir) -> GatewayConfig:
     """Ask for the gateway of a cluster that exists, and store it. It applies when the coordinator starts."""
     config, is_running = read_config(coordinator), finished_state(coordinator) is GatewayState.RUNNING
     earlier = config.door
-    has_phones = earlier is not None and earlier.has_page_listener
+    # Phones that joined at the first device bring the page from there, and this gateway must allow its origin.
+    has_phones = (earlier is not None and earlier.has_page_listener) or not is_first_coordinator(coordinator)
     questions = Questions(output, coordinator.network, GatewayConfig(), has_phones, earlier, is_running)
     gateway = ask_and_test(questions, earlier, config.socks)
     if earlier is not None and (warning := _harm(earlier, gateway)):

@@ -63,6 +63,16 @@ _TIERS = (
 _ONLY_HERE = """
 Only this machine can reach this address. For a real phone, press Ctrl-C,
 start again with --phone, and choose another way or address."""
+_SECOND_GATEWAY = """
+One step is left for phones. They reach only this device, so its thief could
+hold back their freezes and refusals. Connect them to {name} too. There, run:
+
+    assent stop
+    assent phone setup
+    assent run --background
+    assent phone link
+
+On each phone, choose Settings, Devices, "Connect to the second computer"."""
 _SHEET = """
 Now print the wallet's backup, and keep a copy with EVERY seed phrase. Without
 it, they restore nothing. It cannot spend, but it reveals the addresses.
@@ -315,6 +325,8 @@ def show_wallet(output: Output, wallet: PairedWallet) -> None:
     output.give({**facts, "checklist": steps} if steps else facts, wallet.address)
     if wallet.sheet is not None:
         output.talk(_SHEET.format(sheet=wallet.sheet, wallet=wallet.wallet))
+    if wallet.second_host:
+        output.talk(_SECOND_GATEWAY.format(name=wallet.second_host))
     if steps:
         output.talk("\n".join(_checklist_lines(steps, is_first=bool(wallet.set_up))))
 

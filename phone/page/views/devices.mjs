@@ -3,6 +3,7 @@ import { banner, button, card, details, el, facts, notice, row, rows } from "../
 import { has, t } from "../text.mjs";
 import { ago, firstDevice, length, names, oneOf, withoutCommands } from "../words.mjs";
 import { gatewayAddress } from "./links.mjs";
+import { secondCard } from "./second.mjs";
 
 // A node that is on answers a new connection within seconds, but its heartbeat can take longer.
 const ANSWERED_MS = 12_000, CHECKING_MS = 30_000;
@@ -15,7 +16,7 @@ function isChecking(app, ms = CHECKING_MS) {
     [watched, connectedAt] = [app.phone, Date.now()];
     app.phone.addEventListener("line", ({ detail }) => { if (detail.up) connectedAt = Date.now(); });
   }
-  return app.connection === "connecting" || (app.connection !== "down" && Date.now() - connectedAt < ms);
+  return app.connection === "connecting" || (!app.isCutOff && Date.now() - connectedAt < ms);
 }
 
 const skew = (key, ms, name) => t(`${key}.${ms > 0 ? "ahead" : "behind"}`, { name, length: length(Math.abs(ms)) });
@@ -63,7 +64,7 @@ export const deviceTroubles = (app, status) => troubles(app, status).map((one) =
 // Return the kind and the text of a device's badge, and a sentence if it needs one.
 function presence(app, peer) {
   const heard = peer.heard_s !== null && t("devices.heard", { ago: ago(Date.now() - peer.heard_s * 1000) });
-  if (app.connection === "down") return ["idle", t("devices.unknown"), heard];
+  if (app.isCutOff) return ["idle", t("devices.unknown"), heard];
   if (peer.hidden || (!heard && !isChecking(app))) return ["idle", t("devices.silent"), heard, t(peer.name === app.state.first_device ? "devices.silent.first" : "devices.silent.text")];
   return heard ? ["good", t("devices.online"), peer.heard_s >= 60 && heard] : ["idle", t("devices.checking")];
 }
@@ -90,8 +91,9 @@ export async function devices(app) {
     back: app.back,
     body: [
       troubles(app, status).map(explained),
-      status.heads && app.connection === "down" && notice("wait", t("devices.offline")),
+      status.heads && app.isCutOff && notice("wait", t("devices.offline")),
       status.heads?.peers.map((peer) => device(app, peer)),
+      app.has("second") && secondCard(app),
       rows(
         status.policies?.length === 0 && app.has("change") && row(t("devices.give-rules"), "", () => app.go("change")),
         app.has("moved") && row(t("devices.moved"), "", () => app.go("moved")),

@@ -4,7 +4,7 @@ import { banner, button, el, icon, notice, row, rows, whileOffline } from "../do
 import { subscribe } from "../ringing.mjs";
 import { hasWrongPin } from "../runtime/route.mjs";
 import { t } from "../text.mjs";
-import { asker, firstDevice, grouped, until } from "../words.mjs";
+import { asker, firstDevice, grouped, quoted, until } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
 import { sheetBanner } from "./backup.mjs";
 import { balance, holdings, isKnown, leafWarnings } from "./balance.mjs";
@@ -20,6 +20,7 @@ import { ringNotice } from "./notifications.mjs";
 import { openProposals, proposalBanner } from "./proposal.mjs";
 import { restoredBanner } from "./restored.mjs";
 import { frozenBanner } from "./safety.mjs";
+import { secondBanner } from "./second.mjs";
 import { precedents } from "./spend.mjs";
 import { moreButton, waiting } from "./waiting.mjs";
 
@@ -46,6 +47,7 @@ async function whyOffline(app) {
   if (rescuer) return notice("warn", el("b", {}, t("rescue.lost", { name: rescuer })), el("p", {}, t("rescue.lost.text")));
   if (app.isUnknown) return banner("bad", t("home.unknown"), t("home.unknown.lead"), toDevices);
   if (await hasWrongPin(door)) return banner("bad", t("home.wrong-pin"), t("error.wrong-pin"), toDevices);
+  if (!app.isCutOff) return banner("warn", t("home.partly", { first: firstDevice() }), t("home.partly.lead", { name: quoted(app.state.second?.name ?? "") }), toDevices);
   return banner("warn", t("home.offline"), t("home.offline.lead", { first: firstDevice() }), toDevices);
 }
 
@@ -138,6 +140,7 @@ export async function home(app, _args, isOld) {
         deviceTroubles(app, status),
         channelBanners(app, lightning),
         !app.state.desk && !app.state.rescuer && (await upkeep(app)),
+        secondBanner(app),
         linkBanner(app, held && wallet.name),
         paperBanner(app),
         ringNotice(app),

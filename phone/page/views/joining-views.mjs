@@ -7,5 +7,6 @@ import { moved } from "./moved.mjs";
 import { paper } from "./paper.mjs";
 import { recover } from "./recover.mjs";
 import { rewrap } from "./rewrap.mjs";
+import { second } from "./second.mjs";
 
-export const JOINING_VIEWS = { admission, client, join, locked, moved, paper, recover, rewrap };
+export const JOINING_VIEWS = { admission, client, join, locked, moved, paper, recover, rewrap, second };

@@ -15,7 +15,7 @@ function keyNotice(before, where) {
 }
 
 // The worker reads an invitation leniently, and could find another address in it than this screen shows.
-function addressLink(text) {
+export function addressLink(text) {
   const link = linkOf(text);
   if (link.startsWith("#j=")) throw new Failure(t("moved.invitation"), { field: "link" });
   return link;

@@ -84,7 +84,7 @@ function nextStep(app, one) {
   if (one.stage === "no-view") return whyNoView(request.codes);
   if (!isOthersTurn(one)) return [];
   return [
-    app.connection !== "down" && request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
+    !app.isCutOff && request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
     ...whoActs(app, one),
     awaitedRoles(request),
     one.stage === "approved" && app.state.role === "node" && !app.state.desk && t(awaitsAbsent(one) ? "payment.approve-after" : "payment.keep-open"),
@@ -201,7 +201,7 @@ export async function payment(app, args, isOld) {
     back: app.back,
     body: [
       alarm,
-      app.connection === "down" && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
+      app.isCutOff && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
       dispute || (maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead)),
       confirmations(one),
       wantsIntent(one) && onComputer([t("intent.command", { first: firstDevice() })]),

@@ -2,7 +2,7 @@
 import { address, button, card, details, el, notice } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { coins, names, oneOf, sentence } from "../words.mjs";
+import { coins, names, oneOf, quoted, sentence } from "../words.mjs";
 import { approvers } from "./approvers.mjs";
 import { PAIRING } from "./joining.mjs";
 import { rulesInWords } from "./rule-words.mjs";
@@ -45,7 +45,7 @@ export function plan(found, yes, no) {
       found.tries > 0 && notice("bad", t("codes.tries", { count: found.tries })),
       table(found.table),
       people.length > 0 && el("p", {}, t("plan.people", { names: names(people) })),
-      found.second_host && el("p", {}, t("plan.second", { name: found.second_host })),
+      el("p", {}, found.second_host ? t("plan.second", { name: quoted(found.second_host) }) : t("plan.no-second")),
       foreign.map(custom),
       trueThreshold(found),
       found.risks.map((risk) => notice("warn", t(`plan.risk.${risk.code}`, { names: oneOf(risk.names) }))),

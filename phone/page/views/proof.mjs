@@ -125,7 +125,7 @@ export async function proof(app, { id }) {
     lead: t(`text-proof.is.${stage}.lead`),
     back: app.home,
     body: [
-      isOpen && app.connection === "down" && notice("warn", t("payment.offline")),
+      isOpen && app.isCutOff && notice("warn", t("payment.offline")),
       stage === "approved" && app.state.role === "node" && !app.state.desk && notice("wait", t(one.proof?.addresses.length > 1 ? "text-proof.keep-open" : "payment.keep-open")),
       one?.proof && contents(one),
       one && standing(one, answers),

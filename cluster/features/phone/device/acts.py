@@ -98,6 +98,7 @@ ACTS: dict[str, Callable[[Phone, Call], Awaitable[dict[str, object]]]] = {
     "live": lambda phone, call: phone.live(call.secret),
     "ask": lambda phone, call: phone.ask(call["request"], call.secret),
     "move": lambda phone, call: phone.move(call["link"], call.proof),
+    "add-gateway": lambda phone, call: phone.add_gateway(call["link"], call.proof),
     "client": lambda phone, call: phone.client(),
     "use-client": lambda phone, call: phone.use_client(str(call["name"]), call.proof),
     "lock": lambda phone, call: phone.lock(),

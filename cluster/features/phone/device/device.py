@@ -61,7 +61,7 @@ _CONTEXT = b"phone seed under a passkey"
 
 
 class OtherGateway(Struct, array_like=True, frozen=True):
-    """The gateway of the coordinator that the phone used before its present one. It carries only messages."""
+    """The gateway of a second coordinator. It carries only messages."""
 
     coordinator: bytes
     where: str

@@ -35,7 +35,14 @@ from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.signer.node.owner_commands import MembersImported
 
-__all__ = ["ask_about_members", "fetch_links", "follow", "gateway_coordinator", "still_held"]
+__all__ = [
+    "ask_about_members",
+    "fetch_links",
+    "follow",
+    "gateway_coordinator",
+    "other_coordinator",
+    "still_held",
+]
 
 _APPROVER_VERBS = by_verb(ListMembers, AnswerMembers, ExportMembers, ImportMembers)
 
@@ -165,7 +172,9 @@ async def gateway_coordinator(running: PhoneNode | PhonePerson, world: PhoneHost
     claimed = None
     with suppress(PeerError):  # the gateway may not be running yet
         claimed = await follow(running, world, where)
-    key = claimed or running.running.coordinator
+    other = running.running.other
+    is_other = other is not None and other.where == where
+    key = claimed or running.running.coordinator_at(is_other=is_other)
     if running.roster.coordinator(key) is not None:
         return key
     names = " or ".join(entry.name for entry in running.roster.coordinators)
@@ -179,6 +188,20 @@ async def gateway_coordinator(running: PhoneNode | PhonePerson, world: PhoneHost
         f"this link leads to a device that is not a member; run `assent phone link` on {names}",
         code="invalid-link",
     )
+
+
+async def other_coordinator(running: PhoneNode | PhonePerson, world: PhoneHost, where: str) -> bytes:
+    """Return the identity key of the coordinator at a second gateway. Raise ClusterError unless a member answers."""
+    try:
+        key = await follow(running, world, where)
+    except PeerError:
+        raise PeerError(
+            f"no computer of this wallet answers at {where}; run `assent phone test` there",
+            code="second-device-unreachable",
+        ) from None
+    if running.roster.coordinator(key) is None:
+        raise UsageError("this link leads to a device that is not a member", code="invalid-link")
+    return key
 
 
 async def _store(running: PhoneNode | PhonePerson, offer: Offer) -> None:

@@ -20,6 +20,7 @@ from cluster.features.phone.device.device import (
     device_of,
     keep_device,
     need_device,
+    other_gateway,
     stored_roster,
     unsealed,
 )
@@ -87,6 +88,7 @@ class Phone(PhoneSetup):
             "door": device.door,
             "admission": bool(self.journal.things.get(ADMISSION)),
             "first_device": self._first_device_name(),
+            "second": self._second_device(),
             "rescuer": self._rescuer_name(),
             "may": self._may(device.role),
             "paper": self.paper.state,
@@ -298,6 +300,22 @@ class Phone(PhoneSetup):
                 await running.running.restart()
         return {"door": where}
 
+    async def add_gateway(self, link: str, secret: bytes) -> Facts:
+        """Exchange messages with the other coordinator in `link` too. Payments and the backup stay at the first."""
+        from cluster.features.phone.device.members import other_coordinator
+
+        self._unsealed(secret).wipe()
+        where, running = GatewayLink.read(link).where, self._need_running()
+        key = await other_coordinator(running, self._world, where)
+        if key == coordinator_of(self.journal, running.roster):
+            raise UsageError(
+                "this code is from the first device; get the code of the second computer",
+                code="same-coordinator",
+            )
+        await self.journal.commit(things={OTHER_GATEWAY: encode(OtherGateway(key, where))})
+        await running.running.restart(running.running.rescuer)
+        return {"door": where}
+
     async def client(self) -> Facts:
         """Return the name of the client whose wallet service this phone asks."""
         return {"client": client_of(self.journal, self._need_running().roster)}
@@ -346,17 +364,26 @@ class Phone(PhoneSetup):
 
     # Helpers.
 
+    def _roster(self) -> Roster | None:
+        if self._running is not None:
+            return self._running.roster
+        exact = stored_roster(self.journal)
+        return (later_roster(self.journal.records) or decode(exact, Roster)) if exact else None
+
     def _first_device_name(self) -> str:
         """Return the name of the node after which this phone's coordinator is named, or "" if there is none."""
-        if self._running is not None:
-            roster = self._running.roster
-        elif exact := stored_roster(self.journal):
-            roster = later_roster(self.journal.records) or decode(exact, Roster)
-        else:
-            return ""
-        key = coordinator_of(self.journal, roster)
-        name = roster.name_of(key).rpartition("-coordinator")[0] if key else ""
-        return name if any(node.name == name for node in roster.nodes) else ""
+        roster = self._roster()
+        return "" if roster is None else _host_of(roster, coordinator_of(self.journal, roster))
+
+    def _second_device(self) -> Facts | None:
+        """Return the other coordinator's computer and its gateway, which is "" until the owner has added it."""
+        if (roster := self._roster()) is None or not (own := coordinator_of(self.journal, roster)):
+            return None
+        other = other_gateway(self.journal, roster)
+        keys = [entry.identity for entry in roster.coordinators] if other is None else [other.coordinator]
+        if (key := next((key for key in keys if key != own), None)) is None:
+            return None
+        return {"name": _host_of(roster, key) or roster.name_of(key), "door": other.where if other else ""}
 
     def _rescuer_name(self) -> str:
         running = self._running
@@ -413,3 +440,9 @@ class Phone(PhoneSetup):
             if running.running.other is not None:
                 self._world.connect_other(running.running.other.where)
         return self._running
+
+
+def _host_of(roster: Roster, coordinator: bytes) -> str:
+    """Return the name of the node after which a coordinator is named, or "" if there is none."""
+    name = roster.name_of(coordinator).rpartition("-coordinator")[0] if coordinator else ""
+    return name if any(node.name == name for node in roster.nodes) else ""

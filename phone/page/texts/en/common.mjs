@@ -12,6 +12,7 @@ export default {
 
   "line.up": "Connected",
   "line.down": "Offline",
+  "line.partly": "Partly connected",
   "line.connecting": "Connecting",
   "line.locked": "Locked",
   "line.not-joined": "Not set up",

@@ -7,6 +7,8 @@ export default {
   "error.storage-fault": "This device could not save its data, so it has stopped. Free some space, and open the app again.",
   "error.first-device-unreachable": "Cannot reach {first}. Check that it is switched on and that you are online.",
   "error.first-device-unreachable.rescue": "This phone is connected for a rescue, so it cannot ask {first} until the app has locked.",
+  "error.second-device-unreachable": "No computer of this wallet answers at this address. Check that it is on. When its set-up for phones asks for an address of this app, it needs the one that this phone uses.",
+  "error.same-coordinator": "This code is from {first}. Get the code of the second computer.",
   "error.wrong-pin": "The device at this address does not have your first device's key, so nothing was sent to it. Check that you are on the right network. If your first device has changed, scan a new code from it.",
   "error.wrong-pin.code": "The device at this address does not have the key that this code names, so nothing was sent to it. Check that you are on the right network, and scan a new code from your first device.",
   "error.upgrade-needed": "This needs a newer version of Assent on {first}. Update it there.",

@@ -39,6 +39,8 @@ export default {
   "home.partly-frozen.lead": "The other devices can still send payments.",
   "home.offline": "You are offline",
   "home.offline.lead": "Your money is safe, but you cannot send or approve. Check your connection, and that {first} is on.",
+  "home.partly": "This phone cannot reach {first}",
+  "home.partly.lead": "You cannot send, and the balance may be old. Your answers and freezes still reach the other devices, through {name}.",
   "home.paper.skipped": "Seed phrase not written down",
   "home.paper.unknown": "Is your seed phrase written down?",
   "home.paper.lead": "You may need it if this phone is lost. It takes a few minutes.",

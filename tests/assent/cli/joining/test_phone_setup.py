@@ -6,6 +6,7 @@ Every name is under `.localhost`, which the checks take for this machine, as bro
 import gzip
 import socket
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from worlds.certificates import certificate
@@ -222,6 +223,16 @@ def test_a_gateway_is_added_later_and_tested_again(phone, typing, gateway, proxy
     assert phone("test")["ok"]
     proxy.pem = authority.issue(HOME, -1)
     assert [check["name"] for check in phone("test", 3)["checks"] if not check["ok"]] == ["certificate"]
+
+
+def test_a_second_computer_allows_the_page_that_its_phones_have(
+    phone, typing, gateway, coordinator, host, monkeypatch
+):
+    first = SimpleNamespace(coordinators=[SimpleNamespace(name="first-coordinator")])
+    monkeypatch.setattr("assent._device.phone.access.device_history", lambda _: SimpleNamespace(first=first))
+    with typing(3, gateway.where, host.url):
+        phone("setup")
+    assert read_config(coordinator).door.allowed[0] == host.url.removesuffix("/app/")
 
 
 def test_the_apps_address_changes_only_when_confirmed(phone, typing, gateway, coordinator):

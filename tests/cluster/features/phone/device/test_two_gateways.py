@@ -6,6 +6,7 @@ from worlds.members import DAY_MS, MemberWorld
 from worlds.policed import FRIENDS
 from worlds.seated_phone import SECRET, SeatedPhone
 
+from cluster.errors import ClusterError
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import Freeze
 
@@ -21,8 +22,9 @@ def seated(monkeypatch):
         phones.append(phone := SeatedPhone(world, name, monkeypatch))
         world.wallet = world.make_wallet()
         phone.open()
-        for where in ("second:1", "coord:1"):
-            phone.does(phone.phone.move(f"#d={where}", SECRET))
+        assert phone.phone.state()["second"] == {"name": "second", "door": ""}
+        phone.does(phone.phone.add_gateway("#d=second:1", SECRET))
+        assert (phone.host.other, phone.phone.state()["second"]["door"]) == ("second:1", "second:1")
         phone.open()
         return world, phone
 
@@ -55,6 +57,25 @@ def test_a_new_address_of_its_coordinator_keeps_the_other(seated):
     _, phone = seated("node1")
     phone.does(phone.phone.move("#d=coord:2", SECRET))
     assert (phone.host.where, phone.host.other) == ("coord:2", "second:1")
+
+
+@pytest.mark.parametrize(
+    ("where", "code"), [("coord:1", "same-coordinator"), ("second:2", "second-device-unreachable")]
+)
+def test_it_adds_only_another_coordinator_that_answers(seated, where, code):
+    world, phone = seated("node1")
+    world.stop("second")
+    with pytest.raises(ClusterError) as refused:
+        phone.does(phone.phone.add_gateway(f"#d={where}", SECRET))
+    assert (refused.value.code, phone.host.where, phone.host.other) == (code, "coord:1", "second:1")
+
+
+def test_a_move_to_the_other_keeps_both_keys_although_that_is_off(seated):
+    world, phone = seated("node1")
+    world.stop("second")
+    phone.does(phone.phone.move("#d=second:1", SECRET))
+    assert (phone.host.where, phone.host.other) == ("second:1", "coord:1")
+    assert phone.phone._running.running.coordinator == world.key("second")
 
 
 def test_it_leaves_a_coordinator_that_was_removed(seated):
