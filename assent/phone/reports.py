@@ -22,6 +22,7 @@ from assent._client.payments.results.results import PaymentInfo, payment_info, p
 from assent._client.payments.results.standing import check_not_failed, is_sent, still_open
 from assent._client.price import current_price
 from assent._client.signing.verdicts import NodeVerdict
+from assent._client.stops.present import confirming_withdrawal
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
@@ -93,15 +94,13 @@ def shown_info(info: PaymentInfo, device: str) -> PaymentShown:
 
 def payments(wallet: SyncedWallet, device: str, wish: payloads.GetPayments) -> payloads.PaymentList:
     """Return the payment that `wish` names, or else the newest and the open ones."""
-    if not wish.name:
-        look_for_payments(None, wallet)
-    listed = [find_payment(wallet, wish.name)] if wish.name else list_payments(wallet, wish.limit)
-    shown = (
-        (_shown(_with_signers(wallet, listed[0]), device),)
-        if wish.name
-        else _fitting(listed[-MAX_LISTED:], device)
-    )
-    return payloads.PaymentList(shown, short(wallet.trouble))
+    if wish.name:
+        info = find_payment(wallet, wish.name)
+        shown = _shown(_with_signers(wallet, info), device)
+        return payloads.PaymentList((shown,), short(wallet.trouble), _withdrawal(wallet, info))
+    look_for_payments(None, wallet)
+    listed = list_payments(wallet, wish.limit)[-MAX_LISTED:]
+    return payloads.PaymentList(_fitting(listed, device), short(wallet.trouble))
 
 
 def standing(wallet: SyncedWallet, device: str, wish: payloads.GetStanding) -> payloads.Standing | Failed:
@@ -200,6 +199,19 @@ def _with_signers(wallet: SyncedWallet, info: PaymentInfo) -> PaymentInfo:
     for name in (roster.name_of(m.identity) for i, m in enumerate(known.charter.members) if i in signers):
         answers[name] = NodeVerdict(name, answers[name].reach if name in answers else "", "approve", ())
     return replace(info, approvals=tuple(answers.values()))
+
+
+def _withdrawal(wallet: SyncedWallet, info: PaymentInfo) -> payloads.ReceiptsShown | None:
+    party = wallet.ledger.party
+    if party is None or info.status is not Status.WITHDRAWN:
+        return None
+    if (confirming := confirming_withdrawal(wallet.ledger, bytes.fromhex(info.id))) is None:
+        return None
+    nodes = party.need_roster().nodes
+    return payloads.ReceiptsShown(
+        confirmed=tuple(node.name for node in nodes if node.identity in confirming),
+        unconfirmed=tuple(node.name for node in nodes if node.identity not in confirming),
+    )
 
 
 def _fitting(listed: Sequence[PaymentInfo], device: str) -> tuple[PaymentShown, ...]:

@@ -25,6 +25,7 @@ from cluster.features.phone.device.first_device import (
     leaf_facts,
     overview_facts,
     payment_facts,
+    withdrawal_facts,
 )
 from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.features.phone.device.stored_alarms import StoredAlarms
@@ -91,13 +92,15 @@ class Holdings:
 
     def payment(self, name: str, payment_id: str) -> Facts:
         """Fetch one payment. The owner of the client may change any of its payments, and others only their own."""
-        found = ask(self.service, name, GetPayments(payment_id), PaymentList).payments
-        if [payment.id for payment in found] != [payment_id]:
+        found = ask(self.service, name, GetPayments(payment_id), PaymentList)
+        if [payment.id for payment in found.payments] != [payment_id]:
             raise PeerError("the first device answered about another payment", code="malformed-reply")
-        payment = found[0]
+        payment = found.payments[0]
         is_own = self.device == HERE or (payment.origin, payment.device) == ("device", self.device)
         wallet = self.service.wallet(name)
-        return {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
+        return (
+            payment_facts(payment) | payment_options(payment, wallet, is_own=is_own) | withdrawal_facts(found)
+        )
 
     def coins(self, name: str, skip: int) -> Facts:
         """Fetch one page of the coins, largest first."""

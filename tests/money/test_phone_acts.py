@@ -13,6 +13,8 @@ from worlds.seated_phone import SECRET
 
 from assent._client.datadir.held_programs import Hold, HoldReason
 from assent._client.price import Price
+from assent.events import ignore
+from assent.service.stops import StopKeeper
 from cluster.errors import PeerError, Refused
 from cluster.features.pairing.protocol.gateway import DONE
 from cluster.protocol.requests import wallet_payloads as payloads
@@ -44,6 +46,17 @@ def confirm(app, draft):
     payment = app.act("pay", spend=draft["spend"], proven=True)["payment"]
     app.serve()
     return app.act("payment", wallet="vault", payment=payment)
+
+
+def test_a_cancellation_names_the_nodes_that_have_confirmed_it_and_the_others(app):
+    app.world.stop("node0")
+    waiting = confirm(app, app.act("draft", **RENT))
+    assert "withdrawal" not in waiting
+    cancelled = confirm(app, app.act("draft-cancel", wallet="vault", payment=waiting["id"]))
+    assert cancelled["withdrawal"] == {"confirmed": [], "unconfirmed": ["node0", "node1", "node2"]}
+    StopKeeper(ignore, app.pocket.datadir, app.world.keys["client"]).step()
+    shown = app.act("payment", wallet="vault", payment=waiting["id"])
+    assert shown["withdrawal"] == {"confirmed": ["node1"], "unconfirmed": ["node0", "node2"]}
 
 
 def redrafted(app, act, edit, **arguments):

@@ -65,6 +65,13 @@ def test_a_coordinator_that_sends_no_votes_shows_verdicts_through_its_gateway(ha
     assert "Approved by home" in at.phone.text and "No word here from offline" in at.phone.text
 
 
+def test_a_nodes_refusal_names_the_devices_that_have_not_confirmed_it(handler):
+    at = handler()
+    at.asks()
+    at.phone.press("Refuse")
+    at.phone.reads("confirmed by “home”")
+
+
 def test_a_treasurers_refusal_names_the_devices_that_have_confirmed_it_and_the_others(handler):
     at = handler()
     ask, delivery = at.worker.ask, {"said": False, "kept_by": ["home"], "unconfirmed": ["offline"]}

@@ -16,10 +16,11 @@ from cluster.protocol.board.board import Board
 from cluster.protocol.board.table import RULES
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.tags import WithdrawnPayment
 from cluster.protocol.records.payments import PaymentRecord, StopReason, StopRecord
 from cluster.protocol.records.tokens import TokenRevokedRecord
 
-__all__ = ["is_withdrawal", "revocations", "stored_board", "withdrawals"]
+__all__ = ["confirming_withdrawal", "is_withdrawal", "revocations", "stored_board", "withdrawals"]
 
 _LIFE_MS = RULES[StatementKind.TAG_WITHDRAWAL].life_ms or 0
 _PAGE = 200
@@ -49,9 +50,28 @@ def withdrawals(ledger: Ledger, tagger: Tagger) -> Iterator[TagStop]:
     """
     since_ms = ledger.now_ms() - _LIFE_MS
     for record, stop in _stopped_since(ledger, since_ms - LONG_LIFE_MS):
-        is_recent = is_withdrawal(stop) and stop.at_ms > since_ms and stop.detail != REVOKED
-        if is_recent and can_pay_twice(record) and record.reference != record.id:
+        if _stops_its_tag(record, stop, since_ms):
             yield TagStop(tagger.tag(record.id, record.key), record.id)
+
+
+def confirming_withdrawal(ledger: Ledger, payment_id: bytes) -> set[bytes] | None:
+    """Return the nodes whose receipts for a payment's withdrawal are stored, or None if it has no such statement."""
+    payment, party = ledger.state(payment_id).payments[payment_id], ledger.party
+    if party is None or payment.stop is None:
+        return None
+    if not _stops_its_tag(payment.record, payment.stop, ledger.now_ms() - _LIFE_MS):
+        return None
+    with ledger.locked():
+        board = stored_board(party)
+    own = board.of_kind(StatementKind.TAG_WITHDRAWAL, board.me)
+    return {
+        node for kept in own if kept.body == WithdrawnPayment(payment_id) for node in board.receipts(kept.id)
+    }
+
+
+def _stops_its_tag(record: PaymentRecord, stop: StopRecord, since_ms: int) -> bool:
+    is_recent = is_withdrawal(stop) and stop.at_ms > since_ms and stop.detail != REVOKED
+    return is_recent and can_pay_twice(record) and record.reference != record.id
 
 
 def is_withdrawal(stop: StopRecord | None) -> bool:

@@ -354,11 +354,19 @@ class BooksPart(Payload, frozen=True, tag="books"):
     is_unconfirmed: bool = False
 
 
+class ReceiptsShown(Payload, frozen=True):
+    """The names of the nodes whose receipts for a statement the first device has, and of the others."""
+
+    confirmed: Annotated[tuple[ShortText, ...], Meta(max_length=MAX_NODES)]
+    unconfirmed: Annotated[tuple[ShortText, ...], Meta(max_length=MAX_NODES)]
+
+
 class PaymentList(Payload, frozen=True, tag="payments"):
-    """Payments, oldest first. `trouble` says why a sync failed."""
+    """Payments, oldest first. `trouble` says why a sync failed, and `withdrawal` is about a payment that was named."""
 
     payments: PaymentsShown
     trouble: ShortText = ""
+    withdrawal: ReceiptsShown | None = None
 
 
 class Drafted(Payload, frozen=True, tag="drafted"):

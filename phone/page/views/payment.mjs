@@ -99,16 +99,24 @@ function mayStillConfirm({ stage, payment, request, isLive, isByChannel }) {
   return (!payment.final || isLive) && t(wasSigned ? "payment.was-signed" : "payment.not-final");
 }
 
-// A rejection stops a payment only at the devices that have it.
-function confirmations({ request }) {
-  if (request?.said !== false || request.state === "final") return false;
-  const { kept_by: kept, unconfirmed } = request;
+// A refusal or a cancellation stops a payment only at the devices that have it.
+function receipts(key, confirmed = [], unconfirmed = []) {
   const lines = [
-    kept.length > 0 && t("payment.refusal-confirmed", { names: names(kept.map(quoted)) }),
-    unconfirmed.length > 0 && t("payment.refusal-unconfirmed", { names: names(unconfirmed.map(quoted)) }),
-  ];
-  return notice(unconfirmed.length > 0 ? "wait" : "info", lines.filter(Boolean).join(" "));
+    confirmed.length > 0 && t(`${key}.confirmed`, { names: names(confirmed.map(quoted)) }),
+    unconfirmed.length > 0 && t(confirmed.length > 0 ? "payment.others-unconfirmed" : `${key}.unconfirmed`, { names: names(unconfirmed.map(quoted)) }),
+  ].filter(Boolean);
+  return lines.length > 0 && notice(unconfirmed.length > 0 ? "wait" : "info", lines.join(" "));
 }
+
+// A treasurer's request has the receipts beside its reply, and a node's among the approvals.
+function refusalReceipts(request) {
+  if (!request || request.state === "final") return false;
+  if (request.said === false) return receipts("payment.refusal", request.kept_by, request.unconfirmed);
+  return receipts("payment.refusal", request.approvals?.refusal_confirmed, request.approvals?.refusal_unconfirmed);
+}
+
+const confirmations = ({ request, payment }) =>
+  [refusalReceipts(request), receipts("payment.withdrawal", payment?.withdrawal?.confirmed, payment?.withdrawal?.unconfirmed)];
 
 function summary(one, value) {
   const tone = toneOf(one.stage), shown = one.paid.length <= MOST_PAYEES ? one.paid : [];

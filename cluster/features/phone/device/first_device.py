@@ -27,6 +27,7 @@ from cluster.protocol.requests.wallet_payloads import (
     GetOverview,
     GetPrice,
     Overview,
+    PaymentList,
     PaymentShown,
     PriceShown,
     TransactionShown,
@@ -50,6 +51,7 @@ __all__ = [
     "leaf_facts",
     "overview_facts",
     "payment_facts",
+    "withdrawal_facts",
 ]
 
 OVERVIEW = "overview/"
@@ -167,6 +169,11 @@ def payment_facts(payment: PaymentShown) -> Facts:
         "sent_sats": sum(output.sats for output in payment.outputs),
         "fee_sats": fee_sats,
     }
+
+
+def withdrawal_facts(listed: PaymentList) -> Facts:
+    """Return for the page which nodes have confirmed a payment's withdrawal, or {} if it has none."""
+    return {} if listed.withdrawal is None else {"withdrawal": fields_of(listed.withdrawal)}
 
 
 def overview_facts(cached: OverviewRecord, moves: tuple[str, ...] = ()) -> Facts:

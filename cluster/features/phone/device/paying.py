@@ -12,7 +12,7 @@ from cluster.admin.facts import called
 from cluster.errors import ClusterError, PeerError, Refused, StateError
 from cluster.features.phone.device.drafting import Drafting
 from cluster.features.phone.device.drafts import Shown
-from cluster.features.phone.device.first_device import Facts, payment_facts
+from cluster.features.phone.device.first_device import Facts, payment_facts, withdrawal_facts
 from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.features.phone.device.invoices import InvoiceActs
 from cluster.features.phone.device.known_channels import KnownChannels
@@ -103,7 +103,9 @@ class Paying(Drafting):
         await self._forget_stopped(found.payments)
         payment, node = found.payments[0], self.running
         is_own = (payment.origin, payment.device) == ("device", node.roster.name_of(node.identity.public))
-        return {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
+        return (
+            payment_facts(payment) | payment_options(payment, wallet, is_own=is_own) | withdrawal_facts(found)
+        )
 
     async def new_address(self, name: str) -> Facts:
         """Have the first device hand out a receive address, and return its `index` for this phone to derive."""
