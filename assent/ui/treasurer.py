@@ -37,7 +37,7 @@ from cluster.devices.service_call import ServiceCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, StateError, UsageError
 from cluster.features.pairing.process.carrier import carry
 from cluster.features.phone.device.own_freezes import OwnFreezes
-from cluster.features.phone.device.person_proposals import propose_removal, reply_to_proposal
+from cluster.features.phone.device.person_proposals import propose, reply_to_proposal
 from cluster.features.phone.device.person_views import ApproverViews
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import PersonConnection, now
@@ -324,7 +324,7 @@ class _Link:
     def _remove_payee(self, request: RemovePayee, *, is_proven: bool) -> Facts:
         if not is_proven:
             raise AuthenticationError("this needs the device's passphrase", code="passphrase-required")
-        self.connection.send(propose_removal(self.person, request, now(), os.urandom(32)))
+        self.connection.send(propose(self.person, request, now(), os.urandom(32)))
         self._catch_up()
         return self._views.proposals.proposed()
 

@@ -13,7 +13,7 @@ import { entry } from "./entries.mjs";
 import { history } from "./history.mjs";
 import { Link } from "./link.mjs";
 import { drawNavigation, waitForAction } from "./navigation.mjs";
-import { checkPayee, newPayee, payeeProposed } from "./new-payee.mjs";
+import { payeeProposed } from "./new-payee.mjs";
 import { overview } from "./overview.mjs";
 import { askPassphrase } from "./passphrase.mjs";
 import { payees } from "./payees.mjs";
@@ -135,8 +135,8 @@ class DeskApp extends App {
 
 // The other settings are about a phone's own share, or need the dialogues of the terminal.
 const SHARED = [
-  "backup", "change", "check-removal", "devices", "edit-limits", "frozen", "limits", "membership", "policy", "proposal", "remove-payee",
-  "review-amounts", "review-rules", "safety", "signed",
+  "backup", "change", "check-payee", "check-removal", "devices", "edit-limits", "frozen", "limits", "membership", "new-payee", "policy",
+  "proposal", "remove-payee", "review-amounts", "review-rules", "safety", "signed",
 ];
 
 const app = new DeskApp({
@@ -144,7 +144,7 @@ const app = new DeskApp({
   views: {
     ...Object.fromEntries(SHARED.map((name) => [name, SETTINGS_VIEWS[name]])), ...WALLET_VIEWS,
     batch, "batch-review": batchReview, coins, entry, history, home: overview, locked, members, payees, requests,
-    "new-payee": newPayee, "check-payee": checkPayee, "payee-proposed": payeeProposed, "node-rules": nodeRules,
+    "payee-proposed": payeeProposed, "node-rules": nodeRules,
   },
 });
 addEventListener("hashchange", () => location.reload()); // a new link differs only in its fragment

@@ -99,7 +99,7 @@ export async function payees(app) {
       whoAdds(app, open),
       whoSends(app),
     ],
-    acts: [open.can_propose && button(t("desk.propose"), () => app.go("new-payee")), app.state.role !== "viewer" && button(t("removal.title"), () => app.go("remove-payee"), "no")],
+    acts: [open.can_propose && button(t("propose.title"), () => app.go("new-payee")), app.state.role !== "viewer" && button(t("removal.title"), () => app.go("remove-payee"), "no")],
   };
 }
 payees.live = true;

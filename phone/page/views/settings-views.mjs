@@ -6,6 +6,7 @@ import { newGrant, reviewGrant } from "./grants.mjs";
 import { editLimits, limits, reviewAmounts } from "./limits.mjs";
 import { members, suspend } from "./members.mjs";
 import { membership } from "./membership.mjs";
+import { checkPayee, newPayee } from "./new-payee.mjs";
 import { rulesAndPayees } from "./node-rules.mjs";
 import { change, policy, reviewRules } from "./policy.mjs";
 import { proposal } from "./proposal.mjs";
@@ -18,5 +19,5 @@ import { signed } from "./signed.mjs";
 export const SETTINGS_VIEWS = {
   backup, bring, carried, change, codes, devices, frozen, limits, members, membership, policy, proposal, restored, safety, shares, signed, suspend, whither,
   "edit-limits": editLimits, "new-grant": newGrant, "review-grant": reviewGrant, "review-rules": reviewRules, "rules-and-payees": rulesAndPayees,
-  "check-removal": checkRemoval, "remove-payee": removePayee, "review-amounts": reviewAmounts,
+  "check-payee": checkPayee, "new-payee": newPayee, "check-removal": checkRemoval, "remove-payee": removePayee, "review-amounts": reviewAmounts,
 };

@@ -32,6 +32,7 @@ export async function settings(app) {
       rows(
         app.state.role !== "viewer" && to("safety", "settings.safety", status.wallets.some((one) => one.drill_due) && t("settings.drill-due")),
         isNode && wallet && to("limits", "settings.limits"),
+        !app.state.desk && wallet && to("new-payee", "propose.title"),
         isNode && wallet && to("remove-payee", "removal.title"),
         app.state.role === "person" && wallet && to("rules-and-payees", "node-rules.title"),
         to("members", "settings.members"),

@@ -84,6 +84,10 @@ ACTS: dict[str, Callable[[Phone, Call], Awaitable[dict[str, object]]]] = {
     **{name: partial(_use_wallet, name) for name in _WALLET_ACTS},
     "node-alarms": lambda phone, call: phone.paying.node_alarms(fresh=call.get("fresh") is True),
     "node-policies": lambda phone, call: phone.node_policies(str(call.get("wallet", ""))),
+    "check-payee": lambda phone, call: phone.propose_payee(call["wallet"], call["to"], call["name"], None),
+    "propose-payee": lambda phone, call: phone.propose_payee(
+        call["wallet"], call["to"], call["name"], call.proof
+    ),
     "pay": lambda phone, call: phone.pay(call["spend"], call.proof),
     "sit": lambda phone, call: phone.sit(call.get("link", ""), call.proof, call.get("name", "")),
     "agree": lambda phone, call: phone.agree(call.get("typed", {}), call.proof),

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.admin.draft_facts import known_payees, needs_of
 from cluster.admin.draft_needs import DraftWeighed
 from cluster.admin.facts import called
+from cluster.admin.payee_requests import GetPayeeNames
 from cluster.admin.precedent_lines import refusals_of_draft
 from cluster.errors import ClusterError
 from cluster.features.phone.device.drafts import Drafts, Shown, bump_unverified
@@ -70,7 +71,11 @@ class Drafting(Drafts):
         """Return the addresses that the owner paid from this phone, and those in its own policy."""
         node, wallet_id = self.running, called(name, self.running.wallets).wallet_id
         profile = node.judge.profiles.profile_for(wallet_id) if isinstance(node, PhoneNode) else None
-        return {"payees": known_payees(OwnPayments(self.journal, wallet_id).stored.payees, profile)}
+        known = known_payees(OwnPayments(self.journal, wallet_id).stored.payees, profile)
+        added = (await node.call(GetPayeeNames(name))).names if isinstance(node, PhoneNode) else {}
+        return {
+            "payees": [{**payee, "name": payee["name"] or added.get(str(payee["to"]), "")} for payee in known]
+        }
 
     def _resolved(self, wallet: str, to: str) -> str:
         """Return the address that the owner saved as `name@host`, or else `to`. Raise UsageError if that is unclear."""

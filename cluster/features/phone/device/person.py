@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from cluster.admin.answered import Answered
 from cluster.admin.facts import all_called, called
-from cluster.admin.payee_requests import RemovePayee
+from cluster.admin.payee_requests import ProposePayee, RemovePayee
 from cluster.admin.request_details import approvals_at_approver
 from cluster.admin.request_fields import text_of
 from cluster.admin.requests import Decide, FreezeWallet
@@ -19,7 +19,7 @@ from cluster.features.phone.device.backup import Papers
 from cluster.features.phone.device.device import coordinator_of, other_gateway
 from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.features.phone.device.own_freezes import OwnFreezes
-from cluster.features.phone.device.person_proposals import proposals_stamp, propose_removal, reply_to_proposal
+from cluster.features.phone.device.person_proposals import proposals_stamp, propose, reply_to_proposal
 from cluster.features.phone.device.person_views import ApproverViews
 from cluster.features.phone.device.running import SIGNATURE_BYTES, Running
 from cluster.io.settings.files import profile_of_texts
@@ -153,8 +153,10 @@ class PhonePerson:
         match request.get("do"):
             case "answer":
                 return await self._answer(request, is_proven=is_proven)
+            case "propose-payee":
+                return await self._propose(ProposePayee.from_json(request), is_proven=is_proven)
             case "remove-payee":
-                return await self._remove_payee(RemovePayee.from_json(request), is_proven=is_proven)
+                return await self._propose(RemovePayee.from_json(request), is_proven=is_proven)
             case "freeze":
                 return await self._freeze(FreezeWallet.from_json(request))
         if (reply := self._views.read(request)) is None:
@@ -206,12 +208,12 @@ class PhonePerson:
         await self.running.do(act)
         return {"answered": yes, "about": self._views.describe(view)}
 
-    async def _remove_payee(self, request: RemovePayee, *, is_proven: bool) -> dict[str, object]:
+    async def _propose(self, request: ProposePayee | RemovePayee, *, is_proven: bool) -> dict[str, object]:
         if not is_proven:
             raise AuthenticationError(
-                "removing a payee requires unlocking this phone's key", code="passkey-required"
+                "adding or removing a payee requires unlocking this phone's key", code="passkey-required"
             )
-        await self.running.do(partial(propose_removal, self.person, request))
+        await self.running.do(partial(propose, self.person, request))
         return self._views.proposals.proposed()
 
     async def _freeze(self, request: FreezeWallet) -> dict[str, object]:

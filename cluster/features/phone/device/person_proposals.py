@@ -10,7 +10,7 @@ from msgspec import to_builtins
 from cluster.admin.approver_changes import change_at_approver
 from cluster.admin.facts import called
 from cluster.admin.payee_finding import find_payee
-from cluster.admin.payee_requests import FindPayee, RemovePayee
+from cluster.admin.payee_requests import FindPayee, ProposePayee, RemovePayee
 from cluster.admin.payee_views import current_at_approver, is_open, payee_at_approver
 from cluster.admin.policies import lists_in
 from cluster.admin.request_fields import Json, id_of
@@ -24,7 +24,7 @@ from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.payee_proposals import Action
 
-__all__ = ["ApproverProposals", "proposals_stamp", "propose_removal", "reply_to_proposal"]
+__all__ = ["ApproverProposals", "proposals_stamp", "propose", "reply_to_proposal"]
 
 Facts = dict[str, object]
 
@@ -107,11 +107,10 @@ def proposals_stamp(person: Person) -> object:
     return changes, person.board.count
 
 
-def propose_removal(person: Person, request: RemovePayee, now: Now, entropy: bytes) -> Step:
-    """Ask all nodes to remove a payee. Raise UsageError if an address or the name is invalid."""
-    draft = Draft(
-        Action.REMOVE, tuple(request.addresses.split()), request.name, _wallet_id(person, request.wallet)
-    )
+def propose(person: Person, request: ProposePayee | RemovePayee, now: Now, entropy: bytes) -> Step:
+    """Ask all nodes to add or remove a payee. Raise UsageError if an address or the name is invalid."""
+    action = Action.REMOVE if isinstance(request, RemovePayee) else Action.ADD
+    draft = Draft(action, tuple(request.addresses.split()), request.name, _wallet_id(person, request.wallet))
     return person.propose_to_all(draft, now, entropy)
 
 

@@ -268,6 +268,15 @@ class Phone(PhoneSetup):
             raise UsageError("nodes show their policies only to approvers; use an approver's device")
         return await running.node_policies(wallet)
 
+    async def propose_payee(self, wallet: str, to: str, name: str, secret: bytes | None) -> Facts:
+        """Propose a payee to all nodes. Without `secret`, only return its address and name as they would be sent."""
+        from cluster.features.phone.device.new_payees import payee_proposal
+
+        request = payee_proposal(self._need_running(), wallet, to, name)
+        if secret is None:
+            return {"to": request.addresses, "name": request.name}
+        return await self.ask(request.to_json(), secret)
+
     async def move(self, link: str, secret: bytes) -> Facts:
         """Switch to the coordinator address in `link`. The passkey is required, as backups will be uploaded there.
 

@@ -5,7 +5,7 @@ from base64 import b64encode
 import pytest
 from worlds.members import MemberWorld
 from worlds.pairings import raises_code
-from worlds.seated_phone import SeatedPhone, rings
+from worlds.seated_phone import SECRET, SeatedPhone, rings
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, PEOPLE, Proposing, address
 
 from cluster.errors import AuthenticationError, StateError, UsageError
@@ -62,6 +62,22 @@ def test_a_treasurer_is_told_of_a_payee_and_consents_with_the_passkey(seated):
     world.stop("ben")
     world.wait(COOLDOWN_MS)
     assert world.listing() == set(world.node_names)
+
+
+@pytest.mark.parametrize("seat", ["ben", "node1"])
+def test_a_phone_proposes_a_payee_to_all_nodes(seated, seat):
+    world, phone = seated(seat)
+    world.run(ms=12_000)
+    wallet = world.wallet.charter.name
+    with raises_code(UsageError, "invalid-address"):
+        phone.does(phone.phone.propose_payee(wallet, ACME[:-1], "acme", SECRET))
+    typed = wallet, f"bitcoin:{ACME.upper()}", " Acme  Ltd"
+    assert phone.does(phone.phone.propose_payee(*typed, None)) == {"to": ACME, "name": "Acme Ltd"}
+    assert phone.asks("payees")["payees"] == []
+    phone.does(phone.phone.propose_payee(*typed, SECRET))
+    world.run(ms=6_000)
+    [shown] = phone.asks("payees")["payees"]
+    assert (shown["addresses"], {node["state"] for node in shown["nodes"]}) == ([ACME], {"pending"})
 
 
 def test_a_treasurer_refuses_a_payee_without_the_passkey(seated):
