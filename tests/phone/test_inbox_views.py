@@ -206,6 +206,7 @@ def test_a_lower_limit_stays_in_view_until_the_other_devices_have_it(handler, lo
         phone.at(view)
         for text in ("are in force on “phone”", "It still waits on “home”", "Not confirmed by “offline”"):
             phone.reads(text)
+        assert "Lowered from" in phone.text and "must consent" not in phone.text
         looked(phone, f"lowered-{view}")
 
 

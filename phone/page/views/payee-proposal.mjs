@@ -46,7 +46,8 @@ function remainingSteps(matter) {
 }
 
 // How a proposal stands. It counts as in force only on the devices that have signed that, and the others are named.
-export function standing(matter) {
+// A banner `isBrief`, and leaves the dates and the devices whose part has ended to the proposal's view.
+export function standing(matter, { isBrief = false } = {}) {
   const { kind, state, nodes } = matter, say = (key, ...states) => about(matter, key, ...states);
   if (kind === "payee-removal") return removalStanding(matter);
   const areAll = (wanted) => nodes.every((one) => one.state === wanted), ended = t(`proposed.${kind}.ended`);
@@ -62,8 +63,8 @@ export function standing(matter) {
   return [
     partly || (!waits && !silent && ended),
     waits,
-    ...(waits ? remainingSteps(matter) : []),
-    (partly || waits || silent) && say(`proposed.${kind}.not-on`, "cancelled", "expired", "not-taken", "removed", "upgraded"),
+    ...(waits && !isBrief ? remainingSteps(matter) : []),
+    (partly || waits || silent) && !isBrief && say(`proposed.${kind}.not-on`, "cancelled", "expired", "not-taken", "removed", "upgraded"),
     silent,
   ].filter(Boolean);
 }
@@ -76,9 +77,11 @@ export const addressList = (addresses) => el("ul", { class: "list places" }, add
 // Both figures are in the owner's unit, so that they can be compared.
 const figure = (sats, text) => (Number.isInteger(sats) ? money(sats) : plain(text));
 
+export const fromTo = (one) => t(one.is_raised ? "amounts.raised" : "amounts.lowered", { from: figure(one.old_sats, one.old), to: figure(one.new_sats, one.new) });
+
 export const amountList = (amounts) => el("ul", { class: "list" }, amounts.map((one) => el("li", {},
   el("p", { class: "soft" }, el("bdi", {}, technical(visible(one.label)))),
-  el("p", { class: "from-to" }, t(one.is_raised ? "amounts.raised" : "amounts.lowered", { from: figure(one.old_sats, one.old), to: figure(one.new_sats, one.new) })))));
+  el("p", { class: "from-to" }, fromTo(one)))));
 
 export const warningList = (warnings = []) => warnings.map((warning) => notice("warn", el("bdi", {}, technical(visible(warning)))));
 

@@ -7,7 +7,7 @@ import { wholeReview } from "./destinations.mjs";
 import { consenters, differences } from "./differences.mjs";
 import { ending } from "./ending.mjs";
 import { fileChooser, reviewedFiles } from "./payee-files.mjs";
-import { isToAll, payeeProposal, proposalTitle, standing, withDeadline } from "./payee-proposal.mjs";
+import { fromTo, isToAll, payeeProposal, proposalTitle, standing, withDeadline } from "./payee-proposal.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
 const isOpen = (one) => one.open_at?.length || one.can?.length || one.is_undelivered || one.is_announced
@@ -25,9 +25,10 @@ export async function openProposals(app, status, pending) {
 }
 
 function payeeBanner(app, matter) {
-  const text = matter.is_asked ? withDeadline(matter, `proposed.${matter.kind}.asked`, "lowering.asked") : standing(matter).join(" ");
+  const text = matter.is_asked ? withDeadline(matter, `proposed.${matter.kind}.asked`, "lowering.asked") : standing(matter, { isBrief: true }).join(" ");
+  const subject = matter.amounts?.length === 1 ? fromTo(matter.amounts[0]) : matter.name && el("bdi", {}, quoted(matter.name));
   return banner(matter.is_asked ? "asks" : "wait", proposalTitle(matter),
-    matter.is_undelivered ? t("proposal.undelivered") : [matter.name && [el("bdi", {}, quoted(matter.name)), ". "], text], () => app.go("proposal", { id: matter.id }));
+    matter.is_undelivered ? t("proposal.undelivered") : [subject && [subject, ". "], text], () => app.go("proposal", { id: matter.id }));
 }
 
 // When a change of rules takes effect, and what this device can do about it.
