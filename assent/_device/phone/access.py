@@ -81,7 +81,7 @@ def need_gateway(coordinator: DataDir) -> GatewayConfig:
     if (gateway := read_config(coordinator).door) is None:
         raise ConfigError(
             f"phones need a gateway, but {coordinator.config_file} has no `door:` section; "
-            "run `assent phone setup` on the first device",
+            "run `assent phone setup` on this device",
             code="no-gateway",
         )
     return gateway

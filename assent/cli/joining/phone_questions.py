@@ -234,9 +234,8 @@ class Questions:
         if not may_serve:
             return self._prompt("The page's address", default, _page_url)
         question = "The page's address, or `here` to serve it from this machine"
-        return self._prompt(
-            question, default or "here", lambda text: "" if text == "here" else _page_url(text)
-        )
+        default = default or ("" if earlier is None else "here")  # a new gateway cannot know the phones' page
+        return self._prompt(question, default, lambda text: "" if text == "here" else _page_url(text))
 
     def _prompt[T](self, question: str, default: str, parse: Callable[[str], T]) -> T:
         while True:

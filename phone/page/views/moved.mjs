@@ -15,8 +15,8 @@ function keyNotice(before, where) {
 }
 
 // The worker reads an invitation leniently, and could find another address in it than this screen shows.
-export function addressLink(text) {
-  const link = linkOf(text);
+export function addressLink(text, invalid) {
+  const link = linkOf(text, invalid);
   if (link.startsWith("#j=")) throw new Failure(t("moved.invitation"), { field: "link" });
   return link;
 }

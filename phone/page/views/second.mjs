@@ -35,7 +35,7 @@ export function second(app) {
   const { door } = app.state.second;
   const take = async () => {
     if (!typed("link")) throw new Failure(t("second.empty", both(app)), { field: "link" });
-    const link = addressLink(typed("link"));
+    const link = addressLink(typed("link"), "second.invalid");
     await app.phone.act("add-gateway", { link, secret: await app.secret() }).catch((error) => {
       throw new Failure(error.code === "invalid-link" ? explained(error) : error.message, { field: "link" });
     });

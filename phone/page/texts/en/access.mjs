@@ -52,6 +52,7 @@ export default {
   "second.how": "Run these on {name}. Only the last is needed if it serves a phone already.",
   "second.link": "Link of the second computer",
   "second.empty": "Paste the link that {name} shows, or scan its code.",
+  "second.invalid": "This is not a link from the second computer. Scan its QR code, or paste the whole link.",
   "second.warning": "Never use a link that somebody else sent you. A wrong address reveals your wallet to a stranger.",
   "second.use": "Connect",
   "second.change": "The second computer has a new address",
