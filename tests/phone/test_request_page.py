@@ -65,7 +65,7 @@ def test_a_coordinator_that_sends_no_votes_shows_verdicts_through_its_gateway(ha
     assert "Approved by home" in at.phone.text and "No word here from offline" in at.phone.text
 
 
-def test_a_nodes_refusal_names_the_devices_that_have_not_confirmed_it(handler):
+def test_a_nodes_refusal_says_which_devices_have_confirmed_it(handler):
     at = handler()
     at.asks()
     at.phone.press("Refuse")

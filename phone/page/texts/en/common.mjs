@@ -12,7 +12,7 @@ export default {
 
   "line.up": "Connected",
   "line.down": "Offline",
-  "line.partly": "Partly connected",
+  "line.partly": "Limited",
   "line.connecting": "Connecting",
   "line.locked": "Locked",
   "line.not-joined": "Not set up",
