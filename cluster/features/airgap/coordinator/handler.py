@@ -208,7 +208,10 @@ class OfflineHandler(Part):
             self._packer.known.note_wish(node, answer.names_oracles, turn)
         for inner in messages:
             self._take(inner, turn)
-        self._packer.board.take(answer.board, turn)
+        # A refusal's statement can end the request, so the verdict that the owner is told of goes first.
+        is_refusal = answer.verdict is not None and not answer.signed
+        if not is_refusal:
+            self._packer.board.take(answer.board, turn)
         self._packer.known.note_lacked(node, answer.lacked_stops, turn)
         # The last acknowledgement drops the leaving nodes, which rebuilds every machine and wipes its nonces.
         deferred = changes if answer.signed and self._roster.leaving else Offer()
@@ -220,6 +223,8 @@ class OfflineHandler(Part):
         if isinstance(result, BundleJob):
             result.deferred = deferred
             return None
+        if is_refusal:
+            self._packer.board.take(answer.board, turn)
         self._accept(deferred, turn)
         return result
 
