@@ -13,6 +13,7 @@ from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, PEOPLE, Proposi
 
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.table import read
+from cluster.signer.node.owner_commands import PolicyProposed
 
 WITH_ACME = COMPANY.replace("    - own\n", f"    - own\n    - {ACME}\n")
 
@@ -161,3 +162,14 @@ def test_an_air_gapped_signer_takes_a_lowering_with_its_next_bundle_a_year_later
     world.round_trip()
     assert "sent_up_to: 1_000sat" in policy_on_disk(world)
     assert [node.state for node in world.seen_by("ann", lowering).nodes] == ["in-force"] * 3
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "ends"), [("48h", "49h", True), ("up_to: 0.5btc", "up_to: 0.4btc", False)]
+)
+def test_a_tighter_policy_names_the_payee_that_it_ends(old, new, ends) -> None:
+    world = SafeCompany(policy=COMPANY, safe=COMPANY, people=PEOPLE).with_wallet()
+    payee_id = world.propose_payee("ann")
+    world.visit(world.export(), policy=PolicyProposed(COMPANY.replace(old, new)))
+    warnings = [line for line in world.keepers["node2"].screen if "this policy ends" in line]
+    assert [payee_id.hex()[:16] in line for line in warnings] == [True] * ends
