@@ -53,7 +53,7 @@ class Enrolled(TypedDict):
 
     `coordinators` lists the coordinators' identity keys in the order in which they are tried. `roster_store` holds the
     roster changes in the device's records. Without it, the device learns them again.
-    `records` are those that it replays at a start, in which it finds its board.
+    `records` are those in which it finds its board.
     """
 
     roster: Roster

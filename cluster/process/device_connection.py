@@ -20,6 +20,7 @@ from cluster.io.presence import exists
 from cluster.io.transport import NodeEndpoint, NodeLinks, Pollable
 from cluster.io.transport.connector import LinkState
 from cluster.io.transport.profile import DIAL_S
+from cluster.process.device_snapshots import statements
 from cluster.process.driver import LONGEST_POLL_MS, Driver, Machine, Memory, system_clock
 from cluster.process.earlier_withdrawals import sign_earlier_withdrawals
 from cluster.process.party import Party
@@ -423,13 +424,14 @@ def check_member(party: Party) -> None:
 
 
 def _enrolled(party: Party, keys: ConnectionKeys, entries: Sequence[CoordinatorEntry]) -> Enrolled:
+    party.enter()
     return Enrolled(
         roster=party.need_roster(),
         roster_digest=party.roster_digest,
         identity=keys.identity(),
         boot_id=os.urandom(16),
         coordinators=[entry.identity for entry in entries],
-        records=party.standing,
+        records=statements(party.store),
         roster_store=party.need_roster_store(),
     )
 

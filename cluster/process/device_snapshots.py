@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from itertools import takewhile
 
 from cluster.io.storage.store import Store
-from cluster.protocol.messages.board import Statement
+from cluster.protocol.messages.board import Statement, StatementKind
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.board import StatementKept
+from cluster.protocol.records.board import STATEMENT, StatementKept
 from cluster.protocol.records.journal import (
     AddressRecord,
     ApproverReplyRecord,
@@ -18,7 +19,7 @@ from cluster.protocol.records.journal import (
     FinalRecord,
     RequestRecord,
 )
-from cluster.protocol.records.log import Body
+from cluster.protocol.records.log import NO_WALLET, Body, Record
 from cluster.protocol.records.own import LabelRecord, MissedSpend, PaymentReleased
 from cluster.protocol.records.payees import PayeeStatement
 from cluster.protocol.records.payments import (
@@ -41,7 +42,7 @@ from cluster.protocol.records.payments import (
 from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.records.snapshots import EVERY, SnapshotRecord
 from cluster.protocol.records.standing import Needs, snapshot_of
-from cluster.protocol.records.table import note
+from cluster.protocol.records.table import note, read
 from cluster.protocol.records.tags import SpendShown
 
 LATER_EVERY = 50
@@ -51,6 +52,15 @@ _PACE = 4
 
 REPLY_RETENTION_MS = 8 * 86_400_000
 """How long an approver's replies are still replayed at start-up. No request stays open for more than a week."""
+
+_BRIEF_MS = 9 * 86_400_000
+"""A statement that is stored for no longer than this, such as a withdrawal or its receipt, is one of many."""
+
+
+def _is_brief(entry: Body) -> bool:
+    if not isinstance(entry, StatementKept):
+        return False
+    return decode(entry.signed.data, Statement).until_ms - entry.at_ms <= _BRIEF_MS
 
 
 def _is_unexpired(entry: StatementKept) -> bool:
@@ -155,5 +165,45 @@ def _due_at_a_fixed_pace(previous: int, height: int) -> Iterator[tuple[int, int]
 
 
 def write_snapshot(store: Store, needs: Needs) -> None:
-    """Store a snapshot that lists the records which `needs` selects."""
-    store.append([note(snapshot_of(store.standing(), store.head, needs, at_ms=time.time_ns() // 1_000_000))])
+    """Store a snapshot that lists the records which `needs` selects.
+
+    Of the brief statements it lists only the oldest, where `statements` begins to search. Each listed record is
+    verified whenever a command takes the lock, and most commands need no statement.
+    """
+    placed = {head.height - 1: (record, head) for record, head in store.standing()}
+    oldest: Body | None = None
+    for record, head in store.placed(_first_brief(store)):
+        if record.kind == STATEMENT and _is_brief(entry := read(record)) and needs(entry, record.wallet_id):
+            oldest = entry
+            placed[head.height - 1] = store.at(head.height - 1)
+            break
+
+    def is_listed(entry: Body, wallet_id: bytes) -> bool:
+        return needs(entry, wallet_id) and (entry == oldest or not _is_brief(entry))
+
+    in_order = (placed[height] for height in sorted(placed))
+    store.append([note(snapshot_of(in_order, store.head, is_listed, at_ms=time.time_ns() // 1_000_000))])
+
+
+def statements(store: Store, *, with_receipts: bool = True) -> Iterator[Record]:
+    """Return the records of a device's board in the order of storing. They raise ValueError if one is malformed."""
+    return (record for record in _all_statements(store) if with_receipts or not _is_receipt(record))
+
+
+def _is_receipt(record: Record) -> bool:
+    return decode(decode(record.body, StatementKept).signed.data, Statement).kind is StatementKind.RECEIPT
+
+
+def _all_statements(store: Store) -> Iterator[Record]:
+    first = _first_brief(store)
+    earlier = takewhile(lambda placed: placed[1].height <= first, store.standing())
+    yield from (record for record, _ in earlier if record.kind == STATEMENT)
+    for height, kind in store.kinds(first, store.height, NO_WALLET):
+        if kind == STATEMENT:
+            yield store.at(height)[0]
+
+
+def _first_brief(store: Store) -> int:
+    """Return the number of the oldest brief statement that start-up loads, or else the length of the log."""
+    kept = ((record, head) for record, head in store.standing() if record.kind == STATEMENT)
+    return next((head.height - 1 for record, head in kept if _is_brief(read(record))), store.height)

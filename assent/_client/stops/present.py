@@ -11,6 +11,7 @@ from assent._client.payment_state.model import LONG_LIFE_MS
 from assent._client.payment_state.queue import REVOKED
 from assent._client.stops.tagging import Tagger
 from cluster.devices.tag_stops import TagStop
+from cluster.process.device_snapshots import statements
 from cluster.process.party import Party
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.table import RULES
@@ -30,10 +31,12 @@ SELECT number, body, stop FROM payment_record WHERE stop IS NOT NULL AND number 
 """
 
 
-def stored_board(party: Party) -> Board:
+def stored_board(party: Party, *, with_receipts: bool = True) -> Board:
     """Return the statements in a client's log. This takes the client's lock, and needs no key."""
+    party.enter()
     with reading_records(party):
-        return Board.of(party.standing, party.part.identity, party.need_roster)
+        records = statements(party.store, with_receipts=with_receipts)
+        return Board.of(records, party.part.identity, party.need_roster)
 
 
 def revocations(party: Party) -> list[TagStop]:

@@ -45,7 +45,7 @@ def unsigned_stops(client: ClientSession, ledgers: Iterable[Ledger]) -> list[Tag
         stops += withdrawals(ledger, Tagger.of(client.keys))
     if not stops:
         return []
-    board = stored_board(client.party)
+    board = stored_board(client.party, with_receipts=False)
     return list(islice((stop for stop in stops if not stop.signed(board)), _SIGNED_AT_ONCE))
 
 

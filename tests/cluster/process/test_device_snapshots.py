@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import sqlite3
+import time
 from contextlib import closing
 from unittest import mock
 
@@ -15,6 +17,9 @@ from cluster.io.storage import verifying
 from cluster.io.storage.datadir import DataDir
 from cluster.process import device_snapshots, party
 from cluster.process.party import opened
+from cluster.protocol.messages.board import NEVER, SignedStatement, Statement, StatementKind
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.journal import ClosedRecord
 from cluster.protocol.records.table import note
 
@@ -84,3 +89,35 @@ def test_a_search_of_the_log_verifies_its_newest_records_first(datadir):
     alter(datadir, height - EVERY)
     with opened(datadir, "client") as client, pytest.raises(StateError, check=has_code("database-altered")):
         next(client.records)
+
+
+def statement(kind, days):
+    """Return the record of a statement that was stored now, and lasts this long."""
+    now_ms, key = int(time.time() * 1000), os.urandom(32)
+    until_ms = NEVER if days is None else now_ms + days * 86_400_000
+    signed = Statement(key, key, key, kind, key, b"", now_ms, until_ms, (), key[:16])
+    return note(StatementKept(now_ms, SignedStatement(encode(signed), bytes(64)), 0, False))
+
+
+def board_after_snapshot(datadir, *records):
+    with opened(datadir, "client") as client:
+        client.append(records)
+        device_snapshots.write_snapshot(client.store, device_snapshots.NEEDED["client"])
+        return list(device_snapshots.statements(client.store))
+
+
+def test_withdrawals_cost_nothing_to_a_command_that_does_not_need_the_board(datadir):
+    withdrawals = [statement(StatementKind.WITHDRAWAL, 8) for _ in range(200)]
+    assert board_after_snapshot(datadir, *withdrawals) == withdrawals
+    assert len(command(datadir)[0]) < 10
+
+
+def test_the_board_has_each_statement_until_it_expires_through_any_number_of_snapshots(datadir, monkeypatch):
+    first, later = (statement(StatementKind.REVOCATION, None) for _ in range(2))
+    short, long, longest = (statement(StatementKind.WITHDRAWAL, days) for days in (1, 8, 90))
+    stored, now_s = [first, short, longest, long, later], time.time()
+    assert board_after_snapshot(datadir, *stored[:2], note(RECORD), *stored[2:]) == stored
+    for days, expired in ((0, None), (2, short), (3, None), (9, long), (91, longest)):
+        monkeypatch.setattr(time, "time", lambda days=days: now_s + days * 86_400)
+        stored = [record for record in stored if record != expired]
+        assert board_after_snapshot(datadir) == stored

@@ -50,7 +50,7 @@ def apply_returned_stops(client: ClientSession) -> None:
     covers the payments that are open then.
     """
     party = client.party
-    board = stored_board(party)
+    board = stored_board(party, with_receipts=False)
     own_revocations = board.of_kind(StatementKind.REVOCATION, board.me)
     revoked = {stop.tag for stop in revocations(party)} if own_revocations else set()
     if lost := [kept for kept in own_revocations if tag_in(kept.subject) not in revoked]:
