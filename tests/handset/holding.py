@@ -143,7 +143,7 @@ class Held:
 
     def compare(self) -> None:
         """Agree to the rules, and type on each device the confirmation codes that the others show."""
-        typed = {name: self.devices.typed[name] for name in ("home", "offline")}
+        typed = {name: self.devices.typed[name] for name in self.devices.names if name != "phone"}
         agree_to_rules(self.phone)
         common, own = shown_codes(self.phone)
         assert {at.see(COMMON)[1] for at in typed.values()} == {common}
