@@ -337,6 +337,9 @@ Carry = Callable[[Party, ConnectionKeys], "frozenset[Held] | None"]
 class PersonConnection(_Connection):
     """An approver's state machine and its connections. Each approval or rejection is stored before it is sent."""
 
+    _away: frozenset[bytes] = frozenset()
+    """The coordinators that a round has waited for in vain. Their connections go on dialling."""
+
     def __init__(
         self, party: Party, keys: ConnectionKeys, carry: Carry, gatherer: CoordinatorEntry | None = None
     ) -> None:
@@ -373,12 +376,12 @@ class PersonConnection(_Connection):
     def rounds(self, until: Callable[[], bool] = lambda: False) -> Iterator[None]:
         """Yield once per reachable coordinator, after switching to it. Asking only one would let it hide requests.
 
-        Once `until()` is true, no further connection is waited for.
+        Once `until()` is true, no further connection is waited for. One that is down is waited for only once.
         """
         first = self.person.coordinator
         yield
-        for identity, endpoint in self._endpoints.items():
-            if identity != first and self._reached(endpoint, until):
+        for identity in self._endpoints:
+            if identity != first and self._reached(identity, until):
                 self.send(self.person.use_coordinator(identity, now(), os.urandom(32)))
                 yield
 
@@ -400,13 +403,20 @@ class PersonConnection(_Connection):
         """Return the spends that this approver approved earlier and that conflict with `spend`."""
         return approved_before(self._party.records, self.person.wallets, spend)
 
-    def _reached(self, endpoint: NodeEndpoint, until: Callable[[], bool]) -> bool:
+    def _reached(self, coordinator: bytes, until: Callable[[], bool]) -> bool:
         """Wait OTHER_COORDINATOR_WAIT_S for a connection, or as long as its first attempt. Return True if it is up."""
+        endpoint = self._endpoints[coordinator]
+        if coordinator in self._away and not endpoint.connected():
+            return False
         self.wait(
             lambda: until() or endpoint.connected() or endpoint.state is LinkState.REFUSED,
             OTHER_COORDINATOR_WAIT_S,
         )
         self._await_dialling([endpoint], until)
+        if endpoint.connected():
+            self._away -= {coordinator}
+        elif not until():
+            self._away |= {coordinator}
         return endpoint.connected()
 
 

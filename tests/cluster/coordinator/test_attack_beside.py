@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -485,6 +486,20 @@ def silent(world: World) -> Callable[[Envelope], list[Envelope]]:
     """Make the malicious coordinator list requests but withhold their contents."""
     shown = {Kind.PROPOSE, Kind.BOARD}
     return lambda e: [] if e.sender == "coord" and e.addressee in world.people and e.kind in shown else [e]
+
+
+def test_a_coordinator_that_is_off_is_waited_for_once_and_asked_when_it_returns(monkeypatch, tmp_path):
+    world = company()
+    monkeypatch.setattr(client_line, "now", lambda: world.now)
+    line = Line(world, "ann", tmp_path)
+    first, other = (entry.identity for entry in world.roster.coordinators)
+    line.person, line.send = Mock(coordinator=first), Mock()
+    line.far(other, 10_000)
+    assert len(list(line.rounds())) == 1
+    waited_until_ms = world.now.monotonic_ms
+    assert (len(list(line.rounds())), world.now.monotonic_ms) == (1, waited_until_ms)
+    world.run(ms=10_000)
+    assert len(list(line.rounds())) == 2
 
 
 @pytest.mark.parametrize("hides", [empty, silent])
