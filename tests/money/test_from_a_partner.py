@@ -48,7 +48,12 @@ class Partner:
         patch.setattr(
             "assent._client.relayed.connection.shares_a_client", lambda datadir: datadir.root.name == "node0"
         )
-        for name in ("paying._OVERRUN_S", "paying._LOOK_EVERY_S", "connection._ACKNOWLEDGE_S"):
+        for name in (
+            "paying._OVERRUN_S",
+            "paying._LOOK_EVERY_S",
+            "connection._ACKNOWLEDGE_S",
+            "reading._RECEIPTS_S",
+        ):
             patch.setattr(f"assent._client.relayed.{name}", 0)
 
     def honest(self, question):
@@ -173,6 +178,7 @@ def test_a_waiting_payment_is_pending_and_can_be_withdrawn(partner):
     assert partner(*RENT, fails=5)["outcome"] == "pending"
     withdrawn = partner("cancel")
     assert (withdrawn["outcome"], withdrawn["payment"]["status"]) == ("not_paid", "withdrawn")
+    assert "no receipt yet from node0, node1" in partner.said
     assert partner("balance")["available_sats"] == 300_000
     partner("cancel", fails=2)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+from contextlib import suppress
 from typing import NamedTuple, Protocol
 
 from msgspec import convert
@@ -13,7 +15,7 @@ from assent._client.books.holdings import Balance, Freshness, History, HistoryEn
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.views import info_of
-from cluster.errors import PeerError, UsageError, one_line
+from cluster.errors import ClusterError, PeerError, UsageError, one_line
 from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.leaves_shown import openings_in, warnings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinShown, CoinsShown, GetCoins
@@ -26,6 +28,7 @@ from cluster.protocol.requests.wallet_payloads import (
     GetToken,
     Overview,
     PaymentList,
+    ReceiptsShown,
     TakeAddress,
     Token,
     TransactionShown,
@@ -42,7 +45,10 @@ __all__ = [
     "newest_signed",
     "take_address",
     "with_channels",
+    "withdrawal_receipts",
 ]
+
+_RECEIPTS_S = 2.0
 
 
 _MAX_COINS = 200_000
@@ -132,6 +138,18 @@ def fetch_payments(service: ServiceConnection, name: str, most: int) -> tuple[li
     if name and len(said.payments) != 1:
         raise PeerError("the first device did not answer with one payment", code="malformed-reply")
     return [info_of(payment) for payment in said.payments], said.trouble
+
+
+def withdrawal_receipts(service: ServiceConnection, payment: PaymentInfo) -> ReceiptsShown | None:
+    """Wait briefly for the nodes to confirm a withdrawal, and return the first device's report of that, if any."""
+    receipts, deadline = None, time.monotonic() + _RECEIPTS_S
+    with suppress(ClusterError):  # the payment is withdrawn all the same
+        while payment.status == "withdrawn":
+            receipts = service.ask(GetPayments(payment.id, 0, sync=False), PaymentList).withdrawal
+            if receipts is None or not receipts.unconfirmed or time.monotonic() >= deadline:
+                break
+            time.sleep(_RECEIPTS_S / 4)
+    return receipts
 
 
 def newest_signed(service: ServiceConnection) -> str:

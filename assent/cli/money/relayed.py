@@ -20,7 +20,13 @@ from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.paying import RelayedCommand
-from assent._client.relayed.reading import WalletReport, fetch_report, newest_signed, with_channels
+from assent._client.relayed.reading import (
+    WalletReport,
+    fetch_report,
+    newest_signed,
+    with_channels,
+    withdrawal_receipts,
+)
 from assent.cli.call import Call
 from assent.cli.money.over_lightning import check_options, print_quote
 from assent.cli.money.payee_texts import receipt_text, showing_delivered
@@ -29,7 +35,8 @@ from assent.cli.money.results import print_payment, print_preview
 from assent.cli.owner import owner_signer
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
-from cluster.errors import ClusterError, ConfigError, Refused
+from cluster.admin.confirmations import confirmations_text
+from cluster.errors import ClusterError, ConfigError, Refused, one_line
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import Labels
 from cluster.process.config import read_config
@@ -168,7 +175,11 @@ def cancel_relayed(call: Call, wallet: str, wish: DraftCancel, *, wait_s: int, y
         _command(call, wallet, wait_s, may_ask=not yes) as command,
         command.reporting_outcome(needs_payment=True),
     ):
-        print_payment(call.output, command.cancel(wish))
+        result = command.cancel(wish)
+        if receipts := withdrawal_receipts(command.service, result.payment):
+            text = confirmations_text("the withdrawal", receipts.confirmed, receipts.unconfirmed)
+            call.output.talk(f"the first device says: {one_line(text)}")
+        print_payment(call.output, result)
 
 
 @contextmanager
