@@ -37,6 +37,7 @@ _ROUTINE = {
     "boot",
     "tags-signed",
     "device-note",
+    "statement",
     "channel-entry",
     "channel-state",
     "channel-htlcs",

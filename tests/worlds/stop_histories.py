@@ -97,6 +97,14 @@ class Storm(_Cluster):
         if name == self.liar:
             self._lie()
 
+    def skip(self, ms):
+        """Let time pass without messages. It does not count for a node that has yet to reach a coordinator."""
+        syncs = [machine.board_sync for name in COORDINATORS if (machine := self.seats[name].machine)]
+        for name in self.node_names if syncs else ():
+            if not any(sync.has_delivered(self.key(name)) for sync in syncs):
+                self._sound_ms[name] += ms
+        self.advance(ms)
+
     def set_clock(self, name, skew_ms):
         if self.skews_ms.get(name, 0) != skew_ms:
             self.skews_ms[name] = skew_ms
@@ -216,7 +224,7 @@ class History(Storm):
                 if random.random() < 0.7:
                     self.restore(name, copies[name])
             self.set_clock(name, random.choice((0, 0, 0, self.skews_ms.get(name, 0))))
-        self.advance(random.choice((0, 2 * HOUR_MS, COOLDOWN_MS)))
+        self.skip(random.choice((0, 2 * HOUR_MS, COOLDOWN_MS)))
         off = [name for name, seat in self.seats.items() if seat.machine is None]
         for name in sorted(off, key=lambda name: random.random() - (name in COORDINATORS) / 2):
             self.restart(name)
@@ -342,7 +350,7 @@ class History(Storm):
             author, lambda: self.reply_to(key, author, False, is_policy=True), self.newly_says(fee)
         )
         yield
-        self.advance(COOLDOWN_MS)
+        self.skip(COOLDOWN_MS)
 
     def add_payee(self):
         proposer, payee = self.plan.choice(self.node_names), address(self.plan.getrandbits(60))
@@ -353,7 +361,7 @@ class History(Storm):
         yield
         self.forbidding(author, lambda: self.reply_to(key, author, False), self.newly_says(payee))
         yield
-        self.advance(COOLDOWN_MS)
+        self.skip(COOLDOWN_MS)
 
     def tighten(self):
         """Lower the company's limit. Once that has its consents anywhere, it must bind every node in the end."""
