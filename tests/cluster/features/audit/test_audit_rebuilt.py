@@ -27,7 +27,7 @@ from cluster.protocol.records.table import note, read
 
 COORD = TestIdentity("coord")
 SEED, LOST_IN_TURN = 3, 11
-OPEN_WHEN_LOST = (12, 24)
+OPEN_WHEN_LOST = (12, 25)
 """Random seeds with requests open at the disk failure. They end after the restart, or are never recorded as expired."""
 REBUILT_TEXT = "coord: its database was lost and rebuilt"
 
