@@ -86,6 +86,16 @@ def test_a_lowering_reaches_a_spare_after_one_who_consented_has_left():
     assert (world.epochs(), world.usual()) == ({2}, [LOW] * 3)
 
 
+def test_a_lowering_binds_a_returning_node_that_has_suspended_one_who_consented():
+    world = SupplierWorld()
+    world.suspend("ben", "node2")
+    world.stop("node2")
+    lowering = lower(world, "ann", "ben")
+    world.push([world.signed("cara", StatementKind.CANCELLATION, lowering)], to=("node0",))
+    come_back(world, "node2", DAY_MS)
+    assert world.usual() == [LOW] * 3
+
+
 def test_no_cancellation_keeps_the_higher_amount_at_a_spare():
     world = SupplierWorld()
     world.stop("node2")

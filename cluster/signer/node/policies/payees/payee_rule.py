@@ -269,11 +269,12 @@ class PayeeRule(Part):
         return self._progress(dossier, profile, turn, is_for_owner=dossier.is_misdated or not is_recent)
 
     def _binds(self, lowering: Dossier, rule: ChangeRule) -> bool:
-        """Return True if a lowering is a stop here. Two nodes can vouch for the consents of those who have left."""
+        """Return True if a lowering is a stop here. Two nodes can vouch for consents that do not count here."""
         if self._me in lowering.changed_at() or lowering.replies.get(self._me):
             return True
-        has_left = any(map(self._roster.has_left, lowering.consenters))
-        is_vouched = rule.amounts and has_left and len(self._removals.witnesses(lowering)) >= 2
+        counted = self._judge.suspensions.counted(lowering.consenters, lowering.wallet_id)
+        lacks_one = any(who not in counted or self._roster.has_left(who) for who in lowering.consenters)
+        is_vouched = rule.amounts and lacks_one and len(self._removals.witnesses(lowering)) >= 2
         return is_vouched or self._is_agreed(lowering, rule)
 
     def _is_agreed(self, amounts: Dossier, rule: ChangeRule) -> bool:
