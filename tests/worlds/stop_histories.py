@@ -98,11 +98,11 @@ class Storm(_Cluster):
             self._lie()
 
     def skip(self, ms):
-        """Let time pass without messages. It does not count for a node that has yet to reach a coordinator."""
-        syncs = [machine.board_sync for name in COORDINATORS if (machine := self.seats[name].machine)]
-        for name in self.node_names if syncs else ():
-            if not any(sync.has_delivered(self.key(name)) for sync in syncs):
-                self._sound_ms[name] += ms
+        """Let time pass without messages. It does not count for a stop that was still on its way to a coordinator."""
+        boards = [machine.board for name in COORDINATORS if (machine := self.seats[name].machine)]
+        for name, key in self._stored_ms:
+            if name in self.node_names and not all(board.get(key) for board in boards):
+                self._stored_ms[name, key] += ms
         self.advance(ms)
 
     def set_clock(self, name, skew_ms):
