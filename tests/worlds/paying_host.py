@@ -63,6 +63,8 @@ class Payers(Cluster):
         """Wait until no payment is left anywhere, and each member has booked exactly those that were paid."""
         paid = sum(end.sent_msat > 0 for end in self.ends.values())
         self.wait(lambda: not self.state.payments and self.booked() == {paid}, ms=30_000)
+        # A member that is behind approves nothing, and so would not book the next test's payments.
+        self.wait(lambda: all(self.node(name).catch_up.may_ripen() for name in self._running_nodes()))
         assert not self.hosted().payer.is_busy and not self.coordinator.signing.jobs.open()
 
     def booked(self):
