@@ -24,7 +24,8 @@ from cluster.protocol.records.tokens import TokenRevokedRecord
 __all__ = ["confirming_withdrawal", "is_withdrawal", "revocations", "stored_board", "withdrawals"]
 
 _LIFE_MS = RULES[StatementKind.TAG_WITHDRAWAL].life_ms or 0
-_PAGE = 200
+_PAGE = 8
+"""Small, since every payment reads one page, and most clients have stopped few payments lately."""
 
 _STOPPED = """
 SELECT number, body, stop FROM payment_record WHERE stop IS NOT NULL AND number < ? ORDER BY number DESC LIMIT ?
