@@ -12,6 +12,9 @@ from assent.cli.money.paying import paying
 from assent.cli.money.results import print_payment
 from assent.events import Level
 
+_FETCH_S = 10
+"""How long a busy coordinator has to send the signatures, which it is known to have."""
+
 
 def finish_payment(call: Call, signed: SignedByOffline, *, was_broadcast: bool) -> None:
     """Finish a payment after an air-gapped signer has added the last signature.
@@ -35,7 +38,7 @@ def finish_payment(call: Call, signed: SignedByOffline, *, was_broadcast: bool) 
         call.output.give({**facts, "transaction": signed.transaction.hex()}, signed.transaction.hex())
         return
     call.output.talk("signed; broadcasting the payment", Level.APPROVAL)
-    with paying(call, attempt.wallet, wait_s=0, confirms=False) as command:
+    with paying(call, attempt.wallet, wait_s=_FETCH_S, confirms=False) as command:
         command.payment_id = attempt.payment_id
         plan = following(command.wallet, attempt.payment_id, attempt.txid)
         command.wallet.sync()
