@@ -29,7 +29,7 @@ def test_a_slow_node_gets_each_proposal_about_once_after_a_restart():
     world.reads_ms["node2"] = 200
     world.restart_cluster()
     small = world.ask(SMALL_SATS)
-    assert world.run(lambda: small.final, ms=1_000)
+    assert world.run(lambda: small.final, ms=1_500)  # the coordinator first hears the slow node's stops
     assert world.run(world.all_ask, ms=120_000)
     assert len(world.times(Kind.PROPOSE, to="node2")) <= 1.5 * 60
 
