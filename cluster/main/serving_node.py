@@ -209,10 +209,13 @@ class _NodeProcess:
         """Bring the backup files up to date, and return the pipeline that commits records and keeps them so."""
         refresh = partial(refresh_backups, self._party, node, node.judge, self._reports.backup)
         refresh()
+        notes = node.notes.signed
 
         def on_committed(records: Sequence[Record]) -> None:
+            nonlocal notes
             self._reports.record(records)
-            if any(record.kind in CHANGES_BACKUPS for record in records):
+            if notes != node.notes.signed or any(record.kind in CHANGES_BACKUPS for record in records):
+                notes = node.notes.signed
                 refresh()
 
         return CommitPipeline(self._party.store, on_committed, mirror, anchor_updater(self._anchor, node))

@@ -39,17 +39,9 @@ from cluster.signer.node.wallets.wallet_proposals import WalletProposal
 __all__ = ["CHANGES_BACKUPS", "refresh_backups"]
 
 CHANGES_BACKUPS = frozenset(
-    {
-        "wallet-complete",
-        "roster-link",
-        "channel-notes",
-        "settings-kept",
-        "policy",
-        "policy-lists",
-        "device-note",
-    }
+    {"wallet-complete", "roster-link", "channel-notes", "settings-kept", "policy", "policy-lists"}
 )
-"""The kinds of record after which a backup file may be outdated."""
+"""The kinds of record after which a backup file may be outdated, as it is after a new note."""
 
 
 def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[str, str], None]) -> None:
