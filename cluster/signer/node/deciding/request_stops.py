@@ -62,15 +62,16 @@ class RequestStops:
             self._apply(refusal, [ticket], turn)
         # Even a withdrawn request is judged, or its transaction would count as unrequested if it is mined.
         self._verdicts.judge_again(ticket, turn)
-        self._close_if_ended(ticket.request_id, turn)
+        self.close_if_ended(ticket.request_id, turn)
 
     # Closing.
 
     def _withdrawn(self, withdrawals: Sequence[Kept], turn: Turn) -> None:
         for withdrawal in withdrawals:
-            self._close_if_ended(withdrawal.subject, turn)
+            self.close_if_ended(withdrawal.subject, turn)
 
-    def _close_if_ended(self, request_id: bytes, turn: Turn) -> None:
+    def close_if_ended(self, request_id: bytes, turn: Turn) -> None:
+        """Close a request that is withdrawn, or that refusals have left without a quorum."""
         ticket = self._tickets.whole.get(request_id)
         if ticket is None or ticket.closed:
             return
@@ -94,7 +95,7 @@ class RequestStops:
         standing = (kept for kept in refusals if not is_taken_back(self._board, kept))
         news = [kept for kept in standing if self._apply(kept, by_subject.get(kept.subject, []), turn)]
         for request_id in dict.fromkeys(refused_in(kept).request_id for kept in refusals):
-            self._close_if_ended(request_id, turn)
+            self.close_if_ended(request_id, turn)
         self._judge_again([kept.subject for kept in news], [refused_in(kept) for kept in news], turn)
 
     def _apply(self, refusal: Kept, covered: Sequence[Ticket], turn: Turn) -> bool:

@@ -69,9 +69,9 @@ class SigningHandler:
         self.tickets = Tickets(wallets, judge, chain)
         self.verdicts = Verdicts(roster, board, vault, judge, self.tickets, heads)
         self._peer_votes = PeerVotes(roster, me, judge, self.tickets, self.verdicts, heads)
-        stops = RequestStops(board, judge, wallets, self.tickets, self.verdicts, self._peer_votes)
+        self._stops = RequestStops(board, judge, wallets, self.tickets, self.verdicts, self._peer_votes)
         obey_tag_stops(board, self.tickets, self.verdicts)
-        self.intake = Intake(roster, me, judge, wallets, self.tickets, self.verdicts, stops)
+        self.intake = Intake(roster, me, judge, wallets, self.tickets, self.verdicts, self._stops)
         self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
         self._early_finals: dict[bytes, Message] = {}
         self.people = People(roster, judge, self.tickets, self.verdicts)
@@ -185,6 +185,7 @@ class SigningHandler:
                 judgement = self._judge.judge(ticket.subject, replies, turn.now)
                 if judgement.decision in {Decision.ASK, Decision.WAIT}:
                     ticket.judgement = judgement
+                self._stops.close_if_ended(ticket.request_id, turn)  # a new roster may leave it no quorum
 
     def copied(self, turn: Turn) -> None:
         """Wipe all nonces and alert the owner. Call this when the VM was cloned or restored from a snapshot."""
