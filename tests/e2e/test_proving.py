@@ -119,6 +119,11 @@ def test_sign_gives_no_signature_for_a_bip_322_psbt(firm, address):
     firm.settle()
 
 
+def withdrawn(request_id):
+    confirmations = {"is_confirmed": True, "confirmed_by": ["a", "b", "c"], "unconfirmed_by": []}
+    return {"request_ids": [request_id], **confirmations}
+
+
 def test_a_proof_is_resumed_withdrawn_and_refused(firm, address):
     words = ("prove", address, "--message", "login")
     process = firm.begin(*words[1:])
@@ -130,7 +135,7 @@ def test_a_proof_is_resumed_withdrawn_and_refused(firm, address):
     assert waited.facts["request_ids"] == [request_id]
     assert waited.talk.count(f"assent approve {request_id[:16]}") == 1, waited.talk
     assert "verification number" in waited.talk
-    assert firm.client(*words, "--withdraw").facts == {"request_ids": [request_id], "is_confirmed": True}
+    assert firm.client(*words, "--withdraw").facts == withdrawn(request_id)
     firm.settle()
     assert firm.error(*words, "--withdraw", code=2)["code"] == "proof-not-waiting"
     process = firm.begin(*words[1:])
@@ -153,7 +158,7 @@ def test_an_open_proof_is_shown_listed_and_cancelled_by_its_id(firm, address):
     assert unknown.facts["error"]["code"] == "unknown-payment"
     assert "at least 16 digits" in str(unknown.facts["error"])
     cancelled = firm.cluster.run(CLIENT, "cancel", request_id[:16], passphrase=True).need()
-    assert cancelled == {"request_ids": [request_id], "is_confirmed": True}
+    assert cancelled == withdrawn(request_id)
     assert firm.cluster.run(CLIENT, "prove", "--list").need() == {"proofs": []}
     firm.settle()
 
