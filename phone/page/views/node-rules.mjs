@@ -38,9 +38,8 @@ const groupCard = (group) => !group.is_too_large && card(
   el("div", { class: "line" }, el("h2", {}, t("node-rules.of", { names: names(group.nodes) })), group.digest && el("code", {}, short(group.digest))),
   ruleParts(group.sentences), written(t("node-rules.text"), group.text), written(t("node-rules.base"), group.base));
 
-async function rulesView(app, wallet, read) {
+async function rulesView(app, wallet, read, { policy_changes: changes = [] }) {
   const { found, fault } = read;
-  const { policy_changes: changes = [] } = await app.ask({ do: "status" }); // this fails on a locked phone, which must not show the last answer
   return {
     title: t("node-rules.title"),
     lead: found && found.groups.length > 0 ? t("node-rules.lead", { needed: found.threshold }) : "",
@@ -48,7 +47,8 @@ async function rulesView(app, wallet, read) {
   };
 }
 
-export const nodeRules = (app) => rulesView(app, app.wallet, nodePolicies(app));
+// The other nodes' rules can be read while this computer's own member is stopped.
+export const nodeRules = async (app) => rulesView(app, app.wallet, nodePolicies(app), await app.ask({ do: "status" }).catch(() => ({})));
 nodeRules.live = true;
 
 export const useLine = (use) => el("p", { class: "soft" },
@@ -85,7 +85,8 @@ function payeesCard(app, found) {
 
 // A phone has no view of payees, so they follow the rules.
 export async function rulesAndPayees(app, { wallet }) {
-  const read = nodePolicies(app, wallet), view = await rulesView(app, wallet, read);
+  const status = await app.ask({ do: "status" }); // this fails on a locked phone, which must not show the last answer
+  const read = nodePolicies(app, wallet), view = await rulesView(app, wallet, read, status);
   const isAnyRead = read.found && read.found.groups.some(({ digest }) => digest);
   const remove = button(t("removal.title"), () => app.go("remove-payee"), "no");
   return { ...view, back: app.back, body: [...view.body, isAnyRead && payeesCard(app, read.found), remove] };
