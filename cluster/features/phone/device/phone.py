@@ -280,7 +280,7 @@ class Phone(PhoneSetup):
     async def move(self, link: str, secret: bytes) -> Facts:
         """Switch to the coordinator address in `link`. The passkey is required, as backups will be uploaded there.
 
-        If that is another coordinator's, the phone goes on exchanging messages with the present one too.
+        If that is another coordinator's, the phone keeps its second gateway, or else the present one as that.
         If a member leads a rescue at that address, it may ask only for a rescue, and only until the phone locks.
         """
         from cluster.features.phone.device.members import gateway_coordinator
@@ -297,7 +297,11 @@ class Phone(PhoneSetup):
         if running is not None:
             things[COORDINATOR] = await gateway_coordinator(running, self._world, where)
             before = coordinator_of(self.journal, running.roster)
-            if before != things[COORDINATOR]:
+            other = other_gateway(self.journal, running.roster)
+            has_other = (
+                other is not None and other.coordinator != things[COORDINATOR] and other.where != where
+            )
+            if before != things[COORDINATOR] and not has_other:
                 is_kept = bool(before) and device.door != where
                 things[OTHER_GATEWAY] = encode(OtherGateway(before, device.door)) if is_kept else b""
         await self.journal.commit(things=things)

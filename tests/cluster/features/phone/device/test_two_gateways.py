@@ -59,6 +59,20 @@ def test_a_new_address_of_its_coordinator_keeps_the_other(seated):
     assert (phone.host.where, phone.host.other) == ("coord:2", "second:1")
 
 
+@pytest.mark.parametrize("seat", ["node1", "ann"])
+def test_a_successor_of_the_first_device_keeps_the_other(seated, seat):
+    world, phone = seated(seat)
+    successor = world.newcomer("coord2", "coordinator", replaces="coord")
+    world.vote(world.propose_members("node0", world.edits(successor)), "node2")
+    world.wait(3 * DAY_MS)
+    world.settle(11_000)
+    world.admit("coord2", successor)
+    world.stop("coord")
+    phone.open()
+    phone.does(phone.phone.move("#d=coord2:1", SECRET))
+    assert (phone.host.where, phone.host.other) == ("coord2:1", "second:1")
+
+
 @pytest.mark.parametrize(
     ("where", "code"), [("coord:1", "same-coordinator"), ("second:2", "second-device-unreachable")]
 )
