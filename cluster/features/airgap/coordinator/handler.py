@@ -219,12 +219,14 @@ class OfflineHandler(Part):
             self._accept(changes, turn)
         if answer.verdict is None:
             return BundleReply(Outcome.TAKEN, self._packer.awaited(node))
-        result = self._import_payment(message, ask, header, answer, turn)
+        try:
+            result = self._import_payment(message, ask, header, answer, turn)
+        finally:  # a verdict is rejected if this clock has gone back since the export
+            if is_refusal:
+                self._packer.board.take(answer.board, turn)
         if isinstance(result, BundleJob):
             result.deferred = deferred
             return None
-        if is_refusal:
-            self._packer.board.take(answer.board, turn)
         self._accept(deferred, turn)
         return result
 

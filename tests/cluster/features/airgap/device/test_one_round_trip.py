@@ -1,6 +1,7 @@
 """A payment takes one round trip to the air-gapped signer, however late the reply and whichever nodes are online."""
 
 import pytest
+from msgspec.structs import replace
 from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, needing
 from worlds.codes import has_code
 from worlds.node_logs import requests_of
@@ -10,6 +11,7 @@ from worlds.spends import STRANGER
 from cluster.errors import NoQuorum, StateError, UsageError, Waiting
 from cluster.features.airgap.device.errors import bundle_error
 from cluster.features.airgap.encodings.bbqr import frames
+from cluster.protocol.board.closings import refusals_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.offline import BundleAsk, Outcome
 from cluster.protocol.records.log import Anchored
@@ -153,6 +155,16 @@ def test_the_owner_is_always_asked_and_may_take_a_rejection_back(world):
     assert not world.signed("node2")
     keeper.yes = True
     assert world.hand_in(world.visit(bundle)).outcome is Outcome.FINAL
+
+
+def test_a_refusal_is_kept_although_its_verdict_is_dated_ahead(world):
+    view = world.asks()
+    bundle, world.keepers["node2"].yes = world.export(view), False
+    answer = world.visit(bundle)
+    world.now = replace(world.now, wall_ms=world.now.wall_ms - 3_600_000)
+    world.run(ms=12_000)
+    assert world.hand_in(answer).outcome is Outcome.SENSELESS
+    assert refusals_of(world.coordinator.board, view.subject).keys() == {world.key("node2")}
 
 
 def test_it_signs_only_in_the_company_that_its_policy_wants():
