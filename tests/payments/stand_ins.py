@@ -221,6 +221,11 @@ class MemoryStore:
     def at(self, height: int) -> tuple[Record, Head]:
         return self.records[height], self.heads[height + 1]
 
+    def kinds(self, first: int, end: int, wallet_id: bytes) -> list[tuple[int, str]]:
+        return [
+            (at, self.records[at].kind) for at in range(first, end) if self.records[at].wallet_id == wallet_id
+        ]
+
     def backwards(self, kind: str, wallet_id: bytes) -> Iterator[Record]:
         return (r for r in reversed(self.records) if (r.kind, r.wallet_id) == (kind, wallet_id))
 

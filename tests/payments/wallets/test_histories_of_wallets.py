@@ -40,7 +40,8 @@ FAULTS = {
         {
             "assent._client.payments.all_wallets.AllWallets.__iter__": lambda each: iter(
                 [(each.here, each[each.here])]
-            )
+            ),
+            "cluster.signer.node.requests.signed_tags.SignedTags.unnamed": lambda *_: None,
         },
     ),
     "equal payments are one bill": (
