@@ -88,7 +88,8 @@ def _stopped_since(ledger: Ledger, started_ms: int) -> Iterator[tuple[PaymentRec
     below = 2**62
     while page := ledger.book.rows(_STOPPED, below, _PAGE):
         records = [(decode(body, PaymentRecord), decode(stop, StopRecord)) for _, body, stop in page]
-        yield from ((record, stop) for record, stop in records if record.at_ms > started_ms)
-        if records[-1][0].at_ms <= started_ms:
+        recent = [(record, stop) for record, stop in records if record.at_ms > started_ms]
+        if not recent:  # One old date may come from a wrong clock.
             return
+        yield from recent
         below = page[-1][0]

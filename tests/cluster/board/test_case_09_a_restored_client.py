@@ -1,6 +1,7 @@
 """A restored client pays with no revoked token, withdrawn payment or used key, and no tag blocks a cancellation."""
 
 import shutil
+import time
 
 import pytest
 from msgspec import structs
@@ -13,6 +14,7 @@ from worlds.two_offices import PAID, Offices
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.session import ClientSession
+from assent._client.stops.present import _PAGE, confirming_withdrawal
 from assent._client.stops.sending import unsigned_stops
 from assent._client.stops.tagging import Tagger
 from assent._client.tokens.tokens import read_tokens
@@ -155,6 +157,21 @@ def test_a_new_key_signs_the_revocations_and_withdrawals_again(pocket):
         new = ClientSession(ignore, party, pocket.world.keys["node0"], old.book)
         tag = Tagger.of(new.keys).tag(b"", "w1")
         assert [stop.tag for stop in unsigned_stops(new, [ledger])] == [pocket.shop.id, tag]
+
+
+def test_a_payment_with_a_wrong_date_hides_no_earlier_payments_withdrawal(pocket, monkeypatch):
+    pocket.submit(submission(1, pocket.shop))
+    first = bytes.fromhex(pocket.info(1).id)
+    with monkeypatch.context() as patch:
+        patch.setattr(time, "time", lambda now=time.time: now() - 30 * 86_400)
+        patch.setattr("assent._client.payment_state.clock._FAR_BEHIND_MS", 2**62)
+        pocket.submit(submission(2, pocket.shop))
+    pocket.submit(*(submission(3 + n, pocket.shop) for n in range(_PAGE - 1)))
+    for number in range(2, 2 + _PAGE):
+        pocket("cancel", f"w{number}")
+    pocket("cancel", "w1")
+    with pocket.program() as (wallet, _):
+        assert len(confirming_withdrawal(wallet.ledger, first)) == len(NODES)
 
 
 def test_a_revocation_blocks_neither_the_owners_bump_nor_a_cancellation(pocket):
