@@ -62,6 +62,7 @@ def test_a_payment_is_signed_from_the_inbox_after_a_power_cut(safe):
     at.answer("characters of the address: ", FRIEND[-6:])
     assert at.end() == 0, at.screen
     imported = at_home(safe, "offline", "import", f"from-offline-{request[:8]}.bundle")
+    assert "waiting for a miner" not in imported
     devices.typed["chain"].see(r"block \d+: " + re.findall(r"(\w{64}) is (?:un)?confirmed", imported)[0])
     assert "nothing waits for you" in typed(devices, "offline", "pending")
     assert "has signed" in typed(devices, "offline", "refuse", request, exits=3)
@@ -139,7 +140,10 @@ def test_a_looser_policy_of_home_comes_with_a_payment_and_is_cancelled_in_the_sa
     refusal, cancellation = (answer["result"] for answer in json.loads(done.stdout)["answers"])
     assert (refusal["error"]["exit_code"], cancellation["state"]) == (4, "taken")
     assert change not in devices.run("home", "pending", "--json").stdout
-    round_trip(safe)
+    safe.export()
+    assert "nothing to carry back" in typed(
+        devices, "offline", "offline", "sign", safe.there, "--out", safe.back
+    )
     assert change not in typed(devices, "offline", "pending")
 
 

@@ -42,4 +42,6 @@ def finish_payment(call: Call, signed: SignedByOffline, *, was_broadcast: bool) 
         command.payment_id = attempt.payment_id
         plan = following(command.wallet, attempt.payment_id, attempt.txid)
         command.wallet.sync()
-        print_payment(call.output, command.settle(replace(plan, was_broadcast=was_broadcast)))
+        command.unlocked()
+        result = command.settle(replace(plan, was_broadcast=was_broadcast), until_confirmed=False)
+        print_payment(call.output, result)
