@@ -217,5 +217,5 @@ def test_the_command_warns_of_the_wallets_with_a_separate_policy():
     node, shared = world.node("node0"), world.wallet
     separate = world.make_wallet(1, name="savings")
     world.propose_policy("node0", COMPANY, separate.wallet_id)
-    shown = [_amounts(node.judge, it, {"usual": "1000sat"}, (shared, separate)) for it in (shared, separate)]
+    shown = [_amounts(node, node.judge, it, {"usual": "1000sat"}) for it in (shared, separate)]
     assert ["separate policy: savings" in " ".join(it.warnings) for it in shown] == [True, False]
