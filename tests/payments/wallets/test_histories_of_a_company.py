@@ -8,6 +8,7 @@ import os
 
 import pytest
 from payments.wallets.company_drawing import CompanyStart
+from worlds.channel_members import HOST
 from worlds.spends import RESCUE
 from worlds.suppliers import ACME
 
@@ -41,12 +42,10 @@ FAULTS = {
     "a restored client trusts its queue": (
         "1: .* can be paid twice",
         135,
-        {"assent._client.payment_state.missed.MissedSpends._records": lambda *_: []},
-    ),
-    "a returning node does not catch up": (
-        "6: .* adopts what was cancelled",
-        7,
-        {"cluster.protocol.board.board.Board.shared_with": lambda *_: []},
+        {
+            "assent._client.payment_state.missed.MissedSpends._records": lambda *_: [],
+            "cluster.signer.node.requests.signed_tags.SignedTags.unnamed": lambda *_: None,
+        },
     ),
     "a refused link turns to its address": (
         "6: .* was refused, and is paid",
@@ -149,6 +148,31 @@ def test_a_rescue_outbids_another_clients_payment(start, capsys, own, rate):
         history.take("rescue")
         history.take("mine")
         assert not history.oracle.coins(history.cluster.wallets[history.current])
+
+
+def _return_after_a_cancellation(start, capsys, what):
+    """Few random histories have this story, so it is written out."""
+    with start.history(capsys) as history:
+        history.take("propose", what=what)
+        history.take("wait", hours=47)
+        history.take("stop")
+        history.take("cancel_proposal")
+        history.take("stop", machines=(HOST,))
+        history.take("start", count=1)
+        history.take("wait", hours=3)
+        history.take("start")
+        history.take("wait", hours=1)
+        assert "node0" in history.oracle.proposals[0].barred
+
+
+@pytest.mark.parametrize("what", ["payee", "policy"])
+def test_a_returning_node_adopts_what_was_cancelled_only_without_catching_up(
+    start, capsys, monkeypatch, what
+):
+    _return_after_a_cancellation(start, capsys, what)
+    monkeypatch.setattr("cluster.signer.peers.catch_up.CatchUp.may_ripen", lambda *_: True)
+    with pytest.raises(AssertionError, match=r"^6: node0 adopts what was cancelled"):
+        _return_after_a_cancellation(start, capsys, what)
 
 
 @pytest.mark.patient
