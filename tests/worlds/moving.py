@@ -196,6 +196,9 @@ class _Connection:
     def coordinators(self) -> tuple[()]:
         return ()
 
+    def may_answer(self, coordinator: bytes) -> bool:
+        return True
+
     def send(self, step: Step) -> None:
         self._world.perform("client", step)
         self._store()
