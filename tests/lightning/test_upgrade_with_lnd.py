@@ -131,7 +131,7 @@ def pay_with_the_phone_and_the_signer(world, phone):
     devices = world.cluster
     devices.stop("office", "cloud")
     paying = ("pay", FAUCET, f"{ON_CHAIN_SATS}sat", "--wallet", "savings", "--fee", "2sat/vB", "--offline")
-    command = devices.begin("home", *paying, "--wait", "5s")
+    command = devices.begin("home", *paying, "--wait", "25s")  # the stopped nodes count as online for 15 s
     phone.until(lambda: command.poll() is not None)  # the phone runs only while the test waits for it
     assert devices.finish(command).code == Waiting.exit_code
     [asked] = phone.until(lambda: phone.asks({"do": "pending"})["pending"])
@@ -165,7 +165,12 @@ def test_a_cluster_of_the_last_release_is_upgraded_and_pays_in_every_way(btcd, t
         devices.upgraded |= {*MEMBERS, "offline"}
         devices.run_devices(*MEMBERS)
         with upgraded_phone(devices) as phone:
-            devices.told("home", "drill", "--wallet", WALLET, passphrase=True)
+            drill = (
+                "drill",
+                "--wallet",
+                WALLET,
+            )  # it fails until the restarted members have heard each other
+            eventually(lambda: devices.run("home", *drill, passphrase=True).code == 0, pause_s=1)
             exit_code, codes = problems_of(devices)
             assert exit_code and "signer-unanswered" in codes, codes
             assert round_trip(devices, "--drill")["drill"] == {"savings": True}
