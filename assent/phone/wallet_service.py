@@ -31,6 +31,7 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
+from cluster.protocol.requests.books_pages import GetBooks
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     ChannelFundsShown,
@@ -63,7 +64,7 @@ from taproot import RECEIVE, WalletPath
 __all__ = ["PhoneWalletService"]
 
 _Report = payloads.GetOverview | payloads.GetPayments | payloads.GetStanding
-_Reading = _Report | payloads.GetBooks | ListWish
+_Reading = _Report | GetBooks | ListWish
 _Receiving = payloads.GetToken | payloads.TakeAddress | payloads.LabelAddress
 _Instructing = payloads.DraftTransfer | payloads.DraftCancel | payloads.DraftBump | payloads.ConfirmDraft
 _AboutWallet = _Reading | _Receiving | _Instructing | payloads.QuoteFees
@@ -151,7 +152,7 @@ class PhoneWalletService:
         device = self.roster.name_of(sender)
         with self._opened(wallet_id) as wallet:
             self._check_allowed(wallet, sender, wish)
-            if isinstance(wish, payloads.GetBooks):
+            if isinstance(wish, GetBooks):
                 return self._books.part(wallet, device, wish)
             if isinstance(wish, ListWish):
                 return listed(wallet, wish)

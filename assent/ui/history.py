@@ -27,11 +27,9 @@ from assent.ui.services import Service, ask
 from assent.ui.timeline import Timeline
 from cluster.errors import ClusterError, PeerError
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.requests.books_pages import BooksPage
+from cluster.protocol.requests.books_pages import BooksPage, BooksPart, GetBooks
 from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
-    BooksPart,
-    GetBooks,
     GetPayments,
     PaymentList,
 )

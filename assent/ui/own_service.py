@@ -45,6 +45,7 @@ from cluster.process.control_socket import control_call
 from cluster.process.party import Party, opened
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.books_pages import GetBooks
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     GetAbilities,
@@ -204,7 +205,7 @@ class OwnService:
 
     def _answer(self, party: Party, wallet: SyncedWallet, wish: Wish, owner: Owner | None) -> Result:
         match wish:
-            case payloads.GetBooks():
+            case GetBooks():
                 return self._books.part(wallet, HERE, wish)
             case GetCoins() | GetNames():
                 return listed(wallet, wish)

@@ -19,8 +19,8 @@ from assent.ui.history import PAGE, History
 from assent.ui.timeline import Timeline
 from cluster.errors import PeerError
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.books_pages import BooksPage, RowGroup, Section
-from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks, PaymentList
+from cluster.protocol.requests.books_pages import BooksPage, BooksPart, GetBooks, RowGroup, Section
+from cluster.protocol.requests.wallet_payloads import PaymentList
 
 START_S, DAY_S = 1_700_000_000, 86_400
 

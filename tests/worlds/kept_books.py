@@ -13,7 +13,8 @@ from assent.phone.books import BooksParts
 from assent.ui.history import PAGE, History
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks, PaymentList
+from cluster.protocol.requests.books_pages import BooksPart, GetBooks
+from cluster.protocol.requests.wallet_payloads import PaymentList
 
 
 class KeptBooks:

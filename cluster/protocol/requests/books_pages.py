@@ -7,9 +7,36 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.protocol.requests.wallet_payloads import BooksCursor, Payload, ShortText
+from cluster.protocol.messages.types import Bytes32, Count
+from cluster.protocol.requests.wallet_payloads import Payload, Seconds, ShortText
 
+BooksCursor = Annotated[bytes, Meta(max_length=128)]
 Number = Annotated[int, Meta(ge=0, le=2**62)]
+
+
+class GetBooks(Payload, frozen=True, tag="get-books"):
+    """A request for the CSV of `assent export`, from the byte `offset` on. None leaves that end of the period open.
+
+    A `cursor`, which is empty at first, asks for a `BooksPage` in place of the CSV.
+    """
+
+    from_s: Seconds | None
+    until_s: Seconds | None
+    with_unpaid: bool
+    offset: Count = 0
+    cursor: BooksCursor | None = None
+
+
+class BooksPart(Payload, frozen=True, tag="books"):
+    """A part of the CSV or of a page. `size` and the SHA-256 `digest` are those of the whole file.
+
+    If a page `is_unconfirmed` by the client's state store, its stopped payments may still be paid.
+    """
+
+    data: bytes
+    size: Count
+    digest: Bytes32
+    is_unconfirmed: bool = False
 
 
 class Section(IntEnum):

@@ -12,7 +12,7 @@ from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from cluster.protocol.messages.signing import MAX_CODES
-from cluster.protocol.messages.types import MAX_NODES, Bytes16, Bytes32, Code, Count, Note, PayeeText
+from cluster.protocol.messages.types import MAX_NODES, Bytes16, Code, Count, Note, PayeeText
 from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.wallets.charter import MAX_RECOVERY_LEAVES
 
@@ -34,7 +34,6 @@ Instant = Annotated[int, Meta(ge=0, le=2**46)]
 Role = Literal["pay", "bump", "cancel"]
 Blocks = Annotated[int, Meta(ge=1, le=1008)]
 LeafTime = Annotated[int, Meta(gt=-(2**39), lt=2**39)]
-BooksCursor = Annotated[bytes, Meta(max_length=128)]
 Limit = Annotated[int, Meta(ge=0, le=MAX_LISTED)]
 
 Status = Literal[
@@ -65,19 +64,6 @@ class GetOverview(Payload, frozen=True, tag="get-overview"):
     """A request for the balance, and for up to `limit` of the newest transactions and unsent payments."""
 
     limit: Limit
-
-
-class GetBooks(Payload, frozen=True, tag="get-books"):
-    """A request for the CSV of `assent export`, from the byte `offset` on. None leaves that end of the period open.
-
-    A `cursor`, which is empty at first, asks for a `BooksPage` in place of the CSV.
-    """
-
-    from_s: Seconds | None
-    until_s: Seconds | None
-    with_unpaid: bool
-    offset: Count = 0
-    cursor: BooksCursor | None = None
 
 
 class GetPayments(Payload, frozen=True, tag="get-payments"):
@@ -340,18 +326,6 @@ class Overview(Payload, frozen=True, tag="overview"):
     left_out: Count
     synced_s: Seconds = 0
     unfinished: Annotated[tuple[UnfinishedShown, ...], Meta(max_length=MAX_LISTED)] = ()
-
-
-class BooksPart(Payload, frozen=True, tag="books"):
-    """A part of the CSV or of a page. `size` and the SHA-256 `digest` are those of the whole file.
-
-    If a page `is_unconfirmed` by the client's state store, its stopped payments may still be paid.
-    """
-
-    data: bytes
-    size: Count
-    digest: Bytes32
-    is_unconfirmed: bool = False
 
 
 class ReceiptsShown(Payload, frozen=True):
