@@ -83,8 +83,10 @@ def needs_of(node: Node, judge: Judge, subject: Subject, now: Now) -> Needs:
     others = [entry for entry in peers if not judge.suspensions.fault(entry.identity, wallet_id)]
     names = [entry.name for entry in others]
     profile = judge.profiles.profile_for(wallet_id)
+    threshold = subject.route.approvals
+    is_optional = len(peers) >= threshold
     if profile is None:
-        return Needs(subject.route.approvals, names, [], [], 0, "refuse", ["policy-none"], me)
+        return Needs(threshold, names, [], [], 0, "refuse", ["policy-none"], me, is_only_own=is_optional)
     asks_owner = judge.judge(subject, NO_REPLIES, now).asks_owner
     judge = judge.once_dated(now) if node.clocks.lacks_one_voucher(now) else judge
     facts = facts_once_approved(judge, subject, now, _earlier_replies(node, subject))
@@ -95,8 +97,11 @@ def needs_of(node: Node, judge: Judge, subject: Subject, now: Now) -> Needs:
     beyond = tiers_beyond_budget(profile, facts) if has_tier else []
     roles_if_spent = {role for tier in beyond if tier.quorum for role in tier.quorum.roles} - roles
     people_if_spent = _least_people([tier.then.ask for tier in beyond if tier.then.ask])
+    nodes = max(threshold, result.conditions.need_nodes)
+    limits_signers = bool(roles) or nodes > threshold or others != peers
+    demands_more = limits_signers or own != "approve" or people_needed > 0 or bool(result.awaited_people)
     return Needs(
-        nodes=max(subject.route.approvals, result.conditions.need_nodes),
+        nodes=nodes,
         others=names,
         required=[entry.name for entry in others if entry.role in roles],
         people=_people(result.tallies, roster, judge, subject),
@@ -113,6 +118,7 @@ def needs_of(node: Node, judge: Judge, subject: Subject, now: Now) -> Needs:
         used_up=None if own == "refuse" else used_up(profile, facts),
         suspended=[entry.name for entry in peers if entry not in others and entry.role in roles],
         own_lasts_ms=result.owner_within_ms or 0,
+        is_only_own=demands_more and is_optional,
     )
 
 

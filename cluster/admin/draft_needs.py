@@ -25,6 +25,8 @@ class Needs(Struct, frozen=True, omit_defaults=True):
         used_up: the budget of this node because of which it demands more than usual.
         suspended: the suspended nodes that the policy requires all the same.
         own_lasts_ms: how long the owner's approval counts, if the policy limits that.
+        is_only_own: this node demands more than the wallet's threshold, and a quorum can do without it. Equal
+            policies would prove nothing, since each node has its own budgets, grants and suspensions.
     """
 
     nodes: int
@@ -44,6 +46,7 @@ class Needs(Struct, frozen=True, omit_defaults=True):
     used_up: UsedUp | None = None
     suspended: list[str] = []
     own_lasts_ms: int = 0
+    is_only_own: bool = False
 
 
 class ForbiddenOutput(Struct, frozen=True):

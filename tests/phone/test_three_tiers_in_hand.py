@@ -59,7 +59,7 @@ def test_the_page_leads_from_nothing_to_a_payment_in_each_tier(reader, looked):
     reader.signs(reader.types("offline sign"), "30 BTC")
     reader.sees_paid(largest, 30 * BTC)
     assert largest.screen.count("Passphrase: ") == 1
-    assert "offline must sign, or else it waits 3d" in largest.screen.partition("Passphrase: ")[0]
+    assert "signs only with offline, or else after 3d" in largest.screen.partition("Passphrase: ")[0]
     assert "tier `larger` does not match" in largest.screen and "approves instead" not in largest.screen
     phone.press("Done")
 

@@ -86,7 +86,7 @@ def test_the_largest_payment_can_be_carried_for_days_and_is_paid_without_the_sig
     phone, worker = tiers
     for step in ("Settings", "Limits"):
         phone.press(step)
-    phone.reads("It must be signed by node2, or wait 3 days")
+    phone.reads("This device signs only with node2, or after 3 days")
     assert all(title in phone.text for title in ("Small payments", "Larger payments", "The largest payments"))
     assert "This device's payments in 24 hours 5 " in " ".join(phone.text.split())
     assert "Wallet's" not in phone.text
@@ -96,7 +96,7 @@ def test_the_largest_payment_can_be_carried_for_days_and_is_paid_without_the_sig
     load(phone, worker)
 
     shown = preview(phone, 50_000_000)
-    assert REQUIRED in shown and "Otherwise it waits 3 days" in shown and "“node0” or" not in shown
+    assert REQUIRED in shown and "Otherwise this device waits 3 days" in shown and "“node0” or" not in shown
     assert "Your rules: The largest payments" in shown
     looked(phone, "tiers-preview")
     send(phone, worker)

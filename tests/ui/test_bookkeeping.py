@@ -262,7 +262,7 @@ def test_after_one_consent_and_the_cooldown_the_supplier_is_paid_by_name_unasked
     home.type("Amount", "700000")
     home.press("Continue")
     home.at("review")
-    assert "must also approve" not in home.text
+    assert "also needs the approval" not in home.text
     confirms(home, "home")
     [txid] = eventually(lambda: company.btcd("getrawmempool"))
     paid = company.btcd("getrawtransaction", txid, 1)["vout"]

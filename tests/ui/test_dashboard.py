@@ -138,7 +138,8 @@ def test_a_payment_needs_each_passphrase_and_the_number(company, pages):
     for label, text in {"To": FRIEND, "Amount": "250000", "Payee's name": NAME, "Note": NOTE}.items():
         home.type(label, text)
     home.press("Continue")
-    home.reads("2 treasurers must also approve")
+    home.reads("This device also needs the approval of 2 treasurers")
+    home.reads("These are only this device's rules")
     confirms(home, "home", "a wrong guess")
     home.reads("not this device's passphrase")
     look(home, "wrong-passphrase")

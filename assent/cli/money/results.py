@@ -83,7 +83,7 @@ def _print_forecast(output: Output, forecast: Forecast) -> None:
     decision = Decision[forecast.decision.upper()]
     text = with_codes(decided(decision, forecast.codes), forecast.codes)
     if refusers := people_in(forecast.codes):
-        text += f"; {' and '.join(refusers)} refused this payee lately, and must approve"
+        text += f"; {' and '.join(refusers)} refused this payee lately, so it needs their approval"
     text += _second_payment(decision, is_no_stricter=bool(forecast.room_for_another))
     output.talk(f"  {forecast.node}: {text}", _LEVELS.get(decision, Level.WARNING))
 

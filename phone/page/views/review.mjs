@@ -11,8 +11,7 @@ import { forgetPayment } from "./payment-facts.mjs";
 import { lacksIntent, whyRefused } from "./reasons.mjs";
 import { isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, coinRows, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
-import { stageOfPayment } from "./stages.mjs";
-import { awaitsChain } from "./stages.mjs";
+import { awaitsChain, stageOfPayment } from "./stages.mjs";
 import { budgetLine } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
 import { nextEnd } from "./timeline.mjs";
@@ -52,7 +51,7 @@ export function whoApproves({ needs, deadline_ms: deadlineMs }) {
   const count = needs.nodes - 1, others = (count === 1 ? oneOf : names)(needs.others.map(quoted));
   const { required = [], suspended = [], people_named: named = [], used_up: usedUp, or_after_ms: wait } = needs;
   const isChoice = required.length === 0 || required.length < count, line = (key, values) => el("p", {}, t(key, values));
-  const people = needs.people.length < needs.people_needed ? "review.people.too-few" : usedUp ? "review.people.own" : "review.people";
+  const people = needs.people.length < needs.people_needed ? "review.people.too-few" : "review.people";
   const lasts = nextEnd(needs.own_lasts_ms, deadlineMs);
   return notice("info",
     needs.tier && el("p", {}, rich("review.tier", { tier: el("b", {}, tierTitle(needs.tier)) })),
@@ -66,7 +65,8 @@ export function whoApproves({ needs, deadline_ms: deadlineMs }) {
     named.length > 0 && line("review.people.named", { names: names(named) }),
     needs.people_beyond_budget && line("review.people.beyond-budget"),
     lasts && el("p", {}, lasts),
-    needs.own === "wait" && line(awaitsChain(needs.own_codes) ? "review.chain" : "review.delay"));
+    needs.own === "wait" && line(awaitsChain(needs.own_codes) ? "review.chain" : "review.delay"),
+    needs.is_only_own && el("p", {}, el("b", {}, t("review.only-own"))));
 }
 
 // The view and the acts of an order. Only the dashboard's batches have a file.

@@ -4,8 +4,9 @@ import re
 
 import pytest
 from worlds.controlled import call
-from worlds.lived_in import LivedInWorld
+from worlds.lived_in import LISTED, LivedInWorld
 from worlds.members import DAY_MS, HOUR_MS
+from worlds.nodes import NodeWorld
 
 from assent._client.payments.planning.needs import DraftJudged
 from assent._client.signing.events import ActsAwaited, BudgetsUsedUp, NumberNeeded, SignersAwaited
@@ -207,8 +208,28 @@ def test_a_draft_has_the_tier_and_its_signers(world):
     assert DraftJudged(drafts[2]).describe().splitlines() == [
         "needs the approval of 2 of: home, phone, spare",
         "  on home it is in the tier `largest`, which asks the owner",
-        "  spare must sign, or else it waits 3d",
+        "  home signs only with spare, or else after 3d",
+        "  those are the rules of home; the other nodes follow their own, and may sign without it",
     ]
+    assert [needs.is_only_own for needs in drafts] == [False, False, True]
+
+
+def test_a_draft_does_not_promise_the_treasurers_whom_only_its_own_node_asks():
+    class Unlisted(LivedInWorld):
+        """Only the first node has removed the payee from its list."""
+
+        def adopt(self, name, policy):
+            (NodeWorld if name == self.node_names[0] else LivedInWorld).adopt(self, name, policy)
+
+    world = Unlisted("company")
+    world.switch_on(*world.seat_of)
+    first, psbt = world.node_names[0], world.draft(100_000, LISTED)
+    needs = world.draft_screen(psbt, first)
+    assert (needs.people_needed, needs.is_only_own) == (2, True)
+    shown = DraftJudged(needs).describe()
+    assert f"{first} signs only with the approval of 2 of" in shown and "may sign without it" in shown
+    assert "must approve" not in shown
+    assert world.is_signed(world.send_draft(psbt))
 
 
 def test_a_waiting_payment_names_the_signer_once_other_payments_have_used_its_budget(world):

@@ -13,7 +13,7 @@ from assent.node import Node
 from cluster.admin.draft_needs import DraftWeighed, Needs, WeighDraft
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.requests.still_needed import Act, BudgetsUsed, sentence
+from cluster.protocol.requests.still_needed import BudgetsUsed
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import awaits_chain
@@ -29,7 +29,12 @@ class DraftJudged(Event, frozen=True):
 
     def describe(self) -> str:
         """Return the tier, and a line for each demand."""
-        return "\n  ".join(map(one_line, _lines(self.needs)))
+        lines, me = list(_lines(self.needs)), self.needs.me
+        if self.needs.is_only_own:
+            lines.append(
+                f"those are the rules of {me}; the other nodes follow their own, and may sign without it"
+            )
+        return "\n  ".join(map(one_line, lines))
 
 
 class PayeeRefusedBefore(Event, frozen=True):
@@ -98,15 +103,16 @@ def _signers(needs: Needs) -> Iterator[str]:
         outcome = f"signs only after {wait}" if wait else "cannot sign"
         yield f"{needs.me} {outcome}, because it has suspended {' and '.join(needs.suspended)}"
     elif needs.required:
-        yield f"{' and '.join(needs.required)} must sign{f', or else it waits {wait}' if wait else ''}"
+        otherwise = f", or else after {wait}" if wait else ""
+        yield f"{needs.me} signs only with {' and '.join(needs.required)}{otherwise}"
 
 
 def _people(needs: Needs) -> Iterator[str]:
-    unless = f", unless enough nodes sign without {needs.me}" if needs.used_up else ""
+    demand = f"{needs.me} signs only with the approval of"
     if len(needs.people) < needs.people_needed:
         left = f"only {' and '.join(needs.people)}" if needs.people else "nobody"
-        yield f"{needs.people_needed} of the approvers must approve, but {left} can{unless}"
+        yield f"{demand} {needs.people_needed} of the approvers, but {left} can approve"
     elif needs.people_needed:
-        yield sentence(Act("approve", needs.people_needed, tuple(needs.people))) + unless
+        yield f"{demand} {needs.people_needed} of: {', '.join(needs.people)}"
     if needs.people_named:
-        yield f"{' and '.join(needs.people_named)} must approve, because of an earlier rejection"
+        yield f"{demand} {' and '.join(needs.people_named)}, because of an earlier rejection"
